@@ -5,6 +5,7 @@ Source: ZooKeeper admin.Commands, admin.JettyAdminServer.
 
 from __future__ import annotations
 
+import json
 import re
 import socket
 from collections.abc import Iterator
@@ -350,7 +351,9 @@ def test_a_leader_shows_what_zookeepers_shows(leaders: tuple[Monitored, Monitore
         for fields in shown:
             for varying in ("last_zxid", "zab_epoch", "zab_counter"):
                 fields.pop(varying, None)
-        texts = [re.sub(r"\b\d{5}\b", "PORT", str(fields)) for fields in shown]
+        assert list(shown[0]) == list(shown[1])
+        # Nested fields come in the order in which Java finds a class's getters, which changes from start to start.
+        texts = [re.sub(r"\b\d{5}\b", "PORT", json.dumps(fields, sort_keys=True)) for fields in shown]
         assert texts[0] == texts[1]
 
 
