@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from etcdcore.listening import StartError as StartError
     from etcdcore.log_output import LogOutput as LogOutput
     from etcdcore.member.member import Member as Member
+    from etcdcore.member.proposals import OrderListener as OrderListener
     from etcdcore.member.proposals import Proposal as Proposal
     from etcdcore.member.proposals import RevisionListener as RevisionListener
     from etcdcore.member.recovery import RecoveryReport as RecoveryReport
@@ -101,6 +102,7 @@ _HOMES: Final = {
     "RevisionCompacted": "etcdcore.errors",
     "ServerStopped": "etcdcore.errors",
     "Member": "etcdcore.member.member",
+    "OrderListener": "etcdcore.member.proposals",
     "Proposal": "etcdcore.member.proposals",
     "RevisionListener": "etcdcore.member.proposals",
     "RecoveryReport": "etcdcore.member.recovery",

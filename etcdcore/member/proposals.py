@@ -9,6 +9,7 @@ from etcdcore.errors import CoreError
 from etcdcore.types import KeyEvent, MemberId, Term
 
 if TYPE_CHECKING:
+    from etcdcore.apply.commands import Command
     from etcdcore.apply.results import Outcome
 
 
@@ -33,6 +34,18 @@ class Proposal(ABC):
     @abstractmethod
     def dropped(self, error: CoreError, is_decided: bool) -> None:
         """The command was not applied here. `is_decided`: it never will be; else its fate is unknown."""
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class OrderListener(ABC):
+    """A user who submits `leader_only` commands that rely on each other, and must know what comes between them."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def command_ordered(self, command: "Command") -> None:
+        """Called on the leader for each command that is not `leader_only`, whichever member took it. The command
+        will be applied behind all that was submitted here so far, and before all that is submitted from now on."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

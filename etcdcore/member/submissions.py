@@ -18,13 +18,14 @@ from struct import Struct
 from typing import Final, final
 
 from etcdcore.apply.commands import Command
+from etcdcore.apply.decoding import decode_batch
 from etcdcore.config import MemberConfig
 from etcdcore.errors import CoreError, NotLeader, ProposalDropped, TooManyRequests
 from etcdcore.member.batches import Batch, Origin, drop_proposals, pack_batches
 from etcdcore.member.gathering import Gathering
 from etcdcore.member.in_flight import InFlight
 from etcdcore.member.ports import Clock, Host, PeersPort
-from etcdcore.member.proposals import Proposal
+from etcdcore.member.proposals import OrderListener, Proposal
 from etcdcore.member.write_state import WriteState
 from etcdcore.raft.messages import (
     ENTRY_NORMAL,
@@ -79,6 +80,7 @@ class Submissions:
         "_is_flush_due",
         "_is_leader_only",
         "_nonce",
+        "_order_listeners",
         "_origin",
         "_peers",
         "_proposals",
@@ -129,6 +131,7 @@ class Submissions:
         # The leader's side: the latest stream of each process.
         self._streams: Final[dict[tuple[MemberId, int], _Stream]] = {}
         self._streams_term = Term(0)
+        self._order_listeners: Final[list[OrderListener]] = []
 
     # --- requests ---
 
@@ -151,6 +154,16 @@ class Submissions:
             self._waiting_since_s = self._clock.now_s()
         self._commands.append(command)
         self._proposals.append(proposal)
+        if not leader_only and write_state.is_writer:
+            self._tell_ordered(command)
+
+    def subscribe(self, listener: OrderListener) -> None:
+        """It hears from now on."""
+        self._order_listeners.append(listener)
+
+    def _tell_ordered(self, command: Command) -> None:
+        for listener in self._order_listeners:
+            listener.command_ordered(command)
 
     @property
     def count(self) -> int:
@@ -302,7 +315,7 @@ class Submissions:
         if message.index <= taken:
             for entry in message.entries[taken - message.index :]:
                 try:
-                    raft.propose(entry.data)
+                    self._propose_forwarded(entry.data)
                 except ProposalDropped:
                     break  # the member asks, and gives it again
                 taken += 1
@@ -321,6 +334,16 @@ class Submissions:
                 context=message.context,
             )
             self._peers.send([answer])
+
+    def _propose_forwarded(self, data: bytes) -> None:
+        """Raises ProposalDropped."""
+        if not self._order_listeners:
+            self._raft.propose(data)
+            return
+        self.flush()  # The listeners rely on it that the batch overtakes nothing.
+        self._raft.propose(data)
+        for command in decode_batch(data):
+            self._tell_ordered(command)
 
     def _stream_of(self, message: Message) -> _Stream | None:
         """None if the leader takes nothing of it: the process has begun a later one, or there are too many."""

@@ -12,6 +12,7 @@ from etcdcore.apply.commands import Command, Range
 from etcdcore.apply.permissions import Permissions
 from etcdcore.apply.reads import read_range
 from etcdcore.apply.results import RangeResult
+from etcdcore.apply.written_keys import written_intervals
 from etcdcore.config import MemberConfig
 from etcdcore.errors import CoreError, NoSpace, ServerStopped
 from etcdcore.lease.lessor import Lessor
@@ -20,7 +21,7 @@ from etcdcore.member.driver import Driver
 from etcdcore.member.life import Life
 from etcdcore.member.log import WalLog
 from etcdcore.member.ports import PeersPort
-from etcdcore.member.proposals import Proposal, RevisionListener
+from etcdcore.member.proposals import OrderListener, Proposal, RevisionListener
 from etcdcore.member.recovery import OpenedParts, RecoveryReport
 from etcdcore.member.routine import Routine
 from etcdcore.member.submissions import Submissions
@@ -245,3 +246,11 @@ class MemberView(MemberFacts):
 
     def unsubscribe(self, listener: RevisionListener) -> None:
         self._driver.listeners.remove(listener)
+
+    def subscribe_order(self, listener: OrderListener) -> None:
+        """From now on the listener hears of commands that get their place in the log here."""
+        self._submissions.subscribe(listener)
+
+    def written_intervals(self, command: Command) -> list[tuple[bytes, bytes]]:
+        """What the command may change, as pairs of a key and a range end."""
+        return written_intervals(command, self.permissions)

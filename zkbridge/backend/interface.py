@@ -154,6 +154,11 @@ class RevisionSink(ABC):
         the revision is the last one once more."""
         raise AssertionError("this store has one bridge")
 
+    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
+        """A fenced store will apply somebody else's write behind the writes submitted so far, and before later ones.
+        It may change these keys, each given with its range end as in etcd's requests."""
+        return
+
     def reach_changed(self, reason: str) -> None:
         """The store was not heard for so long that clients should go elsewhere; empty: it is back."""
         raise AssertionError("this store can't go away")

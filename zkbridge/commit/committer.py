@@ -61,6 +61,11 @@ class Committer(ABC):
 
     # For the feed, which hears the store
 
+    def foreign_write_ordered(self) -> None:
+        """Somebody else will change the tree behind the plans in flight. It is nothing to a committer whose
+        transactions compare what their plans have read."""
+        return
+
     @abstractmethod
     def plan_applied(self, plan: Plan) -> None:
         """The store has applied it and the replica too. `tell_applied` follows when events and sessions are done."""

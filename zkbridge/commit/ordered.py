@@ -15,9 +15,13 @@ Where other bridges follow the log, every transaction has a note that tells them
 a view without plans in flight waits for an empty transaction: a writer that is cut off from the majority answers
 nothing.
 
+The overlay does not show what an etcd client writes to the tree's keys. So an empty transaction follows such a write,
+and nothing is planned until that is decided: by then the replica shows the write.
+
 Invariants:
 1. `in_flight` holds the submitted, undecided plans, oldest first; sequences in it rise by one.
-2. While refused or dropped plans may still show on the overlay nothing is planned or submitted: `can_submit` is false.
+2. While the overlay may show refused or dropped plans, or lack a foreign write, nothing is planned: `can_submit` is
+   false.
 3. A fence is replaced only by a revision that this writer's own transaction made.
 """
 
@@ -49,6 +53,7 @@ class OrderedCommitter(Committer):
         "_ensemble",
         "_fence",
         "_in_flight",
+        "_is_foreign_behind_fence",
         "_is_tainted",
         "_overlay",
         "_refused",
@@ -70,6 +75,8 @@ class OrderedCommitter(Committer):
         self._in_flight: deque[Plan] = deque()
         self._refused: list[Plan] = []
         self._is_tainted = False
+        self._is_foreign_behind_fence = False
+        """Whether a foreign write follows the take-over that is on its way."""
         self.is_deposed = False
 
     # Becoming the writer
@@ -77,6 +84,7 @@ class OrderedCommitter(Committer):
     def take_over(self, fence_value: bytes) -> None:
         """Puts the fence key; `fence_taken` follows when the store has applied it. The value names this take-over."""
         self.fence_value = fence_value
+        self._is_foreign_behind_fence = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
 
     def fence_taken(self, token: WriteToken, revision: int) -> bool:
@@ -85,6 +93,8 @@ class OrderedCommitter(Committer):
             return False
         self._fence = Fence(self.fence_key, revision, self.fence_value)
         self.is_deposed = False
+        if self._is_foreign_behind_fence:
+            self.foreign_write_ordered()
         return True
 
     def lose_fence(self) -> None:
@@ -104,6 +114,16 @@ class OrderedCommitter(Committer):
     def submit(self, plan: Plan, write: PendingWrite) -> None:
         fence = self._fence
         assert fence is not None and not self._refused and not self._is_tainted  # I2
+        self._send(fence, plan, write)
+
+    def foreign_write_ordered(self) -> None:
+        if self._fence is None:
+            self._is_foreign_behind_fence = True
+        else:
+            self._is_tainted = True
+            self._send(self._fence, _empty_plan(), NOBODY)
+
+    def _send(self, fence: Fence, plan: Plan, write: PendingWrite) -> None:
         self.last_sequence += 1
         plan.seq = self.last_sequence
         plan.write = write
@@ -128,7 +148,7 @@ class OrderedCommitter(Committer):
         if not self._in_flight:
             if self._ensemble is None or self._ensemble.is_alone:
                 return True
-            self.submit(Plan(opcodes.CHECK, 0, None, [], [], [], []), NOBODY)
+            self.submit(_empty_plan(), NOBODY)
         self.follow(write)
         return False
 
@@ -191,6 +211,10 @@ class OrderedCommitter(Committer):
             for follower in refused.followers or ():
                 follower.refused(refused)
         return plans
+
+
+def _empty_plan() -> Plan:
+    return Plan(opcodes.CHECK, 0, None, [], [], [], [])
 
 
 def _plan_again(refused: list[Plan]) -> None:

@@ -13,6 +13,7 @@ KIND_CHILDREN: Final = 0x63
 KIND_SESSION: Final = 0x73
 _KIND_BRIDGE: Final = 0x62
 _SLASH: Final = 0x2F
+_OPEN_END: Final = b"\0"
 _HEX: Final = b"0123456789abcdef"
 
 
@@ -53,6 +54,12 @@ class Keyspace:
             digits = key[place + 1 :]
             return len(digits) != 16 or digits.translate(None, _HEX) != b""
         return kind != _KIND_BRIDGE and key != self.format_key and key != self.fence_key
+
+    def overlaps(self, key: bytes, range_end: bytes) -> bool:
+        """Whether a key or an interval, given as in etcd's requests, may hold a key of the tree."""
+        if not range_end:
+            return key.startswith(self.prefix) and not self.is_foreign(key)
+        return key <= self.fence_key and (range_end == _OPEN_END or range_end > self.prefix)  # The fence sorts last.
 
 
 def session_id_of(digits: bytes) -> int:

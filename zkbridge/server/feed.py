@@ -137,6 +137,10 @@ class RevisionFeed(RevisionSink):
         self._keeper.changes_applied(changes)
         self._closer.settle_later(unsettled)
 
+    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
+        if any(self._keyspace.overlaps(key, range_end) for key, range_end in intervals):
+            self._committer.foreign_write_ordered()
+
     def reach_changed(self, reason: str) -> None:
         """As ZooKeeper's servers do without a quorum: clients are cut and sent away until it is back."""
         was_read_only = self._availability.is_read_only

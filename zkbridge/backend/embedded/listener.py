@@ -2,7 +2,19 @@
 
 from typing import Final, final
 
-from etcdcore import CoreError, KeyEvent, MemberId, NoLeader, NoSpace, Proposal, RevisionListener, Term
+from etcdcore import (
+    Command,
+    CoreError,
+    KeyEvent,
+    Member,
+    MemberId,
+    NoLeader,
+    NoSpace,
+    OrderListener,
+    Proposal,
+    RevisionListener,
+    Term,
+)
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
 from zkbridge.backend.embedded.pages import state_pages
 from zkbridge.backend.embedded.writes import Write
@@ -77,3 +89,17 @@ class StoreListener(RevisionListener):
 
     def member_failed(self, error: BaseException) -> None:
         self._sink.backend_failed(error)
+
+
+@final
+class ForeignWrites(OrderListener):
+    """Tells the sink what etcd's clients are about to change."""
+
+    __slots__ = ("_member", "_sink")
+
+    def __init__(self, member: Member, sink: RevisionSink) -> None:
+        self._member: Final = member
+        self._sink: Final = sink
+
+    def command_ordered(self, command: Command) -> None:
+        self._sink.foreign_write_ordered(self._member.written_intervals(command))

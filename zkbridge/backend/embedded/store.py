@@ -19,7 +19,7 @@ from etcdcore import (
 from zkbridge.backend.barriers import reach_barrier
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
 from zkbridge.backend.embedded.facts import MemberFacts, OpeningFact
-from zkbridge.backend.embedded.listener import StoreListener
+from zkbridge.backend.embedded.listener import ForeignWrites, StoreListener
 from zkbridge.backend.embedded.pages import Pages
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import (
@@ -135,6 +135,7 @@ class EmbeddedBackend(FencedBackend):
 
     def subscribe(self, sink: RevisionSink, prefix: bytes) -> int:
         self._writes = FencedWrites(self.member, sink)
+        self.member.subscribe_order(ForeignWrites(self.member, sink))
         return self.member.subscribe(StoreListener(sink, prefix, self._ensemble))
 
     def load(self, prefix: bytes, revision: int, page: int) -> AsyncIterator[list[StoreEvent]]:

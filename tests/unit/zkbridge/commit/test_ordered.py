@@ -174,3 +174,28 @@ def test_a_writer_goes_on_after_some_plans_were_refused_and_others_dropped(
     again = writer.submit()
     writer.backend.apply_all()
     assert writer.applied == [again]
+
+
+def test_nothing_is_planned_until_the_last_foreign_write_is_applied() -> None:
+    writer = Writer()
+    writer.take_over()
+    writer.submit()
+    writer.committer.foreign_write_ordered()
+    writer.committer.foreign_write_ordered()
+    could = [writer.committer.can_submit]
+    while writer.backend.apply_one():
+        could.append(writer.committer.can_submit)
+    assert could == [False, False, False, True]
+
+
+@pytest.mark.parametrize("is_behind", [False, True])
+def test_a_new_writer_waits_only_for_a_foreign_write_behind_its_take_over(is_behind: bool) -> None:
+    writer = Writer()
+    writer.committer.foreign_write_ordered()
+    writer.committer.take_over(b"")
+    if is_behind:
+        writer.committer.foreign_write_ordered()
+    writer.backend.apply_one()
+    assert writer.committer.can_submit != is_behind
+    writer.backend.apply_all()
+    assert writer.committer.can_submit

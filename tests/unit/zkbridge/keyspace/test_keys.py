@@ -16,3 +16,11 @@ def test_a_session_id_is_sixteen_digits_signed_or_not() -> None:
         key = keyspace.session_key(session_id)
         assert len(key) == len(b"/t/s") + 16
         assert session_id_of(key[4:]) == session_id
+
+
+def test_an_interval_overlaps_the_tree_if_it_may_hold_one_of_its_keys() -> None:
+    keyspace = Keyspace(b"/t/")
+    for inside in ((b"/t/n/a", b""), (b"/t/", b"/t0"), (b"\0", b"\0"), (b"/a", b"/z"), (b"/t/n/a", b"/t/n/b")):
+        assert keyspace.overlaps(*inside), inside
+    for outside in ((b"/u/n/a", b""), (b"/t/notes", b""), (b"/a", b"/t/"), (b"/t0", b"\0"), (b"/u", b"/v")):
+        assert not keyspace.overlaps(*outside), outside

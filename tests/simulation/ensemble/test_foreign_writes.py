@@ -1,0 +1,97 @@
+"""An etcd client changes the tree's keys while ZooKeeper's clients write to the same znodes.
+
+No plan may be made on the tree as it was before such a write and take effect behind it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import pytest
+
+from etcdcore import Command, DeleteRange, LeaseRevoke, Txn
+from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario
+from tests.simulation.system.client import SimClient
+from tests.simulation.system.history import OK, Kind
+from tests.simulation.system.run import quiet
+from zkbridge.backend.embedded.pages import state_pages
+from zkbridge.errors import NO_NODE
+from zkbridge.keyspace.changes import ReplicaLoader
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.tree.replica import Replica
+
+KEYSPACE: Final = Keyspace()
+ROUNDS: Final = 3
+WRITES: Final = 20
+PAUSE_S: Final = 0.001
+LIMIT_S: Final = 30.0
+
+Removal = Callable[[bytes, int], Command]
+"""Makes the command that takes a znode away, from its key and its owner's session."""
+
+
+class ForeignWrites(BridgedScenario):
+    """Each round an ephemeral is made, written to at all servers, and removed through the next member meanwhile."""
+
+    def __init__(self, members: int, removal: Removal) -> None:
+        super().__init__(1, faults_wanted=0, members=members)
+        self._removal: Final = removal
+
+    def _connect(self, name: str, server: BridgedMachine) -> SimClient:
+        client = SimClient(self.world, self.network, self.history, name, server.port, TIMEOUT_MS)
+        self.world.run_until(lambda: client.is_connected, LIMIT_S, f"{name} is connected")
+        return client
+
+    def _wait_answered(self, clients: list[SimClient]) -> None:
+        self.world.run_until(lambda: not any(one.pending_count for one in clients), LIMIT_S, "all are answered")
+
+    def _load(self) -> None:
+        writers = [self._connect(f"writer at {server.name}", server) for server in self.servers]
+        self._traffic.set_scene(writers[0])
+        for number in range(ROUNDS):
+            self._remove_under(writers, f"/gone{number}", self.servers[number % len(self.servers)])
+        assert {writer.connection for writer in writers} == {1}, "nobody had to connect again"
+        for writer in writers:
+            self._let_leave(writer)
+
+    def _remove_under(self, writers: list[SimClient], path: str, server: BridgedMachine) -> None:
+        owner = self._connect(f"owner of {path}", server)
+        owner.create_ephemeral(path, b"")
+        self._wait_answered([owner])
+        assert owner.session is not None
+        for number in range(WRITES):
+            for writer in writers:
+                writer.set(path, b"%d" % number)
+            if number == WRITES // 2:
+                server.member().submit(self._removal(KEYSPACE.znode_key(path), owner.session.session_id), None)
+            self.world.run_for(PAUSE_S)
+        self._wait_answered(writers)
+        owner.stop()
+
+    def _judge_clients(self) -> None:
+        """The checkers of histories know no foreign writes. Each server has the tree that a start would load."""
+        for server in self.servers:
+            loaded = Replica()
+            loader = ReplicaLoader(loaded, KEYSPACE)
+            for page in state_pages(server.member(), KEYSPACE.prefix, server.member().revision()):
+                loader.add(page)
+            assert loaded.znodes.keys() == server.bridge().replica.znodes.keys()
+            assert not [path for path in loaded.znodes if path.startswith("/gone")]
+
+
+@pytest.mark.parametrize("members", [1, 3])
+@pytest.mark.parametrize(
+    "removal",
+    [
+        lambda key, session_id: DeleteRange(key),
+        lambda key, session_id: Txn((), (DeleteRange(key[:-1], key + b"z"),), ()),
+        lambda key, session_id: LeaseRevoke(session_id),
+    ],
+    ids=["key", "interval", "lease"],
+)
+def test_writes_to_a_znode_that_an_etcd_client_removes_succeed_or_find_no_node(members: int, removal: Removal) -> None:
+    scenario = ForeignWrites(members, removal)
+    with quiet():
+        scenario.run()
+    assert {write.code for write in scenario.history.operations if write.kind is Kind.SET} == {OK, NO_NODE}
