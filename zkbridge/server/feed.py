@@ -247,6 +247,7 @@ class RevisionFeed(RevisionSink):
 
     def batch_applied(self) -> None:
         self._connections.flush_dirty()
+        self._role.store_progressed()
         self._note_decided()
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:

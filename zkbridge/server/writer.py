@@ -80,6 +80,10 @@ class WriterRole(ABC):
     def store_writable(self) -> None:
         """The store takes writes again."""
 
+    def store_progressed(self) -> None:
+        """The store has applied something."""
+        return
+
     def reach_changed(self, is_reached: bool) -> None:
         """The store has gone out of reach, or has come back."""
         raise AssertionError("this store can't go away")
@@ -179,11 +183,15 @@ class FencedRole(WriterRole):
 
     def store_writable(self) -> None:
         """The store takes writes again; it may have dropped a take-over meanwhile, the first one too."""
-        if self._take_over_count:
-            self.take_over()
+        self.store_progressed()
         if self._is_held:
             for duty in self._duties:
                 duty.writes_resumed()
+
+    def store_progressed(self) -> None:
+        """The store may have dropped a take-over since too many commands waited. Nobody else tells when that ends."""
+        if self._take_over_count:
+            self.take_over()
 
     # In an ensemble
 

@@ -8,6 +8,7 @@ from structlog.testing import capture_logs
 from tests.simulation.bridge.harness import World, run_world
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.backend.interface import StoreEvent
+from zkbridge.commit.ordered import TakeOver
 from zkbridge.config import Config
 from zkbridge.keyspace.changes import ReplicaLoader
 from zkbridge.keyspace.keys import Keyspace
@@ -100,3 +101,21 @@ def test_znodes_that_come_with_a_snapshot_leave_nothing_to_be_written_down(tmp_p
         assert len(backend.tokens) == written
 
     run_world(script, tmp_path)
+
+
+def test_a_take_over_that_a_busy_store_dropped_is_tried_again_when_it_has_got_on(tmp_path: Path) -> None:
+    """Else nobody would write for as long as this member leads."""
+
+    async def main() -> None:
+        backend = MemoryBackend(is_automatic=False)
+        bridge = Bridge(Config(data_dir=tmp_path), backend)
+        backend.subscribe(bridge.feed, KEYSPACE.prefix)
+        bridge.feed.loaded(b"")
+        bridge.role.take_over()
+        backend.drop_newest()
+        bridge.feed.write_dropped(TakeOver(), "etcdserver: too many requests", True)
+        bridge.feed.batch_applied()
+        backend.apply_all()
+        assert bridge.committer.can_submit
+
+    asyncio.run(main())
