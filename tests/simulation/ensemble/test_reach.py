@@ -7,8 +7,10 @@ from collections.abc import Iterator
 import pytest
 
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedMachine
-from tests.simulation.ensemble.follower import WatchedFollower
+from tests.simulation.ensemble.follower import PAUSE_S, WatchedFollower
+from tests.simulation.system.disk import LATENCY_S
 from tests.simulation.system.run import quiet
+from zkbridge.server.leader_reach import PATIENCE_ELECTIONS
 
 ELECTION_S = ELECTION_MS / 1000
 BOUND_S = 9 * ELECTION_S
@@ -54,10 +56,28 @@ def test_a_server_that_was_paused_or_has_a_slow_disk_keeps_its_clients() -> None
         follower.world.after(LONG_S, follower.process.loop.resume)
 
     def be_slow(follower: BridgedMachine) -> None:
-        # With syncs of half an election timeout and more it depends on the seed whether a server can follow.
         follower.disk.latency_s = (ELECTION_S / 20, ELECTION_S / 3)
 
     for befall in (pause, be_slow):
         scenario = WatchedFollower(1, befall, LONG_S)
         scenario.run()
         assert scenario.connections == 1, befall.__name__
+
+
+def test_a_server_with_a_very_slow_disk_cuts_its_clients_only_when_their_reads_are_too_old() -> None:
+    """Each step of this disk takes up to an election timeout, and some writes of the log need several."""
+
+    def be_slow(follower: BridgedMachine) -> None:
+        follower.disk.latency_s = (ELECTION_S / 5, ELECTION_S)
+        follower.world.after(LONG_S, lambda: setattr(follower.disk, "latency_s", LATENCY_S))
+
+    were_cut = set()
+    for seed in range(1, 9):
+        scenario = WatchedFollower(seed, be_slow, LONG_S)
+        scenario.run()
+        were_cut.add(scenario.connections > 1)
+        assert scenario.oldest_read_s() < BOUND_S
+        if scenario.connections > 1:
+            # The reader and the writer each act once in a pause.
+            assert scenario.oldest_read_s() > PATIENCE_ELECTIONS * ELECTION_S - 2 * PAUSE_S
+    assert were_cut == {False, True}, "the seeds fall on both sides of the limit"
