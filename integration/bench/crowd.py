@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import struct
+import time
 from collections.abc import Sequence
 from typing import Final, cast
 
@@ -128,7 +129,7 @@ class SteadyClient(SessionClient):
     def ask(self) -> None:
         """The next request; each answer leads to another one."""
         self._xid += 1
-        self._sent_s = asyncio.get_running_loop().time()
+        self._sent_s = time.monotonic()  # uvloop's own clock counts whole milliseconds.
         if self._xid == 1:
             opcode, record = opcodes.CREATE, CreateRequest(self._path, DATA, OPEN, EPHEMERAL).encode()
         elif self._xid % 2:
@@ -140,9 +141,8 @@ class SteadyClient(SessionClient):
     def answered(self, frame: bytes) -> None:
         xid, _, code = struct.unpack_from(">iqi", frame)
         assert (xid, code) == (self._xid, 0), f"expected the answer to {self._xid}, got {xid} with error {code}"
-        loop = asyncio.get_running_loop()
-        self.times_ms.append((loop.time() - self._sent_s) * 1000)
-        loop.call_later(PAUSE_S, self.ask)
+        self.times_ms.append((time.monotonic() - self._sent_s) * 1000)
+        asyncio.get_running_loop().call_later(PAUSE_S, self.ask)
 
 
 class SteadyCrowd:

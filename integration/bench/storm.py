@@ -13,6 +13,8 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
+from multiprocessing import Pipe, get_context
+from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Final
 
@@ -47,29 +49,48 @@ async def keep_alive(clients: Sequence[SessionClient]) -> None:
             client.send(PING)
 
 
+async def be_crowd(count: int, dying: Address, others: Sequence[Address], line: Connection) -> None:
+    """The clients of the member that dies. They tell `line` when they have their sessions, and go on when it says."""
+    clients = [SessionClient() for _ in range(count)]
+    async with asyncio.TaskGroup() as group:
+        group.create_task(keep_alive(clients), name="keep alive")
+        await open_sessions(clients, dying)
+        line.send("opened")
+        await asyncio.to_thread(line.recv)
+        async with asyncio.TaskGroup() as storm:
+            for number, client in enumerate(clients):
+                storm.create_task(client.attach(others[number % len(others)]), name="attach")
+        line.send("attached")
+
+
+def run_crowd(count: int, dying: Address, others: Sequence[Address], line: Connection) -> None:
+    """A process of its own, until it is ended. On the steady clients' loop these would be all that is measured."""
+    uvloop.run(be_crowd(count, dying, others, line))
+
+
 async def measure(quorum: Quorum, options: argparse.Namespace) -> int:
     """Prints what was seen; returns how many connections were lost."""
     dying: QuorumMember = quorum.with_mode("follower")
     others: list[Address] = [("127.0.0.1", member.port) for member in quorum.members if member is not dying]
-    steady, clients = SteadyCrowd(options.steady), [SessionClient() for _ in range(options.clients)]
-    async with asyncio.TaskGroup() as group:
-        alive = group.create_task(keep_alive(clients), name="keep alive")
-        await open_sessions(clients, ("127.0.0.1", dying.port))
-        await steady.begin(others)
-        await asyncio.sleep(1)
-        steady.row("while they begin")
-        await asyncio.sleep(options.seconds)
-        print(f"{HEAD}\n{steady.row('before')[0]}", flush=True)
-        dying.child.kill()
-        began = time.monotonic()
-        async with asyncio.TaskGroup() as storm:
-            for number, client in enumerate(clients):
-                storm.create_task(client.attach(others[number % len(others)]), name="attach")
-        took_s = time.monotonic() - began
-        print(steady.row(f"while {len(clients):,} come")[0])
-        await asyncio.sleep(options.seconds)
-        print(steady.row("after")[0])
-        alive.cancel()
+    steady = SteadyCrowd(options.steady)
+    line, crowds_end = Pipe()
+    with crowds_end:
+        told = (options.clients, ("127.0.0.1", dying.port), others, crowds_end)
+        get_context("spawn").Process(target=run_crowd, args=told, daemon=True).start()
+    await asyncio.to_thread(line.recv)
+    await steady.begin(others)
+    await asyncio.sleep(1)
+    steady.row("while they begin")
+    await asyncio.sleep(options.seconds)
+    print(f"{HEAD}\n{steady.row('before')[0]}", flush=True)
+    await asyncio.to_thread(dying.child.kill)
+    began = time.monotonic()
+    line.send("dead")
+    await asyncio.to_thread(line.recv)
+    took_s = time.monotonic() - began
+    print(steady.row(f"while {options.clients:,} come")[0])
+    await asyncio.sleep(options.seconds)
+    print(steady.row("after")[0])
     lost = steady.lost_count
     print(f"\nall have their sessions after {took_s:.1f} s; connections lost of those who were connected: {lost}")
     return lost
