@@ -207,7 +207,7 @@ class Connection(Watcher, SessionHolder):
             if stream.four_letter_word is not None:
                 self._audience.four_letter_word_received(self, stream.four_letter_word, stream.mask)
         except ProtocolError as error:
-            self._end_violated(error)
+            self.end_violated(error)
             return
         if self._dirty:
             self._audience.flush_dirty()
@@ -258,9 +258,10 @@ class Connection(Watcher, SessionHolder):
             try:
                 self._audience.frames_received(self, frames)
             except ProtocolError as error:
-                self._end_violated(error)
+                self.end_violated(error)
 
-    def _end_violated(self, error: ProtocolError) -> None:
+    def end_violated(self, error: ProtocolError) -> None:
+        """Says why, and closes."""
         _log.info("client_protocol_violated", peer=self.peer, session_id=hex_of(self.session_id), reason=str(error))
         self.close()
 

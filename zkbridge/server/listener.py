@@ -21,6 +21,7 @@ from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.connection import Connection, ConnectionAudience
 from zkbridge.server.connections import OpenConnections
 from zkbridge.server.dispatcher import Dispatcher
+from zkbridge.server.handshakes import Handshakes
 from zkbridge.server.pipeline import Intake
 from zkbridge.server.session_keeper import SessionKeeper
 from zkbridge.server.statistics import ServerStatistics
@@ -87,6 +88,7 @@ class Listener(ConnectionAudience):
         self._connections: Final = connections
         self._dispatcher: Final = dispatcher
         self._keeper: Final = keeper
+        self._handshakes: Final = Handshakes(keeper, dispatcher, connections)
         self._watches: Final = watches
         self._desk: Final = desk
         self._statistics: Final = statistics
@@ -168,7 +170,7 @@ class Listener(ConnectionAudience):
             return
         self._statistics.connection_request_count += 1
         client.begin_handshake(frames[1:])
-        self._keeper.connect(client, frames[0], self._dispatcher.refusal_reason is None)
+        self._handshakes.receive(client, frames[0])
 
     def session_established(self, client: Connection) -> None:
         self._sessionless.pop(client, None)
@@ -197,6 +199,7 @@ class Listener(ConnectionAudience):
         if not self._connections.remove(client):
             return
         self._sessionless.pop(client, None)
+        self._handshakes.forget(client)
         self._watches.drop(client)
         self._keeper.detach(client)
 

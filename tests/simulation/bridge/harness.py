@@ -20,8 +20,9 @@ OPEN = [ACL(31, Id("world", "anyone"))]
 class FakeTransport(asyncio.Transport):
     """Keeps what is written."""
 
-    def __init__(self) -> None:
+    def __init__(self, host: str = "127.0.0.1") -> None:
         super().__init__()
+        self._host = host
         self.written = bytearray()
         self.is_closed = False
         self.is_paused = False
@@ -52,7 +53,7 @@ class FakeTransport(asyncio.Transport):
         return 0
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return ("127.0.0.1", 40000) if name == "peername" else default
+        return (self._host, 40000) if name == "peername" else default
 
 
 class Reply:
@@ -69,8 +70,8 @@ class Reply:
 class Peer:
     """One client connection."""
 
-    def __init__(self, bridge: Bridge) -> None:
-        self.transport = FakeTransport()
+    def __init__(self, bridge: Bridge, host: str = "127.0.0.1") -> None:
+        self.transport = FakeTransport(host)
         self.client = bridge.listener.make_client()
         self.client.connection_made(self.transport)
         self.session_id = 0
