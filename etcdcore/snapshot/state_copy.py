@@ -1,6 +1,6 @@
 """The stream of one view of the state, in a file from which several receivers read, each at its own pace.
 
-view -> pages, read in a thread that rests as long as it works -> blocks at the end of the file -> readers
+view -> pages, read in a thread that rests twice as long as it works -> blocks at the end of the file -> readers
 
 The file stands between the store and the receivers: so a slow one keeps no view open (the engine's file would grow by
 all that is written meanwhile), and a broken transfer goes on where it was.
@@ -27,6 +27,8 @@ PAGE_RECORDS: Final = 128
 PAGE_BYTES_MAX: Final = 256 * 1024
 PAUSE_S_MIN: Final = 0.0005
 """Between two pages, each of which takes half a millisecond or more. See `backup.export`."""
+REST_FACTOR: Final = 2
+"""The copy takes a third of the interpreter. With half of it, a busy leader's clients would wait twice as long."""
 ROOM_BYTES_MIN: Final = 64 << 20
 """A segment of the log."""
 
@@ -86,7 +88,7 @@ class StateCopy:
                     last = await self._wait(loop.run_in_executor(None, self._write_page, table, start))
                     self._tell()
                     start = last + b"\0"
-                    await asyncio.sleep(max(PAUSE_S_MIN, loop.time() - began_s))
+                    await asyncio.sleep(max(PAUSE_S_MIN, REST_FACTOR * (loop.time() - began_s)))
             self._is_complete = not self._failure
         except (EngineError, OSError) as error:
             self._failure = str(error)
@@ -98,13 +100,18 @@ class StateCopy:
             self._tell()
 
     async def read(self, offset: int, bytes_max: int) -> bytes:
-        """From there on; nothing at the end. Raises SnapshotBroken."""
-        while offset >= self._size:
+        """From there on; nothing at the end. Raises SnapshotBroken.
+
+        Only the last piece is short: to send each page by itself cost both members more than to copy it.
+        """
+        while offset + bytes_max > self._size:
             if self._failure:
                 raise SnapshotBroken(f"the state could not be copied: {self._failure}")
             if self._is_complete:
-                return b""
+                break
             await self._grown.wait()
+        if offset >= self._size:
+            return b""
         length = min(bytes_max, self._size - offset)
         loop = asyncio.get_running_loop()
         try:

@@ -1,9 +1,12 @@
 """A member that was away for many writes catches up while the others serve: what do their clients see of it?
 
-python -m integration.bench.absence [--writes N] [--steady N] [--seconds S]
+python -m integration.bench.absence [--writes N] [--steady N] [--seconds S] [--yielding]
 
 Run by hand. Exits with 1 if their p99 more than doubles. The log of the others no longer has what the member lacks, so
 it gets a snapshot; with few writes it may not come to that, and the last line says so.
+
+All three share this machine, so the others also wait for the processor that the returning member takes. `--yielding`
+gives that one only what they leave, which is nearer to a machine of its own.
 """
 
 from __future__ import annotations
@@ -52,6 +55,8 @@ async def measure(quorum: Quorum, options: argparse.Namespace) -> float:
     row, before = steady.row("while it is away")
     print(f"{HEAD}\n{row}", flush=True)
     wanted = zxid_of(others[0])
+    if options.yielding:
+        away.child.command[:0] = ["chrt", "--idle", "0"]
     began = time.monotonic()
     away.child.spawn()
     await asyncio.to_thread(wait_until, lambda: zxid_of(away) >= wanted, CATCH_UP_TIMEOUT_S, "it has caught up")
@@ -69,6 +74,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--writes", type=int, default=100_000, help="while the member is away")
     parser.add_argument("--steady", type=int, default=50, help="clients of the other members")
     parser.add_argument("--seconds", type=float, default=8.0, help="to measure before it comes back")
+    parser.add_argument("--yielding", action="store_true", help="the returning member runs when no other wants to")
     options = parser.parse_args(arguments)
     print(f"zkbridge: {build_name()}; members: 3\n")
     with tempfile.TemporaryDirectory(prefix="zkbridge-bench-") as name, Quorum(OurMember, Path(name)) as quorum:
