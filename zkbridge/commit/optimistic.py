@@ -51,8 +51,8 @@ GUARDS_OF_QUESTION_MAX: Final = 7
 DOUBTED_MAX: Final = 10_000
 """Keys whose revision was in a refused plan; past this many all are trusted again, which costs a round trip each."""
 _SEQUENCE_DIGITS: Final = 10
-_CREATES: Final = frozenset({opcodes.CREATE, opcodes.CREATE2, opcodes.CREATE_CONTAINER, opcodes.CREATE_TTL})
-"""Their plans put the new znode first."""
+CREATES: Final = frozenset({opcodes.CREATE, opcodes.CREATE2, opcodes.CREATE_CONTAINER, opcodes.CREATE_TTL})
+"""Their requests begin with the path, and their plans put the new znode first."""
 
 
 @final
@@ -341,7 +341,7 @@ class OptimisticCommitter(Committer):
             if key.startswith(keyspace.znode_prefix):
                 # A znode goes only without children; without a children key of its own, it must not have got one.
                 guards.setdefault(keyspace.children_prefix + key[prefix_end:], UNCHANGED)
-        if plan.opcode in _CREATES:
+        if plan.opcode in CREATES:
             # Nobody makes or deletes a znode without a word in its parent's children key, which is guarded.
             del guards[plan.puts[0][0]]
         return guards

@@ -55,8 +55,8 @@ class Pending:
 
     `credentials`: the ids that the connection had when the request came. `code` and `body` count for REFUSED (the code
     is 0 for a refused multi, whose body carries the codes); `is_ready` for IN_FLIGHT, REFUSED and BARRIER;
-    `is_held`: a write that took effect waits for `release`; `awaited_key` for UNPLANNED: the key that another write had
-    in flight when this one was planned last. `is_awaited`: a plan in flight has it planned again once that is decided.
+    `is_held`: a write that took effect waits for `release`; `awaited_key` for UNPLANNED: a key that it needs, and
+    that another write may have in flight. `is_awaited`: a plan in flight has it planned again once that is decided.
     """
 
     __slots__ = (

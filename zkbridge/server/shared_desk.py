@@ -16,7 +16,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, final
 
-from zkbridge.commit.optimistic import OptimisticCommitter
+from zkbridge.commit.optimistic import CREATES, OptimisticCommitter
+from zkbridge.jute.wire import read_int
 from zkbridge.plan.plan import FailedMulti, Plan, encode_answer
 from zkbridge.server.client_writes import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, be_submitted
 from zkbridge.server.connection import Connection
@@ -25,6 +26,9 @@ from zkbridge.server.session_closer import SessionCloser
 from zkbridge.server.write_desk import WriteDesk
 from zkbridge.server.write_requests import WriteRequests
 from zkbridge.sessions.table import SessionTable
+
+_PATH: Final = 12
+"""Where a create's path begins: behind xid, opcode and the path's length."""
 
 
 @final
@@ -79,13 +83,15 @@ class SharedDesk(WriteDesk):
 
     def _send(self, owner: PipelineOwner, client: Connection, pending: Pending, is_head: bool) -> bool:
         """False if it has to wait. The head is then woken when it may be tried again."""
+        context = client.context
+        assert context is not None
+        if not pending.awaited_key and pending.opcode in CREATES:
+            pending.await_key(context.keyspace.children_prefix + _parent_of_create(pending.frame))
         obstacle = self._committer.obstacle_at(pending.awaited_key)
         if obstacle is not None:
             if is_head and pending.begin_wait():
                 self._committer.wait_behind(obstacle, obstacle.plan, ClientWaiter(owner, client, pending))
             return False
-        context = client.context
-        assert context is not None
         context.credentials = pending.credentials
         outcome = self._writes.plan(pending.opcode, pending.frame, context, pending.received_ms)
         if isinstance(outcome, Plan) and (outcome.puts or outcome.deletes):
@@ -120,3 +126,12 @@ class SharedDesk(WriteDesk):
     def take_waiting(self) -> list[Connection]:
         waiting, self._waiting = self._waiting, []
         return waiting
+
+
+def _parent_of_create(frame: bytes) -> bytes:
+    """Creates mostly wait for a sibling, and this tells so without a plan. For a malformed request it may be any path:
+    that one waits in vain, and is refused by its planner."""
+    if len(frame) < _PATH:
+        return b"/"
+    path = frame[_PATH : _PATH + read_int(frame, _PATH - 4)]
+    return path.rpartition(b"/")[0] or b"/"
