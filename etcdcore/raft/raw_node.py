@@ -164,7 +164,10 @@ class Status:
 
 @final
 class RawNode:
-    """One member's Raft, without clock, disk or network."""
+    """One member's Raft, without clock, disk or network.
+
+    It has more than thirty methods since it is the room's only door: most hand one call or one fact through.
+    """
 
     __slots__ = ("_hard_state", "_machine", "_soft_state")
 

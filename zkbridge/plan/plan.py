@@ -131,7 +131,7 @@ class _Nobody(PendingWrite):
 NOBODY: Final[PendingWrite] = _Nobody()
 _NO_GUARDS: Final[list[tuple[bytes, int]]] = []
 NO_DELETES: Final[list[bytes]] = []
-"""Of plans that only put: one list for all, which nobody changes."""
+"""Plans that only put share this list, and nobody changes it."""
 
 
 @final

@@ -19,7 +19,7 @@ REALM: Final = "zk-sasl-md5"
 """ZooKeeper's clients take it for the server's name as well, wherever the server is."""
 
 TOKEN_BYTES_MAX: Final = 4096
-"""Of a client's token, as the RFC has it."""
+"""The RFC allows a client's token no more."""
 
 _SEPARATORS: Final = re.compile(rb"[,\s]*")
 _DIRECTIVE: Final = re.compile(rb'([^=,\s"]+)\s*=\s*(?:"((?:[^"\\]++|\\.)*+)"|([^",\s]+))(?=[,\s]|\Z)', re.DOTALL)

@@ -25,7 +25,7 @@ _log = structlog.get_logger()
 NONCE_BYTES: Final = 30
 _BODY: Final = 8
 _ZXID: Final = 0
-"""Of answers that are made out of order."""
+"""Answers that are made out of order carry this."""
 
 
 @final

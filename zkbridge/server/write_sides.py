@@ -57,7 +57,7 @@ class WriteSide(ABC):
     link: WriterLink | None = None
     forwarded: ForwardedWrites | None = None
     member_id: int = 0
-    """Of the member beside which this bridge asks others, if there are any."""
+    """Names the member beside which this bridge is, if there are others."""
 
     @abstractmethod
     def desk(self, writes: WriteRequests, closer: SessionCloser) -> WriteDesk:
