@@ -16,7 +16,8 @@ a view without plans in flight waits for an empty transaction: a writer that is 
 nothing.
 
 The overlay does not show what an etcd client writes to the tree's keys. So an empty transaction follows such a write,
-and nothing is planned until that is decided: by then the replica shows the write.
+and nothing is planned until that is decided: by then the replica shows the write. If the store drops that transaction,
+the fence is given up, and the next take-over follows the write in its place.
 
 Invariants:
 1. `in_flight` holds the submitted, undecided plans, oldest first; sequences in it rise by one.
@@ -45,15 +46,16 @@ class TakeOver(WriteToken):
 
 @final
 class OrderedCommitter(Committer):
-    """Owner of the order of writes. `is_deposed`: somebody else has moved the fence; nothing can be submitted until it
+    """Owner of the order of writes. `is_deposed`: the fence was moved or given up; nothing can be submitted until it
     is taken over again."""
 
     __slots__ = (
         "_backend",
+        "_behind_foreign",
         "_ensemble",
         "_fence",
         "_in_flight",
-        "_is_foreign_behind_fence",
+        "_is_foreign_last",
         "_is_tainted",
         "_overlay",
         "_refused",
@@ -75,8 +77,10 @@ class OrderedCommitter(Committer):
         self._in_flight: deque[Plan] = deque()
         self._refused: list[Plan] = []
         self._is_tainted = False
-        self._is_foreign_behind_fence = False
-        """Whether a foreign write follows the take-over that is on its way."""
+        self._is_foreign_last = False
+        """Whether a foreign write is on its way that nothing of ours follows yet."""
+        self._behind_foreign: Plan | None = None
+        """The empty plan that follows foreign writes. There is one at a time, and it is the newest in flight."""
         self.is_deposed = False
 
     # Becoming the writer
@@ -84,7 +88,7 @@ class OrderedCommitter(Committer):
     def take_over(self, fence_value: bytes) -> None:
         """Puts the fence key; `fence_taken` follows when the store has applied it. The value names this take-over."""
         self.fence_value = fence_value
-        self._is_foreign_behind_fence = False
+        self._is_foreign_last = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
 
     def fence_taken(self, token: WriteToken, revision: int) -> bool:
@@ -93,8 +97,7 @@ class OrderedCommitter(Committer):
             return False
         self._fence = Fence(self.fence_key, revision, self.fence_value)
         self.is_deposed = False
-        if self._is_foreign_behind_fence:
-            self.foreign_write_ordered()
+        self._follow_foreign()
         return True
 
     def lose_fence(self) -> None:
@@ -117,11 +120,15 @@ class OrderedCommitter(Committer):
         self._send(fence, plan, write)
 
     def foreign_write_ordered(self) -> None:
-        if self._fence is None:
-            self._is_foreign_behind_fence = True
-        else:
+        self._is_foreign_last = True
+        self._follow_foreign()
+
+    def _follow_foreign(self) -> None:
+        if self._is_foreign_last and self._fence is not None and self._behind_foreign is None:
+            self._is_foreign_last = False
             self._is_tainted = True
-            self._send(self._fence, _empty_plan(), NOBODY)
+            self._behind_foreign = _empty_plan()
+            self._send(self._fence, self._behind_foreign, NOBODY)
 
     def _send(self, fence: Fence, plan: Plan, write: PendingWrite) -> None:
         self.last_sequence += 1
@@ -192,6 +199,9 @@ class OrderedCommitter(Committer):
 
     def plan_dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         self._in_flight.remove(plan)
+        if plan is self._behind_foreign:
+            self._fence = None
+            self.is_deposed = True
         self._is_tainted = True
         refused = [] if self._in_flight else self._forget_failed()
         plan.write.dropped(plan, reason, is_decided)
@@ -210,6 +220,8 @@ class OrderedCommitter(Committer):
             refused.write.refused(refused)
             for follower in refused.followers or ():
                 follower.refused(refused)
+        self._behind_foreign = None
+        self._follow_foreign()
         return plans
 
 

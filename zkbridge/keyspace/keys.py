@@ -14,6 +14,8 @@ KIND_SESSION: Final = 0x73
 _KIND_BRIDGE: Final = 0x62
 _SLASH: Final = 0x2F
 _OPEN_END: Final = b"\0"
+_PLANNED_ON: Final = ((b"c/", b"c0"), (b"n/", b"n0"), (b"s0", b"sg"))
+"""These intervals behind the prefix hold the keys of children, znodes and sessions."""
 _HEX: Final = b"0123456789abcdef"
 
 
@@ -56,10 +58,15 @@ class Keyspace:
         return kind != _KIND_BRIDGE and key != self.format_key and key != self.fence_key
 
     def overlaps(self, key: bytes, range_end: bytes) -> bool:
-        """Whether a key or an interval, given as in etcd's requests, may hold a key of the tree."""
+        """Whether a key or an interval, given as in etcd's requests, may hold a key that plans rely on."""
         if not range_end:
-            return key.startswith(self.prefix) and not self.is_foreign(key)
-        return key <= self.fence_key and (range_end == _OPEN_END or range_end > self.prefix)  # The fence sorts last.
+            if not key.startswith(self.prefix) or self.is_foreign(key):
+                return False
+            range_end = key + b"\0"
+        return any(
+            key < self.prefix + end and (range_end == _OPEN_END or range_end > self.prefix + start)
+            for start, end in _PLANNED_ON
+        )
 
 
 def session_id_of(digits: bytes) -> int:

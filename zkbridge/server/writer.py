@@ -177,7 +177,7 @@ class FencedRole(WriterRole):
             self._take_back()
 
     def _take_back(self) -> None:
-        _log.warning("fence_moved", reason="an etcd client wrote or deleted the writer's fence key")
+        _log.warning("fence_moved", reason="an etcd client wrote the fence key, or wrote to the tree of a full store")
         self._end_duties()
         self.take_over()
 
@@ -189,7 +189,9 @@ class FencedRole(WriterRole):
                 duty.writes_resumed()
 
     def store_progressed(self) -> None:
-        """The store may have dropped a take-over since too many commands waited. Nobody else tells when that ends."""
+        """The store may have dropped a take-over, or cost the committer its fence, since too many commands waited.
+        Nobody else tells when that ends."""
+        self.look_at_fence()
         if self._take_over_count:
             self.take_over()
 

@@ -11,7 +11,7 @@ from typing import Final
 import pytest
 
 from etcdcore import Command, DeleteRange, LeaseRevoke, Txn
-from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario
+from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario, RoamingClient
 from tests.simulation.system.client import SimClient
 from tests.simulation.system.history import OK, Kind
 from tests.simulation.system.run import quiet
@@ -95,3 +95,21 @@ def test_writes_to_a_znode_that_an_etcd_client_removes_succeed_or_find_no_node(m
     with quiet():
         scenario.run()
     assert {write.code for write in scenario.history.operations if write.kind is Kind.SET} == {OK, NO_NODE}
+
+
+class HeldUp(BridgedScenario):
+    """All faults and checkers, and foreign writes that hold up the writer though they change nothing."""
+
+    def _ask(self, client: RoamingClient) -> None:
+        machine = self._some()
+        if self._is_loading and machine is not None and self.world.rng.random() < 0.1:
+            machine.member().submit(DeleteRange(KEYSPACE.znode_key("/nothing")), None)
+        super()._ask(client)
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_writes_that_wait_for_foreign_ones_keep_their_promises_under_faults(seed: int) -> None:
+    scenario = HeldUp(seed)
+    with quiet():
+        scenario.run()
+    assert scenario.write_count > 0

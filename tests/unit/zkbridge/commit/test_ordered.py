@@ -180,8 +180,9 @@ def test_nothing_is_planned_until_the_last_foreign_write_is_applied() -> None:
     writer = Writer()
     writer.take_over()
     writer.submit()
-    writer.committer.foreign_write_ordered()
-    writer.committer.foreign_write_ordered()
+    for _ in range(100):
+        writer.committer.foreign_write_ordered()
+    assert writer.committer.in_flight_count == 2, "a flood of them does not become a flood of ours"
     could = [writer.committer.can_submit]
     while writer.backend.apply_one():
         could.append(writer.committer.can_submit)

@@ -22,5 +22,5 @@ def test_an_interval_overlaps_the_tree_if_it_may_hold_one_of_its_keys() -> None:
     keyspace = Keyspace(b"/t/")
     for inside in ((b"/t/n/a", b""), (b"/t/", b"/t0"), (b"\0", b"\0"), (b"/a", b"/z"), (b"/t/n/a", b"/t/n/b")):
         assert keyspace.overlaps(*inside), inside
-    for outside in ((b"/u/n/a", b""), (b"/t/notes", b""), (b"/a", b"/t/"), (b"/t0", b"\0"), (b"/u", b"/v")):
+    for outside in ((b"/u/n/a", b""), (b"/t/notes", b""), (b"/a", b"/t/"), (b"/t0", b"\0"), (b"/t/e/", b"/t/e0")):
         assert not keyspace.overlaps(*outside), outside

@@ -10,6 +10,7 @@ from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.backend.interface import StoreEvent
 from zkbridge.commit.ordered import TakeOver
 from zkbridge.config import Config
+from zkbridge.errors import NO_NODE
 from zkbridge.keyspace.changes import ReplicaLoader
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import encode_children, encode_znode
@@ -119,3 +120,20 @@ def test_a_take_over_that_a_busy_store_dropped_is_tried_again_when_it_has_got_on
         assert bridge.committer.can_submit
 
     asyncio.run(main())
+
+
+def test_writes_wait_for_a_foreign_one_also_if_the_store_drops_the_empty_transaction_behind_it(tmp_path: Path) -> None:
+    async def script(world: World) -> None:
+        feed, backend, peer = world.bridge.feed, world.backend, world.open_session()
+        created = peer.create("/a")
+        backend.apply_all()
+        feed.foreign_write_ordered([(KEYSPACE.znode_key("/a"), b"")])
+        backend.drop_newest()
+        feed.write_dropped(backend.tokens[-1], "etcdserver: too many requests", True)
+        late = peer.set_data("/a")
+        backend.delete(KEYSPACE.znode_key("/a"))
+        feed.batch_applied()
+        backend.apply_all()
+        assert peer.codes() == [(created, 0), (late, NO_NODE)]
+
+    run_world(script, tmp_path)
