@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from integration.peers.servers import RealZooKeeper, ZooKeeperServer, target_class
+from integration.peers.servers import RealZooKeeper, ZooKeeperServer
+from integration.peers.target import target_class
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

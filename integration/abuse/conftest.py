@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from integration.peers.servers import RealZooKeeper, ZooKeeperServer, target_class
+from integration.peers.servers import RealZooKeeper, ZooKeeperServer
+from integration.peers.target import target_class
 
 SESSIONLESS_TIMEOUT_MS = 3000
 SETTINGS = {"tickTime": "500", "nio.sessionlessCnxnTimeout": str(SESSIONLESS_TIMEOUT_MS), "maxSessionTimeout": "60000"}

@@ -20,7 +20,8 @@ from integration.abuse.probe import watch_over
 from integration.conformance import wire
 from integration.peers.process import ChildProcess, wait_until
 from integration.peers.requirements import refuse
-from integration.peers.servers import ZooKeeperServer, target_class
+from integration.peers.servers import ZooKeeperServer
+from integration.peers.target import target_class
 
 SILENT_COUNT = 10_000
 DESCRIPTORS_SPARE = 300

@@ -16,7 +16,8 @@ from kazoo.recipe.cache import TreeCache
 from kazoo.retry import KazooRetry
 
 from integration.peers.process import wait_until
-from integration.peers.servers import ZooKeeperServer, target_class
+from integration.peers.servers import ZooKeeperServer
+from integration.peers.target import target_class
 
 pytestmark = pytest.mark.timeout(300)
 WAIT_S = 60.0

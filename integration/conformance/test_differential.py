@@ -15,7 +15,8 @@ import pytest
 from integration.conformance.player import Entry, Player
 from integration.conformance.script import SUPER_DIGEST, ScriptMaker, Step
 from integration.peers.quorum import OurMember, Quorum, RealMember
-from integration.peers.servers import RealZooKeeper, ZooKeeperServer, target_class
+from integration.peers.servers import RealZooKeeper, ZooKeeperServer
+from integration.peers.target import target_class
 
 OPERATIONS = 50_000
 OPERATIONS_PER_SCRIPT = 500

@@ -14,7 +14,8 @@ from kazoo.exceptions import NoNodeError
 
 from integration.peers.kafka import KafkaBroker, KafkaCommands
 from integration.peers.process import wait_until
-from integration.peers.servers import ZooKeeperServer, target_class
+from integration.peers.servers import ZooKeeperServer
+from integration.peers.target import target_class
 
 CHROOT = "/kafka"
 SESSION_TIMEOUT_S = 12.0

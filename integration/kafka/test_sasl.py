@@ -9,7 +9,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 
 from integration.peers.kafka import KafkaBroker
-from integration.peers.servers import target_class
+from integration.peers.target import target_class
 
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 

@@ -14,7 +14,8 @@ from pathlib import Path
 
 from integration.peers.process import free_port
 from integration.peers.quorum import OurMember, Quorum, RealMember
-from integration.peers.servers import ZooKeeperServer, target_class
+from integration.peers.servers import ZooKeeperServer
+from integration.peers.target import target_class
 from integration.peers.tls import Stores
 
 SASL_PROVIDER = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"

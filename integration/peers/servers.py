@@ -8,8 +8,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import ClassVar
 
-import pytest
-
 from integration.peers import maven
 from integration.peers.build import our_python
 from integration.peers.process import ChildProcess, ServerUnderTest, ask_four_letters, free_port, wait_until
@@ -125,18 +123,3 @@ class Bridge(ZooKeeperServer):
         command += ["--client-addr", self.address, "--config", str(config)]
         level = os.environ.get("ZKBRIDGE_TEST_LOG_LEVEL", "info")
         return ChildProcess([*command, "--log-level", level], self.folder / "server.log")
-
-
-def target_class() -> type[ZooKeeperServer]:
-    """The server that the suites run on: ours, with ZKBRIDGE_TEST_TARGET=external ours on a cluster of etcd, with
-    zookeeper the real one."""
-    target = os.environ.get("ZKBRIDGE_TEST_TARGET", "bridge")
-    if target == "zookeeper":
-        return RealZooKeeper
-    if target == "external":
-        from integration.peers.external import ExternalBridge
-
-        return ExternalBridge
-    if target != "bridge":
-        pytest.fail(f"ZKBRIDGE_TEST_TARGET is {target!r}, expected bridge, external or zookeeper", pytrace=False)
-    return Bridge

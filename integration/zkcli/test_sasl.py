@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from integration.peers.servers import ZooKeeperServer, target_class
+from integration.peers.servers import ZooKeeperServer
+from integration.peers.target import target_class
 from integration.zkcli.transcript import ZkCli
 
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
