@@ -58,6 +58,7 @@ class Scenario:
         self._conversations: Final = Conversations(seed, self.network)
         self._is_loading = False
         self._client_count = 0
+        self._injected_count = 0
         self.world.in_flight = self._in_flight
         rng = self.world.rng
         self._faults_wanted: Final = rng.randint(2, 6) if faults_wanted is None else faults_wanted
@@ -123,6 +124,8 @@ class Scenario:
             begins_s = LOAD_S * (number + world.rng.random()) / self._faults_wanted
             world.after(begins_s, self._inject)
         world.run_for(LOAD_S)
+        # The last fault may still wait for a request to hit, and must not come while the run is judged.
+        world.run_until(lambda: self._injected_count == self._faults_wanted, LOAD_S, "all faults have begun")
         self._is_loading = False
 
     def _settle(self) -> None:
@@ -229,6 +232,7 @@ class Scenario:
         if patience and not self._in_flight():
             self.world.after(INJECTION_STEP_S, lambda: self._inject(patience - 1))
         else:
+            self._injected_count += 1
             self.world.rng.choice(self._faults)()
 
     def _in_flight(self) -> int:
