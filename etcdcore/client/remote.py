@@ -60,11 +60,13 @@ def connect(
 class _RemoteStream(Stream):
     def __init__(self, call: Any) -> None:
         self._call: Final = call
+        self._sending: Final = asyncio.Lock()
         self._ending: asyncio.Future[tuple[Any]] | None = None
 
     async def send(self, message: bytes) -> None:
         try:
-            await self._call.write(message)
+            async with self._sending:  # grpcio fails a write that begins before the last one has ended.
+                await self._call.write(message)
         except grpc.aio.AioRpcError as error:
             raise _error_of(error) from error
         except (asyncio.InvalidStateError, grpc.aio.UsageError) as error:

@@ -138,6 +138,15 @@ def test_progress_on_request_comes_when_all_is_seen(play: Play) -> None:
     play(story)
 
 
+def test_many_tasks_may_ask_one_watch_for_progress_at_once(play: Play) -> None:
+    async def story(client: Client) -> None:
+        async with client.watch(_room()) as watch:
+            await asyncio.gather(*[watch.request_progress() for _ in range(50)])
+            assert not (await anext(watch)).events
+
+    play(story)
+
+
 def test_a_lease_takes_its_keys_along_and_is_kept_while_somebody_keeps_it(play: Play) -> None:
     async def story(client: Client) -> None:
         key = _room() + "k"

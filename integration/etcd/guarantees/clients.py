@@ -196,6 +196,7 @@ class Watcher:
         self._watches = [_Watch(template) for template in templates]
         self._progress_s = progress_s
         self._fragments = fragments
+        self._sending = asyncio.Lock()
         self.records: list[WatchRecord] = []
 
     @property
@@ -222,7 +223,7 @@ class Watcher:
         ended: set[int] = set()
         for watch in self._watches:
             watch.record = None
-            await call.write(self._creation(by_id, watch))
+            await self._send(call, self._creation(by_id, watch))
         asking = asyncio.gather(self._ask_for_progress(call))
         try:
             while (response := await call.read()) is not grpc.aio.EOF:
@@ -243,13 +244,18 @@ class Watcher:
                     ended.add(response.watch_id)
                     # Until the client cancels it too, etcd keeps the id for taken, and progress waits for this watch.
                     cancellation = rpc_pb2.WatchCancelRequest(watch_id=response.watch_id)
-                    await call.write(rpc_pb2.WatchRequest(cancel_request=cancellation))
-                    await call.write(self._creation(by_id, watch))
+                    await self._send(call, rpc_pb2.WatchRequest(cancel_request=cancellation))
+                    await self._send(call, self._creation(by_id, watch))
                 else:
                     watch.take(response)
         finally:
             asking.cancel()
             await asyncio.gather(asking, return_exceptions=True)
+
+    async def _send(self, call: Any, request: rpc_pb2.WatchRequest) -> None:
+        """grpcio fails a write that begins before the last one has ended."""
+        async with self._sending:
+            await call.write(request)
 
     def _creation(self, by_id: dict[int, _Watch], watch: _Watch) -> rpc_pb2.WatchRequest:
         template = watch.template
@@ -277,7 +283,7 @@ class Watcher:
         while True:
             await asyncio.sleep(self._progress_s)
             try:
-                await call.write(request)
+                await self._send(call, request)
             except (grpc.aio.AioRpcError, asyncio.InvalidStateError, grpc.aio.UsageError):
                 return
 
