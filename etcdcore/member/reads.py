@@ -3,7 +3,8 @@
 asked -> `propose` -> in a round -> `take_states` -> waiting for an index -> `answer`
 
 Raft's answer to a round can be lost, and with it its leader: the barriers are asked for again then. An index that is
-known later than it was asked for does no harm. Only time ends a barrier without an answer, or the end of the member.
+known later than it was asked for does no harm, so an answer serves every barrier that came before its round, however
+late it is. Only time ends a barrier without an answer, or the end of the member.
 
 Invariant: a barrier is answered exactly once.
 """
@@ -29,11 +30,12 @@ _CONTEXT: Final = Struct(">QQ")
 
 @final
 class _Group:
-    """Barriers that were asked for together."""
+    """Barriers that were asked for together. The answer to `first_round`, or to any later one, serves them."""
 
-    __slots__ = ("proposals", "since_tick")
+    __slots__ = ("first_round", "proposals", "since_tick")
 
-    def __init__(self, proposals: list[Proposal], since_tick: int) -> None:
+    def __init__(self, proposals: list[Proposal], since_tick: int, first_round: int) -> None:
+        self.first_round: Final = first_round
         self.proposals: Final = proposals
         self.since_tick: Final = since_tick
 
@@ -46,9 +48,9 @@ class ReadBarriers:
         "_counts",
         "_gathering",
         "_groups",
+        "_is_round_due",
+        "_last_round",
         "_nonce",
-        "_number",
-        "_rounds",
         "_tick",
         "_ticks_max",
         "_waiting",
@@ -64,11 +66,11 @@ class ReadBarriers:
         self._tick = 0
         self.asked: list[Proposal] = []
         self._gathering: Final = Gathering()
-        self._groups: list[_Group] = []
-        """Not in a round yet, or not any more."""
-        self._number = 0
-        self._rounds: Final[dict[bytes, list[_Group]]] = {}
-        self._waiting: Final[deque[tuple[LogIndex, list[_Group]]]] = deque()
+        self._groups: Final[deque[_Group]] = deque()
+        """Those without an index yet, the oldest first."""
+        self._last_round = 0
+        self._is_round_due = False
+        self._waiting: Final[deque[tuple[LogIndex, _Group]]] = deque()
 
     @property
     def is_waiting(self) -> bool:
@@ -83,61 +85,56 @@ class ReadBarriers:
         """Asks for the index, if there is a leader to be asked."""
         if self.asked:
             self._gathering.sent(len(self.asked))
-            self._groups.append(_Group(self.asked, self._tick))
+            self._groups.append(_Group(self.asked, self._tick, self._last_round + 1))
             self.asked = []
-        if not self._groups or raft.leader_id == NO_MEMBER:
-            return
-        self._number += 1
-        context = _CONTEXT.pack(self._nonce, self._number)
-        self._rounds[context] = self._groups
-        self._groups = []
-        raft.read_index(context)
+            self._is_round_due = True
+        if self._is_round_due and self._groups and raft.leader_id != NO_MEMBER:
+            self._is_round_due = False
+            self._last_round += 1
+            raft.read_index(_CONTEXT.pack(self._nonce, self._last_round))
 
     def tick(self, raft: RawNode) -> None:
         """Ends what has waited too long, and asks again for what may be lost."""
-        if not self._groups and not self._rounds:
+        groups = self._groups
+        if not groups:
             return
         self._tick += 1
         if self._tick % RETRY_TICKS:
             return
+        while groups and self._tick - groups[0].since_tick >= self._ticks_max:
+            self._drop(groups.popleft().proposals, RequestTimedOut())
         self.ask_again()
-        late = [group for group in self._groups if self._tick - group.since_tick >= self._ticks_max]
-        if late:
-            self._groups = [group for group in self._groups if self._tick - group.since_tick < self._ticks_max]
-            self._drop(late, RequestTimedOut())
         self.propose(raft)
 
     def ask_again(self) -> None:
-        """The next proposal is for the rounds of before as well: who was asked then may lead no more."""
-        if self._rounds:
-            groups = [group for round_groups in self._rounds.values() for group in round_groups]
-            self._rounds.clear()
-            self._groups = groups + self._groups
+        """The next proposal begins a round though no barrier is new: who was asked before may lead no more."""
+        self._is_round_due = True
 
     def take_states(self, states: list[ReadState]) -> None:
+        groups = self._groups
         for state in states:
-            groups = self._rounds.pop(state.context, None)
-            if groups is not None:
-                self._waiting.append((state.index, groups))
+            if len(state.context) != _CONTEXT.size:
+                continue
+            nonce, answered_round = _CONTEXT.unpack(state.context)
+            while nonce == self._nonce and groups and groups[0].first_round <= answered_round:
+                self._waiting.append((state.index, groups.popleft()))
 
     def answer(self, applied: LogIndex, revision: int) -> None:
         waiting = self._waiting
         while waiting and waiting[0][0] <= applied:
-            for group in waiting.popleft()[1]:
-                for proposal in group.proposals:
-                    proposal.applied(revision)
+            for proposal in waiting.popleft()[1].proposals:
+                proposal.applied(revision)
 
     def drop_all(self, error: CoreError) -> None:
         """In the order in which they were asked."""
-        groups = [group for _, waiting in self._waiting for group in waiting]
+        groups = [group for _, group in self._waiting] + list(self._groups)
+        proposals = [proposal for group in groups for proposal in group.proposals] + self.asked
         self._waiting.clear()
-        self.ask_again()
-        groups += [*self._groups, _Group(self.asked, self._tick)]
-        self._groups, self.asked = [], []
-        self._drop(groups, error)
+        self._groups.clear()
+        self.asked = []
+        self._drop(proposals, error)
 
-    def _drop(self, groups: list[_Group], error: CoreError) -> None:
-        for group in groups:
-            self._counts.read_indexes_failed += len(group.proposals)
-            for proposal in group.proposals:
-                proposal.dropped(error, True)
+    def _drop(self, proposals: list[Proposal], error: CoreError) -> None:
+        self._counts.read_indexes_failed += len(proposals)
+        for proposal in proposals:
+            proposal.dropped(error, True)

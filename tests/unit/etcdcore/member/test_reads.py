@@ -66,7 +66,7 @@ def test_without_a_leader_they_wait_for_one_until_their_time_is_over() -> None:
     assert (note.answers, later.answers) == ([RequestTimedOut()], [ServerStopped()])
 
 
-def test_a_lost_round_is_asked_for_again_and_its_late_answer_ignored() -> None:
+def test_a_lost_round_is_asked_for_again() -> None:
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
     note = Note()
     barriers.asked.append(note)
@@ -75,12 +75,25 @@ def test_a_lost_round_is_asked_for_again_and_its_late_answer_ignored() -> None:
     for _ in range(RETRY_TICKS):
         barriers.tick(raft)
     (found,) = raft.ready().read_states
-    barriers.take_states([lost])
+    for states in ([found], [lost, found]):
+        barriers.take_states(states)
+        barriers.answer(LogIndex(9), 9)
+        assert note.answers == [9]
+
+
+def test_an_answer_that_is_slower_than_the_retry_serves_those_who_came_before_its_round() -> None:
+    """Else no read ends on a link with a long round trip."""
+    barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
+    before, after = Note(), Note()
+    barriers.asked.append(before)
+    barriers.propose(raft)
+    slow = raft.ready().read_states
+    barriers.asked.append(after)
+    for _ in range(3 * RETRY_TICKS):
+        barriers.tick(raft)
+    barriers.take_states(slow)
     barriers.answer(LogIndex(9), 9)
-    assert note.answers == []
-    barriers.take_states([found, found])
-    barriers.answer(LogIndex(9), 9)
-    assert note.answers == [9]
+    assert (before.answers, after.answers) == ([9], [])
 
 
 def test_an_answer_to_the_process_before_is_no_answer_to_this_one() -> None:
