@@ -29,11 +29,10 @@ Invariants:
 from collections import deque
 from typing import Final, final
 
-from zkbridge import opcodes
 from zkbridge.backend.interface import REFUSED_FENCE, REFUSED_SESSION, Fence, FencedBackend, WriteToken
 from zkbridge.commit.committer import Committer
 from zkbridge.commit.decisions import NOBODYS, encode_plan_note
-from zkbridge.plan.plan import NOBODY, PendingWrite, Plan
+from zkbridge.plan.plan import NOBODY, PendingWrite, Plan, empty_plan
 from zkbridge.tree.overlay import Overlay
 
 
@@ -127,7 +126,7 @@ class OrderedCommitter(Committer):
         if self._is_foreign_last and self._fence is not None and self._behind_foreign is None:
             self._is_foreign_last = False
             self._is_tainted = True
-            self._behind_foreign = _empty_plan()
+            self._behind_foreign = empty_plan()
             self._send(self._fence, self._behind_foreign, NOBODY)
 
     def _send(self, fence: Fence, plan: Plan, write: PendingWrite) -> None:
@@ -155,7 +154,7 @@ class OrderedCommitter(Committer):
         if not self._in_flight:
             if self._ensemble is None or self._ensemble.is_alone:
                 return True
-            self.submit(_empty_plan(), NOBODY)
+            self.submit(empty_plan(), NOBODY)
         self.follow(write)
         return False
 
@@ -223,10 +222,6 @@ class OrderedCommitter(Committer):
         self._behind_foreign = None
         self._follow_foreign()
         return plans
-
-
-def _empty_plan() -> Plan:
-    return Plan(opcodes.CHECK, 0, None, [], [], [], [])
 
 
 def _plan_again(refused: list[Plan]) -> None:

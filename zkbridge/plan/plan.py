@@ -254,3 +254,8 @@ def _encode_results(plan: Plan) -> bytes:
             parts.append(stat_of(change))
     parts.append(_RESULTS_END)
     return b"".join(parts)
+
+
+def empty_plan() -> Plan:
+    """A write that changes nothing. It only takes a place in the order of writes."""
+    return Plan(opcodes.CHECK, 0, None, [], [], [], [])

@@ -13,14 +13,22 @@ from __future__ import annotations
 from collections import deque
 from typing import Final, final
 
-from zkbridge import opcodes
 from zkbridge.backend.interface import Backend
 from zkbridge.commit.bridge_messages import AttachSession, NumberedMessage, OpenSession, WriteRequest
 from zkbridge.commit.committer import Committer
 from zkbridge.commit.decisions import Answer, Origin, encode_answer_note, encode_plan_note
 from zkbridge.errors import SESSION_EXPIRED, SESSION_MOVED, SYSTEM_ERROR
 from zkbridge.keyspace.keys import Keyspace
-from zkbridge.plan.plan import STALL, FailedMulti, PendingWrite, Plan, PlanContext, encode_answer, server_context
+from zkbridge.plan.plan import (
+    STALL,
+    FailedMulti,
+    PendingWrite,
+    Plan,
+    PlanContext,
+    empty_plan,
+    encode_answer,
+    server_context,
+)
 from zkbridge.plan.session import plan_attach_session, plan_open_session
 from zkbridge.server.clock import wall_ms
 from zkbridge.server.session_desk import LEASE_SLACK_MS, lease_ttl_s
@@ -193,7 +201,7 @@ class ForwardedWrites(WriterDuty):
             return False
         else:
             answer = outcome if isinstance(outcome, Answer) else Answer(outcome, b"")
-            plan = Plan(opcodes.CHECK, 0, None, [], [], [], [])
+            plan = empty_plan()
             plan.tell(encode_answer_note(origin, answer))
         committer.submit(plan, request)
         return True

@@ -16,6 +16,7 @@ from etcdcore.apply.commands import (
     Range,
     Txn,
 )
+from etcdcore.apply.written_keys import written_intervals
 from etcdcore.auth.records import READ, WRITE, Permission
 from etcdcore.errors import (
     AuthRevisionOld,
@@ -201,3 +202,11 @@ def test_the_same_log_makes_the_same_state() -> None:
         "AlarmResult",
         "NoSpace",
     ]
+
+
+@pytest.mark.parametrize(("key", "intervals"), [(WRITABLE, [(WRITABLE, b"")]), (NEITHER, [])])
+def test_what_a_user_may_not_write_does_not_count_as_written(
+    applier: Applier, key: bytes, intervals: list[tuple[bytes, bytes]]
+) -> None:
+    command = AsUser("u", applier.admin.auth.revision, Put(key, b""))
+    assert written_intervals(command, applier.permissions) == intervals
