@@ -226,6 +226,10 @@ class Backend(ABC):
         """Why the store can't be reached, as far as anybody knows. One that needs nobody else always can: empty."""
         return ""
 
+    def is_catching_up(self) -> bool:
+        """Whether the store is being sent a snapshot. One that has no other members never is."""
+        return False
+
     def is_out_of_room(self) -> bool:
         """Whether writes are held up because one has found no room. A store without a disk always has room."""
         return False

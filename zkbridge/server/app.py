@@ -294,7 +294,7 @@ class Bridge:
                 return True
             except TimeoutError:
                 why_away = self._backend.why_away()
-                found = report_wait(self._backend.is_out_of_room(), why_away)
+                found = report_wait(self._backend.is_out_of_room(), why_away, self._backend.is_catching_up())
                 if found != told:
                     told = found
                     getattr(_log, found.level)(

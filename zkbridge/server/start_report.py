@@ -19,12 +19,14 @@ class WaitReport(NamedTuple):
     cure: str
 
 
-def report_wait(is_out_of_room: bool, why_away: str) -> WaitReport:
+def report_wait(is_out_of_room: bool, why_away: str, is_catching_up: bool = False) -> WaitReport:
     """After some seconds without a write. An error only if one has failed: waiting may end by itself. `why_away`: why a
     store that needs others can't be reached."""
     if why_away:
         return WaitReport("warning", "store_unreachable", why_away, CURE_AWAY)
     if is_out_of_room:
         return WaitReport("error", "store_not_writable", "a write found no room on the disk", CURE_NOT_WRITABLE)
+    if is_catching_up:
+        return WaitReport("info", "store_awaited", "this member was far behind and gets a snapshot", "none is needed")
     reason = "the store has not taken its first write yet; none has failed"
     return WaitReport("warning", "store_awaited", reason, CURE_WAITING)

@@ -127,6 +127,9 @@ class EmbeddedBackend(FencedBackend):
         own = next((url for one in voters if one.member_id == self.member.member_id for url in one.peer_urls), "URL")
         return f"it is one of {count} members, but has no port for the others: start it with --listen-peer-urls {own}"
 
+    def is_catching_up(self) -> bool:
+        return self.member.snapshots.is_receiving
+
     def is_out_of_room(self) -> bool:
         return self.member.is_out_of_room
 

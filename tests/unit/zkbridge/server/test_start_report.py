@@ -20,3 +20,8 @@ def test_a_store_that_cannot_be_reached_is_named_with_its_endpoints() -> None:
     report = report_wait(is_out_of_room=False, why_away="connection refused")
     assert (report.level, report.reason) == ("warning", "connection refused")
     assert "--etcd-endpoints" in report.cure
+
+
+def test_a_member_that_gets_a_snapshot_says_so_and_blames_no_disk() -> None:
+    report = report_wait(is_out_of_room=False, why_away="", is_catching_up=True)
+    assert report.level == "info" and "snapshot" in report.reason and "disk" not in report.cure
