@@ -91,6 +91,10 @@ class LogUnavailable(RaftError):
     """The log does not hold the index that was asked for yet."""
 
 
+class LogLost(RaftError):
+    """This member lacks entries that it has told its leader are on its disk. It must not go on."""
+
+
 class KeyNotProvided(CoreError):
     text: ClassVar[str] = "etcdserver: key is not provided"
     grpc_code: ClassVar[int] = INVALID_ARGUMENT

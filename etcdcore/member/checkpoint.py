@@ -134,7 +134,7 @@ class Checkpoints:
         conf_state = meta.conf_state
         kept = 0 if len(conf_state.voters) + len(conf_state.learners) == 1 else self._config.kept_entries
         log.create_snapshot(meta.index, conf_state)
-        cut = meta.index - kept
+        cut = log.cut_keeping(meta.index, kept, KEPT_BYTES_MAX)
         log.compact(LogIndex(cut if retained is None else min(cut, retained)))
 
     async def wait_idle(self) -> None:
@@ -171,6 +171,8 @@ class Checkpoints:
         return True
 
 
+KEPT_BYTES_MAX: Final = 128 << 20
+"""Of the entries that are kept for members close behind. Their number alone would allow gigabytes."""
 REWRITE_PAUSE_S: Final = 0.01
 """How often a rewrite that waits for a sync looks again."""
 ROOM_BYTES_MIN: Final = 1 << 20

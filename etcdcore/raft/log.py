@@ -11,7 +11,7 @@ from typing import Final, final
 from etcdcore.errors import LogCompacted, LogUnavailable
 from etcdcore.raft.encoding import ENTRY_HEADER_BYTES
 from etcdcore.raft.messages import ENTRY_CONF_CHANGE, NO_INDEX, NO_TERM, Entry, Snapshot
-from etcdcore.raft.storage import Storage, limit_entries
+from etcdcore.raft.storage import Storage, limit_entries, size_of
 from etcdcore.raft.unstable import Unstable
 from etcdcore.types import LogIndex, Term
 
@@ -107,9 +107,7 @@ class RaftLog:
         stable = self.storage.entries(low, stable_high, bytes_max)
         if high <= offset or len(stable) < stable_high - low:
             return stable
-        size = 0
-        for entry in stable:
-            size += ENTRY_HEADER_BYTES + len(entry.data)
+        size = size_of(stable)
         rest = unstable.entries[: high - offset]
         if size + ENTRY_HEADER_BYTES + len(rest[0].data) > bytes_max:
             return stable

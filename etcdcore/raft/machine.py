@@ -14,7 +14,7 @@ Invariants:
 from random import Random
 from typing import Final, final
 
-from etcdcore.errors import ProposalDropped
+from etcdcore.errors import LogLost, ProposalDropped
 from etcdcore.raft.follower import Follower
 from etcdcore.raft.membership import apply_change
 from etcdcore.raft.messages import (
@@ -371,6 +371,7 @@ class Machine(Follower):
         if message.kind == MSG_APPEND:
             self._on_append(message)
         elif message.kind == MSG_HEARTBEAT:
+            self._check_nothing_lost(message.commit)
             self.log.commit_to(message.commit)
             self.leader_commit = message.index
             self.before_persist.append(
@@ -378,6 +379,15 @@ class Machine(Follower):
             )
         else:
             self._on_snapshot(message)
+
+    def _check_nothing_lost(self, acknowledged: LogIndex) -> None:
+        """A heartbeat's commit index is never above what this member has acknowledged. Raises LogLost."""
+        if acknowledged > self.log.last_index():
+            raise LogLost(
+                f"this member has acknowledged the log up to {acknowledged}, but has it up to {self.log.last_index()}: "
+                "its data directory is an older copy, or its disk has lost writes; "
+                "erase the directory and replace the member (docs/members.md)"
+            )
 
     # --- calls of the shell ---
 

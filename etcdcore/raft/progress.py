@@ -6,7 +6,7 @@
 
 Invariants:
 1. match < next; match never goes back in a term.
-2. Only REPLICATE has appends in flight, and no more than the window.
+2. Only REPLICATE has appends in flight, and no more than the window, which counts appends and bytes.
 """
 
 from collections import deque
@@ -21,6 +21,9 @@ SNAPSHOT: Final = 2
 
 STATE_NAMES: Final = ("probe", "replicate", "snapshot")
 
+INFLIGHT_BYTES_MAX: Final = 16 << 20
+"""The append that reaches so many unanswered bytes is the last. It fills 1 Gbit/s at a round trip of 130 ms."""
+
 
 @final
 class Progress:
@@ -28,6 +31,7 @@ class Progress:
 
     __slots__ = (
         "_inflight",
+        "_inflight_bytes",
         "inflight_max",
         "is_learner",
         "is_recently_active",
@@ -48,7 +52,9 @@ class Progress:
         self.is_recently_active = True
         self.is_sending_paused = False
         self.inflight_max: Final = inflight_max
-        self._inflight: deque[LogIndex] = deque()
+        # The last index and the bytes of each append.
+        self._inflight: deque[tuple[int, int]] = deque()
+        self._inflight_bytes = 0
 
     def become_probe(self) -> None:
         """After a snapshot the probe starts behind it."""
@@ -70,18 +76,19 @@ class Progress:
         return self.state == SNAPSHOT or self.is_sending_paused
 
     def is_window_full(self) -> bool:
-        return len(self._inflight) >= self.inflight_max
+        return len(self._inflight) >= self.inflight_max or self._inflight_bytes >= INFLIGHT_BYTES_MAX
 
     def inflight_count(self) -> int:
         return len(self._inflight)
 
-    def sent(self, entry_count: int) -> None:
+    def sent(self, entry_count: int, size_bytes: int) -> None:
         """An append with so many entries from `next` on has left."""
         if self.state == REPLICATE:
             if entry_count > 0:
                 self.next = LogIndex(self.next + entry_count)
-                self._inflight.append(LogIndex(self.next - 1))
-            self.is_sending_paused = len(self._inflight) >= self.inflight_max
+                self._inflight.append((self.next - 1, size_bytes))
+                self._inflight_bytes += size_bytes
+            self.is_sending_paused = self.is_window_full()
         elif entry_count > 0:
             self.is_sending_paused = True
 
@@ -98,8 +105,8 @@ class Progress:
     def free_up_to(self, index: LogIndex) -> None:
         """Answers came for the appends in flight up to the index."""
         inflight = self._inflight
-        while inflight and inflight[0] <= index:
-            inflight.popleft()
+        while inflight and inflight[0][0] <= index:
+            self._inflight_bytes -= inflight.popleft()[1]
         self.is_sending_paused = False
 
     def maybe_back_up(self, rejected: LogIndex, hint: LogIndex) -> bool:
@@ -127,3 +134,4 @@ class Progress:
         self.is_sending_paused = False
         self.pending_snapshot = NO_INDEX
         self._inflight.clear()
+        self._inflight_bytes = 0

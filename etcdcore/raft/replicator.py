@@ -34,7 +34,7 @@ from etcdcore.raft.messages import (
 )
 from etcdcore.raft.progress import PROBE, REPLICATE, SNAPSHOT, Progress
 from etcdcore.raft.read_index import ReadRequest, ReadRounds, ReadState
-from etcdcore.raft.storage import Storage
+from etcdcore.raft.storage import Storage, size_of
 from etcdcore.raft.tracker import Tracker
 from etcdcore.types import LogIndex, MemberId, Term
 
@@ -52,6 +52,11 @@ EMPTY_TELLS: Final = 1
 """The member hears what is committed."""
 EMPTY_ASKS: Final = 2
 """Besides, the leader wants to know how far the member's log agrees with its own."""
+
+CATCH_UP_APPEND_BYTES: Final = 128 * 1024
+CATCH_UP_APPENDS: Final = 2
+"""A member that lacks committed entries gets so many small appends for each answer and each Ready. Its whole window at
+once would keep the leader from its clients. With more than one the pace grows, as in TCP's slow start."""
 
 
 class RaftConfig:
@@ -210,7 +215,7 @@ class Replicator:
         for peer in self.tracker.peers:
             progress = self.tracker.progress[peer]
             if self._maybe_send_append(peer, progress, EMPTY_TELLS):
-                self._send_all(peer, progress)
+                self._send_more(peer, progress)
 
     def broadcast_heartbeat(self) -> None:
         """Tells every member that the leader lives; the answers confirm the running round of reads."""
@@ -223,9 +228,12 @@ class Replicator:
                 Message(MSG_HEARTBEAT, peer, self.member_id, self.term, committed, commit=commit, context=context)
             )
 
-    def _send_all(self, peer: MemberId, progress: Progress) -> None:
+    def _send_more(self, peer: MemberId, progress: Progress) -> None:
+        count = 0
         while self._maybe_send_append(peer, progress, EMPTY_NOTHING):
-            pass
+            count += 1
+            if count >= CATCH_UP_APPENDS and progress.next <= self.log.committed:
+                return
 
     def _maybe_send_append(self, peer: MemberId, progress: Progress, empty_use: int) -> bool:
         """Sends an append, or a snapshot in its place, if the member may be sent one. `empty_use`: see EMPTY_*."""
@@ -236,12 +244,15 @@ class Replicator:
         last = log.last_index()
         if empty_use == EMPTY_NOTHING and previous >= last:
             return False
+        bytes_max = self.config.max_message_bytes
+        if progress.next <= log.committed:
+            bytes_max = min(bytes_max, CATCH_UP_APPEND_BYTES)
         try:
             previous_term = log.term(previous)
             if progress.state == REPLICATE and progress.is_window_full():
                 entries: list[Entry] = []
             else:
-                entries = log.entries(progress.next, LogIndex(last + 1), self.config.max_message_bytes)
+                entries = log.entries(progress.next, LogIndex(last + 1), bytes_max)
         except LogCompacted:
             return self._maybe_send_snapshot(peer, progress)
         if not entries and empty_use == EMPTY_NOTHING:
@@ -261,7 +272,7 @@ class Replicator:
                 reject=is_told_only,
             )
         )
-        progress.sent(len(entries))
+        progress.sent(len(entries), size_of(entries))
         return True
 
     def _maybe_send_snapshot(self, peer: MemberId, progress: Progress) -> bool:
@@ -348,7 +359,7 @@ class Replicator:
         if not self._maybe_commit() and was_paused:
             # It may have missed a commit index while nothing could be sent.
             self._maybe_send_append(peer, progress, EMPTY_TELLS)
-        self._send_all(peer, progress)
+        self._send_more(peer, progress)
         self._maybe_send_timeout_now(peer, progress)
 
     def _on_heartbeat_response(self, message: Message) -> None:

@@ -46,6 +46,14 @@ NO_LIMIT: Final = 1 << 62
 """Bytes, for a caller that wants all entries."""
 
 
+def size_of(entries: list[Entry]) -> int:
+    """Their bytes in a message."""
+    size = 0
+    for entry in entries:
+        size += ENTRY_HEADER_BYTES + len(entry.data)
+    return size
+
+
 def limit_entries(entries: list[Entry], bytes_max: int) -> list[Entry]:
     """The longest head of the entries that fits, and one entry at least."""
     size = 0
@@ -98,6 +106,7 @@ class MemoryStorage(Storage):
             raise LogCompacted(f"the log starts at {self._offset + 1}, asked for {low}")
         if end > len(self._entries):
             raise LogUnavailable(f"the log ends at {self.last_index()}, asked for up to {high}")
+        end = min(end, start + 1 + bytes_max // ENTRY_HEADER_BYTES)  # No more fit, and the rest may be long.
         return limit_entries(self._entries[start:end], bytes_max)
 
     def snapshot(self) -> Snapshot | None:
@@ -130,6 +139,16 @@ class MemoryStorage(Storage):
         assert position < len(self._entries), f"a gap before {first}, the log ends at {self.last_index()}"  # I1
         del self._entries[position:]
         self._entries.extend(entries)
+
+    def cut_keeping(self, index: LogIndex, entries_max: int, bytes_max: int) -> LogIndex:
+        """Where to compact so that, of the entries up to and with the index, the latest stay within both bounds."""
+        cut: int = index
+        while cut > max(self._offset, index - entries_max):
+            bytes_max -= len(self._entries[cut - self._offset - 1].data)
+            if bytes_max < 0:
+                break
+            cut -= 1
+        return LogIndex(cut)
 
     def compact(self, index: LogIndex) -> None:
         """Forgets the entries up to and with the index, which must have been applied. Older calls change nothing."""

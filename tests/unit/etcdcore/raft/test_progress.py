@@ -10,7 +10,7 @@ def progress(match: int, next_index: int, window: int = 3) -> Progress:
 
 def test_a_probe_sends_one_append_at_a_time() -> None:
     one = progress(0, 5)
-    one.sent(2)
+    one.sent(2, 100)
     assert one.is_paused()
     assert one.next == 5
     assert one.maybe_update(LogIndex(6))
@@ -21,9 +21,9 @@ def test_a_probe_sends_one_append_at_a_time() -> None:
 def test_replication_moves_on_without_answers_until_the_window_is_full() -> None:
     one = progress(4, 5, window=2)
     one.become_replicate()
-    one.sent(3)
+    one.sent(3, 100)
     assert (one.next, one.is_paused()) == (8, False)
-    one.sent(1)
+    one.sent(1, 100)
     assert (one.next, one.is_paused(), one.is_window_full()) == (9, True, True)
     one.maybe_update(LogIndex(7))
     one.free_up_to(LogIndex(7))
@@ -48,7 +48,7 @@ def test_a_rejection_moves_a_probe_to_the_hint() -> None:
 def test_a_rejection_of_what_is_known_to_match_is_late() -> None:
     one = progress(5, 6)
     one.become_replicate()
-    one.sent(4)
+    one.sent(4, 100)
     assert not one.maybe_back_up(LogIndex(5), LogIndex(1))
     assert one.maybe_back_up(LogIndex(6), LogIndex(1))
     assert one.next == 6
@@ -72,7 +72,7 @@ def test_nothing_is_sent_during_a_snapshot_and_the_probe_starts_behind_it() -> N
 def test_leaving_replication_forgets_what_is_in_flight() -> None:
     one = progress(0, 1)
     one.become_replicate()
-    one.sent(2)
+    one.sent(2, 100)
     one.become_probe()
     assert (one.state, one.next, one.inflight_count()) == (PROBE, 1, 0)
     one.become_replicate()

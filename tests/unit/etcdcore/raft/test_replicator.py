@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdcore.errors import ConfChangeRefused, ProposalDropped
+from etcdcore.errors import ConfChangeRefused, LogLost, ProposalDropped
 from etcdcore.raft.machine import Machine
 from etcdcore.raft.messages import (
     CHANGE_ADD_LEARNER,
@@ -22,8 +22,8 @@ from etcdcore.raft.messages import (
     ConfChangeV2,
     Message,
 )
-from etcdcore.raft.progress import PROBE, REPLICATE, SNAPSHOT
-from etcdcore.raft.replicator import RaftConfig
+from etcdcore.raft.progress import INFLIGHT_BYTES_MAX, PROBE, REPLICATE, SNAPSHOT
+from etcdcore.raft.replicator import CATCH_UP_APPEND_BYTES, CATCH_UP_APPENDS, RaftConfig
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import LogIndex, MemberId, Term
 from tests.unit.etcdcore.raft.harness import ME, acknowledge, apply_all, elect, kinds, machine, say, take, write
@@ -180,6 +180,37 @@ def test_messages_stay_below_the_size_limit_and_the_window() -> None:
     assert propose(one, b"y") == []
     more = acknowledge(one, 2, to_two[0].entries[-1].index)
     assert [len(message.entries) for message in more if message.entries] == [2]
+
+
+def indexes_for(peer: MemberId, messages: list[Message]) -> list[int]:
+    return [entry.index for message in messages if message.target == peer for entry in message.entries]
+
+
+def test_the_window_counts_bytes_too() -> None:
+    one = leader(inflight_max=512)
+    assert indexes_for(TWO, propose(one, *[bytes(INFLIGHT_BYTES_MAX // 3)] * 6)) == [2, 3, 4]
+    assert indexes_for(TWO, say(one, MSG_HEARTBEAT_RESPONSE, 2)) == []
+    assert indexes_for(TWO, acknowledge(one, 2, 2)) == [5]
+    one.report_unreachable(TWO)
+    assert indexes_for(TWO, acknowledge(one, 2, 3)) == [4, 5, 6]
+
+
+def test_a_member_that_is_behind_gets_little_at_a_time_and_all_in_the_end() -> None:
+    one = leader(ready_peers=(2,), inflight_max=512, max_message_bytes=1 << 20)
+    everything = list(range(2, 42))
+    assert indexes_for(TWO, propose(one, *[bytes(CATCH_UP_APPEND_BYTES)] * 40)) == everything
+    write(one)
+    acknowledge(one, 2, everything[-1])
+    received = [1]
+    while more := indexes_for(THREE, acknowledge(one, 3, received[-1])):
+        assert len(more) <= 1 + CATCH_UP_APPENDS
+        received += more
+    assert received[1:] == everything
+
+
+def test_a_member_that_has_lost_what_it_acknowledged_says_so() -> None:
+    with pytest.raises(LogLost, match=r"up to 5, but has it up to 2.*older copy.*replace the member"):
+        say(machine(1, 1, term=1), MSG_HEARTBEAT, 2, commit=LogIndex(5))
 
 
 def test_heartbeats_never_tell_a_commit_that_the_member_may_not_have() -> None:

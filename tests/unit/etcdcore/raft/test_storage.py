@@ -94,3 +94,11 @@ def test_the_initial_state_is_what_was_set() -> None:
     memory.set_hard_state(HardState(Term(3), MemberId(1), LogIndex(2)))
     memory.set_conf_state(ConfState((MemberId(2),)))
     assert memory.initial_state() == (HardState(Term(3), MemberId(1), LogIndex(2)), ConfState((MemberId(2),)))
+
+
+@pytest.mark.parametrize(("entries_max", "bytes_max", "cut"), [(0, 999, 8), (3, 999, 5), (3, 250, 6), (99, 999, 2)])
+def test_what_is_kept_is_bound_in_entries_and_in_bytes(entries_max: int, bytes_max: int, cut: int) -> None:
+    log = MemoryStorage()
+    log.append([Entry(LogIndex(index), Term(1), data=bytes(100)) for index in range(1, 11)])
+    log.compact(LogIndex(2))
+    assert log.cut_keeping(LogIndex(8), entries_max, bytes_max) == cut
