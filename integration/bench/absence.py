@@ -1,38 +1,74 @@
 """A member that was away for many writes catches up while the others serve: what do their clients see of it?
 
-python -m integration.bench.absence [--writes N] [--steady N] [--seconds S] [--yielding]
+python -m integration.bench.absence [--rounds N] [--writes N] [--steady N] [--seconds S] [--saturated] [--against DIR]
 
-Run by hand. Exits with 1 if their p99 more than doubles. The log of the others no longer has what the member lacks, so
-it gets a snapshot; with few writes it may not come to that, and the last line says so.
+Run by hand. Exits with 1 if their p99 more than doubles in the median of the rounds, or if the member does not catch up
+by a snapshot. Each round has a new ensemble. `--saturated` adds clients that write as fast as they can, so the member
+has to be faster than they are.
 
-All three share this machine, so the others also wait for the processor that the returning member takes. `--yielding`
-gives that one only what they leave, which is nearer to a machine of its own.
+The time counts from the start of the member's process until it serves. All three members share this machine, so the
+others also wait for the processor and the disk that the returning one takes.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import statistics
 import sys
 import tempfile
 import time
 from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 import uvloop
 
-from integration.bench.crowd import HEAD, SteadyCrowd
+from integration.bench import earlier
+from integration.bench.crowd import SteadyCrowd, percentile
 from integration.bench.raw_load import load_nodes
-from integration.peers.build import build_name
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers import golang
+from integration.peers.build import build_name, our_python
+from integration.peers.process import ChildProcess, ask_four_letters
 from integration.peers.quorum import OurMember, Quorum, QuorumMember
 
 FACTOR_MAX: Final = 2.0
 WINDOW: Final = 20
 """Writes outstanding while the member is away: many small log entries, as many clients make them."""
-CATCH_UP_TIMEOUT_S: Final = 600.0
+CATCH_UP_TIMEOUT_S: Final = 90.0
+POLL_S: Final = 0.02
 SNAPSHOT_LINE: Final = "applied snapshot"
+OURS, EARLIER = "zkbridge", "earlier"
+HEAD: Final = (
+    "| build | p99 ms before | p99 ms meanwhile | factor | longest ms | caught up in s | snapshots | connections lost |"
+    "\n|---|---|---|---|---|---|---|---|"
+)
+
+
+@dataclass(frozen=True)
+class Round:
+    """How long the steady clients waited for each answer. `took_s` is None if the member did not catch up."""
+
+    before_ms: list[float]
+    during_ms: list[float]
+    took_s: float | None
+    snapshot_count: int
+    lost_count: int
+
+    @property
+    def factor(self) -> float:
+        """By how much the p99 has grown."""
+        return percentile(self.during_ms, 0.99) / percentile(self.before_ms, 0.99)
+
+    def render(self, build: str) -> str:
+        """A row under HEAD."""
+        took = f"not in {CATCH_UP_TIMEOUT_S:.0f}" if self.took_s is None else f"{self.took_s:.1f}"
+        return (
+            f"| {build} | {percentile(self.before_ms, 0.99):.1f} | {percentile(self.during_ms, 0.99):.1f} "
+            f"| {self.factor:.2f} | {max(self.during_ms):.0f} | {took} | {self.snapshot_count} | {self.lost_count} |"
+        )
 
 
 def zxid_of(member: QuorumMember) -> int:
@@ -41,44 +77,76 @@ def zxid_of(member: QuorumMember) -> int:
     return int(rest.split("\n")[0] or "0", 0)
 
 
-async def measure(quorum: Quorum, options: argparse.Namespace) -> float:
-    """Prints what was seen; returns by how much the p99 has grown."""
-    away = quorum.with_mode("follower")
-    others = [member for member in quorum.members if member is not away]
+def bring_back(away: QuorumMember, leader: QuorumMember) -> float | None:
+    """Seconds until it serves what the leader had when it was started; None if it does not."""
+    wanted = zxid_of(leader)
+    began_s = time.monotonic()
+    away.child.spawn()
+    while zxid_of(away) < wanted:
+        if time.monotonic() - began_s > CATCH_UP_TIMEOUT_S:
+            return None
+        time.sleep(POLL_S)
+    return time.monotonic() - began_s
+
+
+async def measure(away: QuorumMember, others: Sequence[QuorumMember], options: argparse.Namespace) -> Round:
+    """Nothing else may keep this loop busy: the clients would count it as the servers' time."""
     steady = SteadyCrowd(options.steady)
-    away.child.kill()
-    await asyncio.to_thread(load_nodes, "127.0.0.1", quorum.leader().port, options.writes, 100, WINDOW)
     await steady.begin([("127.0.0.1", member.port) for member in others])
     await asyncio.sleep(1)
-    steady.row("while they begin")
+    steady.take_times_ms()
     await asyncio.sleep(options.seconds)
-    row, before = steady.row("while it is away")
-    print(f"{HEAD}\n{row}", flush=True)
-    wanted = zxid_of(others[0])
-    if options.yielding:
-        away.child.command[:0] = ["chrt", "--idle", "0"]
-    began = time.monotonic()
-    away.child.spawn()
-    await asyncio.to_thread(wait_until, lambda: zxid_of(away) >= wanted, CATCH_UP_TIMEOUT_S, "it has caught up")
-    took_s = time.monotonic() - began
-    row, during = steady.row("while it catches up")
-    print(row)
-    by = "a snapshot" if SNAPSHOT_LINE in away.child.log_path.read_text() else "the log alone"
-    print(f"\nafter {options.writes:,} writes it had caught up in {took_s:.1f} s by {by}, its start included; ", end="")
-    print(f"p99 grew by a factor of {during / before:.1f}, promised {FACTOR_MAX:.0f}; lost: {steady.lost_count}")
-    return during / before
+    before_ms = steady.take_times_ms()
+    took_s = await asyncio.to_thread(bring_back, away, others[0])
+    during_ms = steady.take_times_ms()
+    return Round(before_ms, during_ms, took_s, away.child.log_text().count(SNAPSHOT_LINE), steady.lost_count)
+
+
+def run_round(python: Sequence[str], options: argparse.Namespace) -> Round:
+    """`python` is the first words of the build's commands."""
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="zkbridge-bench-")))
+        quorum = Quorum(OurMember, folder)
+        for member in quorum.members:
+            member.child.command[: len(our_python())] = python
+        stack.enter_context(quorum)
+        away = quorum.with_mode("follower")
+        away.child.kill()
+        others = [quorum.leader(), quorum.with_mode("follower")]
+        load_nodes("127.0.0.1", others[0].port, options.writes, 100, WINDOW)
+        if options.saturated:
+            targets = f"{OURS}={others[0].address},{others[1].address}"
+            flags = ["-targets", targets, "-scenario", "set", "-duration", "1h"]
+            writers = ChildProcess([str(golang.build_module(golang.ZKLOAD)), *flags], folder / "zkload.log")
+            writers.spawn()
+            stack.callback(writers.kill)
+        found = uvloop.run(measure(away, others, options))
+        if options.saturated and not writers.is_running():
+            raise SystemExit(f"zkload has ended early:\n{writers.log_text()}")
+        return found
 
 
 def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m integration.bench.absence")
+    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--writes", type=int, default=100_000, help="while the member is away")
     parser.add_argument("--steady", type=int, default=50, help="clients of the other members")
     parser.add_argument("--seconds", type=float, default=8.0, help="to measure before it comes back")
-    parser.add_argument("--yielding", action="store_true", help="the returning member runs when no other wants to")
+    parser.add_argument("--saturated", action="store_true", help="50 more clients keep 20 writes each outstanding")
+    earlier.add_option(parser)
     options = parser.parse_args(arguments)
-    print(f"zkbridge: {build_name()}; members: 3\n")
-    with tempfile.TemporaryDirectory(prefix="zkbridge-bench-") as name, Quorum(OurMember, Path(name)) as quorum:
-        return 1 if uvloop.run(measure(quorum, options)) > FACTOR_MAX else 0
+    builds = {OURS: our_python(), **({EARLIER: options.against} if options.against else {})}
+    rounds: dict[str, list[Round]] = {build: [] for build in builds}
+    print(f"zkbridge: {build_name()}; members: 3; writes missed: {options.writes:,}\n\n{HEAD}")
+    for _ in range(options.rounds):
+        for build, python in builds.items():
+            rounds[build].append(run_round(python, options))
+            print(rounds[build][-1].render(build), flush=True)
+    medians = {build: statistics.median(one.factor for one in found) for build, found in rounds.items()}
+    told = ", ".join(f"{build} {median:.2f}" for build, median in medians.items())
+    print(f"\nmedian factor: {told}; promised {FACTOR_MAX:.0f} at most")
+    is_shown = all(one.took_s is not None and one.snapshot_count and not one.lost_count for one in rounds[OURS])
+    return 0 if is_shown and medians[OURS] <= FACTOR_MAX else 1
 
 
 if __name__ == "__main__":

@@ -157,13 +157,18 @@ class SteadyCrowd:
             await client.attach(addresses[number % len(addresses)])
             client.ask()
 
-    def row(self, name: str) -> tuple[str, float]:
-        """A row under HEAD, and its p99."""
+    def take_times_ms(self) -> list[float]:
+        """How long each answer took since the last call."""
         times = [time_ms for client in self.clients for time_ms in client.times_ms]
         for client in self.clients:
             client.times_ms.clear()
+        return times
+
+    def row(self, name: str) -> str:
+        """The same as a row under HEAD."""
+        times = self.take_times_ms()
         p50, p99 = percentile(times, 0.5), percentile(times, 0.99)
-        return f"| {name} | {len(times):,} | {p50:.1f} | {p99:.1f} | {max(times, default=0.0):.0f} |", p99
+        return f"| {name} | {len(times):,} | {p50:.1f} | {p99:.1f} | {max(times, default=0.0):.0f} |"
 
     @property
     def lost_count(self) -> int:

@@ -82,15 +82,15 @@ async def measure(quorum: Quorum, options: argparse.Namespace) -> int:
     await asyncio.sleep(1)
     steady.row("while they begin")
     await asyncio.sleep(options.seconds)
-    print(f"{HEAD}\n{steady.row('before')[0]}", flush=True)
+    print(f"{HEAD}\n{steady.row('before')}", flush=True)
     await asyncio.to_thread(dying.child.kill)
     began = time.monotonic()
     line.send("dead")
     await asyncio.to_thread(line.recv)
     took_s = time.monotonic() - began
-    print(steady.row(f"while {options.clients:,} come")[0])
+    print(steady.row(f"while {options.clients:,} come"))
     await asyncio.sleep(options.seconds)
-    print(steady.row("after")[0])
+    print(steady.row("after"))
     lost = steady.lost_count
     print(f"\nall have their sessions after {took_s:.1f} s; connections lost of those who were connected: {lost}")
     return lost
