@@ -26,10 +26,12 @@ import structlog
 from etcdcore.errors import CoreError, EngineError
 from etcdcore.member.applied_state import AppliedState, LoadedState
 from etcdcore.member.checkpoint import Checkpoints
+from etcdcore.member.clock import MonotonicClock
 from etcdcore.member.driver import Driver
 from etcdcore.member.recovery import OpenedParts
 from etcdcore.member.routine import TimedWork
 from etcdcore.raft.messages import MSG_SNAPSHOT, Message, Snapshot
+from etcdcore.snapshot.pace import CopyPace
 from etcdcore.snapshot.ports import SnapshotBroken, SnapshotPort, SnapshotSink, SnapshotSource
 from etcdcore.snapshot.reception import Reception
 from etcdcore.snapshot.state_copy import ROOM_BYTES_MIN, StateCopy
@@ -43,6 +45,8 @@ KEPT_S: Final = 30.0
 """As etcd keeps the log after a snapshot was sent."""
 RETAINED_BYTES_MAX: Final = 256 << 20
 """So much of the log stays in the leader's memory for members that are being sent a snapshot."""
+COPY_GROWTH_BYTES_MAX: Final = RETAINED_BYTES_MAX // 2
+"""So much may be written while a copy is made. The rest is for the time that its receiver takes."""
 RETRY_S: Final = 3.0
 """Raft asks again with the next heartbeat for what a member could not take to the end. Its disk may be full."""
 TIDY_S: Final = 1.0
@@ -139,7 +143,6 @@ class Snapshots(SnapshotPort):
         self._tasks: asyncio.TaskGroup | None = None
         self._copies: Final[list[StateCopy]] = []
         self._copy_count = 0
-        self._log_bytes_at_copy: Final[dict[bytes, int]] = {}
         self._broken_s: Final[dict[MemberId, float]] = {}
         """When the last transfer to a member broke off, or could not begin."""
         self.sink: ReceptionSink | None = None
@@ -204,18 +207,19 @@ class Snapshots(SnapshotPort):
             return None
         self._copy_count += 1
         path = self._parts.data_dir.snapshot_path / f"{_COPY_PREFIX}{self._copy_count}"
-        copy = StateCopy(view, os.urandom(_NAME_BYTES), path, self._ops)
-        self._log_bytes_at_copy[copy.name] = self._driver.log_writes.growth.total_bytes
+        growth = self._driver.log_writes.growth
+        _, state_bytes = self._state.size()
+        pace = CopyPace(state_bytes, COPY_GROWTH_BYTES_MAX, MonotonicClock().now_s, lambda: growth.total_bytes)
+        copy = StateCopy(view, os.urandom(_NAME_BYTES), path, self._ops, pace)
         self._copies.append(copy)
         self._tasks.create_task(copy.make(), name="snapshot_copy")
         return copy
 
     def retained_index(self) -> LogIndex | None:
         """The log in memory is needed behind this index; None: for no snapshot."""
-        total_bytes = self._driver.log_writes.growth.total_bytes
         needed: LogIndex | None = None
         for copy in self._copies:
-            if not copy.is_usable or total_bytes - self._log_bytes_at_copy[copy.name] > RETAINED_BYTES_MAX:  # I2
+            if not copy.is_usable or copy.pace.growth_bytes() > RETAINED_BYTES_MAX:  # I2
                 continue
             if needed is None or copy.meta.index < needed:
                 needed = copy.meta.index
@@ -319,7 +323,6 @@ class Snapshots(SnapshotPort):
             is_idle = copy.reader_count == 0 and now_s - copy.last_used_s > KEPT_S
             if is_idle or (copy.reader_count == 0 and not copy.is_usable):
                 self._copies.remove(copy)
-                del self._log_bytes_at_copy[copy.name]
                 await copy.remove()
         reception = self._reception
         if reception is None or self.sink is not None or self._loading is not None or self.is_installing:

@@ -40,7 +40,7 @@ SCAN_BYTES_MAX: Final = 1 << 20
 
 
 class EngineView(ABC):
-    """All tables as of one commit, for one other thread to read. `close` may come from the owner, at any time."""
+    """All tables as of one commit, for one thread at a time to read. `close` may come from the owner, at any time."""
 
     @abstractmethod
     def page(self, table: int, start: bytes, limit: int, bytes_max: int) -> list[tuple[bytes, bytes]]:

@@ -1,6 +1,6 @@
 """One snapshot on its way in: pieces of the stream become the successor of the engine in use.
 
-pieces -> blocks, checked -> the successor, in a thread that rests as long as it works -> finish: complete, on the disk
+pieces -> blocks, checked -> the successor, in a thread -> finish: complete, on the disk
 
 Invariants:
 1. At most one thread works here, and pieces are taken in order.
@@ -17,7 +17,7 @@ from etcdcore.mvcc.engine import Engine, IncomingEngine
 from etcdcore.raft.messages import Snapshot
 from etcdcore.snapshot.blocks import BlockReader, StreamDamaged
 from etcdcore.snapshot.ports import SnapshotBroken
-from etcdcore.snapshot.state_copy import PAUSE_S_MIN, ROOM_BYTES_MIN
+from etcdcore.snapshot.state_copy import ROOM_BYTES_MIN
 
 
 @final
@@ -64,11 +64,8 @@ class Reception:
             former, self._former = self._former, None
             await former.abandon()
         await self._wait_idle()
-        loop = asyncio.get_running_loop()
-        began_s = loop.time()
         self.offset += len(data)  # I2
         await self._run(self._take, data)
-        await asyncio.sleep(max(PAUSE_S_MIN, loop.time() - began_s))
 
     async def finish(self) -> None:
         """All has come, and is the successor from now on. Raises SnapshotBroken."""

@@ -1,6 +1,9 @@
 """The stream of one view of the state, in a file from which several receivers read, each at its own pace.
 
-view -> pages, read in a thread that rests twice as long as it works -> blocks at the end of the file -> readers
+view -> pages, read on the loop as `pace` has them due -> blocks -> the end of the file, by a thread -> readers
+
+No thread reads the view. LMDB's binding gives up the interpreter's lock for each record, and beside a busy loop a
+thread gets it back so seldom that the copy never ends.
 
 The file stands between the store and the receivers: so a slow one keeps no view open (the engine's file would grow by
 all that is written meanwhile), and a broken transfer goes on where it was.
@@ -19,16 +22,21 @@ from etcdcore.errors import EngineError
 from etcdcore.mvcc.engine import TABLE_NAMES
 from etcdcore.raft.messages import SnapshotMeta
 from etcdcore.snapshot.blocks import BlockWriter
+from etcdcore.snapshot.pace import CopyPace
 from etcdcore.snapshot.ports import SnapshotBroken
 from etcdcore.snapshot.state_view import StateView
 from etcdcore.storage.file_ops import FileOps
 
 PAGE_RECORDS: Final = 128
 PAGE_BYTES_MAX: Final = 256 * 1024
-PAUSE_S_MIN: Final = 0.0005
-"""Between two pages, each of which takes half a millisecond or more. See `backup.export`."""
-REST_FACTOR: Final = 2
-"""The copy takes a third of the interpreter. With half of it, a busy leader's clients would wait twice as long."""
+SLICE_S_MAX: Final = 0.01
+"""After so long the copy lets others have the loop, though more is due."""
+PAUSE_S: Final = 0.004
+"""Before the next slice, when all that was due is copied."""
+WRITE_BYTES_MIN: Final = 256 * 1024
+"""To write and send each page by itself cost both members more than to copy it."""
+WRITE_BYTES_BEHIND: Final = 4 << 20
+"""The same for a copy that is behind its pace: each write takes some turns of the loop, in which nothing is copied."""
 ROOM_BYTES_MIN: Final = 64 << 20
 """A segment of the log."""
 
@@ -38,27 +46,38 @@ class StateCopy:
     """One owner calls `make` in a task, and `remove` when nobody reads any more. `name` is this very copy's."""
 
     __slots__ = (
+        "_blocks",
+        "_copied_bytes",
         "_descriptor",
         "_failure",
         "_grown",
         "_is_complete",
+        "_next_key",
         "_ops",
         "_path",
         "_size",
+        "_table",
         "_view",
         "_work",
         "_writer",
         "last_used_s",
         "meta",
         "name",
+        "pace",
         "reader_count",
     )
 
-    def __init__(self, view: StateView, name: bytes, path: Path, file_ops: FileOps) -> None:
+    def __init__(self, view: StateView, name: bytes, path: Path, file_ops: FileOps, pace: CopyPace) -> None:
         """`path` is a new file's; one that a crash has left there is written over."""
         self.name: Final = name
         self.meta: Final = SnapshotMeta(view.index, view.term, view.conf_state)
+        self.pace: Final = pace
         self._view: Final = view
+        self._table = 0
+        self._next_key = b""
+        self._copied_bytes = 0
+        self._blocks: Final[list[bytes]] = []
+        """Copied, and not in the file yet."""
         self._path: Final = path
         self._ops: Final = file_ops
         self._writer: Final = BlockWriter()
@@ -79,16 +98,19 @@ class StateCopy:
     async def make(self) -> None:
         """Writes the file. What goes wrong is for the readers to hear."""
         loop = asyncio.get_running_loop()
+        is_behind = False
         try:
-            for table in range(len(TABLE_NAMES)):
-                last = b"?"
-                start = b""
-                while last and not self._failure:
-                    began_s = loop.time()
-                    last = await self._wait(loop.run_in_executor(None, self._write_page, table, start))
+            while self._table < len(TABLE_NAMES):
+                await asyncio.sleep(0.0 if is_behind else PAUSE_S)
+                if self._failure:
+                    return
+                due_bytes = self.pace.due_bytes()
+                self._copy_slice(due_bytes)
+                is_behind = self._copied_bytes < due_bytes
+                write_bytes = WRITE_BYTES_BEHIND if is_behind else WRITE_BYTES_MIN
+                if self._copied_bytes - self._size >= write_bytes or self._table == len(TABLE_NAMES):
+                    await self._wait(loop.run_in_executor(None, self._write_blocks))
                     self._tell()
-                    start = last + b"\0"
-                    await asyncio.sleep(max(PAUSE_S_MIN, REST_FACTOR * (loop.time() - began_s)))
             self._is_complete = not self._failure
         except (EngineError, OSError) as error:
             self._failure = str(error)
@@ -100,18 +122,13 @@ class StateCopy:
             self._tell()
 
     async def read(self, offset: int, bytes_max: int) -> bytes:
-        """From there on; nothing at the end. Raises SnapshotBroken.
-
-        Only the last piece is short: to send each page by itself cost both members more than to copy it.
-        """
-        while offset + bytes_max > self._size:
+        """What the file has from there on; nothing at the end. Raises SnapshotBroken."""
+        while offset >= self._size:
             if self._failure:
                 raise SnapshotBroken(f"the state could not be copied: {self._failure}")
             if self._is_complete:
-                break
+                return b""
             await self._grown.wait()
-        if offset >= self._size:
-            return b""
         length = min(bytes_max, self._size - offset)
         loop = asyncio.get_running_loop()
         try:
@@ -149,19 +166,32 @@ class StateCopy:
         self._work.discard(work)
         work.exception()  # whoever waits for it hears of it; nobody does after a cancellation
 
-    def _write_page(self, table: int, start: bytes) -> bytes:
-        """In a thread. Returns the last key of the page, or nothing where the table ends."""
+    def _copy_slice(self, due_bytes: int) -> None:
+        """What is due, as far as the time of one slice goes."""
+        pace = self.pace
+        end_s = pace.now_s() + SLICE_S_MAX
+        while self._table < len(TABLE_NAMES) and self._copied_bytes < due_bytes:
+            page = self._view.engine.page(self._table, self._next_key, PAGE_RECORDS, PAGE_BYTES_MAX)
+            if page:
+                self._blocks.append(self._writer.encode(self._table, page))
+                self._copied_bytes += len(self._blocks[-1])
+                self._next_key = page[-1][0] + b"\0"
+            else:
+                self._table += 1
+                self._next_key = b""
+            if pace.now_s() >= end_s:
+                break
+        if self._table == len(TABLE_NAMES):
+            self._blocks.append(self._writer.encode_end())
+
+    def _write_blocks(self) -> bytes:
+        """In a thread, while nothing is copied. Returns what it has written."""
         if self._descriptor < 0:
             self._descriptor = self._ops.create(self._path)
         if self._ops.free_bytes(self._path.parent) < ROOM_BYTES_MIN:  # I3
             raise OSError(f"the disk has less than {ROOM_BYTES_MIN} bytes left, which the log may need")
-        page = self._view.engine.page(table, start, PAGE_RECORDS, PAGE_BYTES_MAX)
-        if page:
-            data = self._writer.encode(table, page)
-        elif table == len(TABLE_NAMES) - 1:
-            data = self._writer.encode_end()
-        else:
-            return b""
+        data = b"".join(self._blocks)
+        self._blocks.clear()
         self._ops.write(self._descriptor, data, self._size)
         self._size += len(data)
-        return page[-1][0] if page else b""
+        return data

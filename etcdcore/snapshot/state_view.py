@@ -1,4 +1,4 @@
-"""What a copy of the whole state is made from, beside the loop."""
+"""What a copy of the whole state is made from, while the member goes on."""
 
 from typing import Final, final
 

@@ -102,7 +102,8 @@ class LmdbEngine(Engine):
             sync=False,
             metasync=False,
             writemap=False,
-            readahead=False,
+            # A start, a compaction and a snapshot read old pages in order, and the kernel may have dropped them.
+            readahead=True,
             max_spare_txns=4,
             # The one whose meta pages are read and put back here, whatever the environment variable for it says.
             lib_version=0,

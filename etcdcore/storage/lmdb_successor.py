@@ -19,7 +19,7 @@ import lmdb
 from etcdcore.errors import EngineError, EngineFull
 from etcdcore.mvcc.engine import TABLE_NAMES, IncomingEngine
 from etcdcore.storage.file_ops import FileOps
-from etcdcore.storage.write_back import write_back
+from etcdcore.storage.write_back import start_write_back, write_back
 
 DATA_FILE_NAME: Final = "data.mdb"
 SYNCED_FILE_NAME: Final = "synced.meta"
@@ -27,6 +27,8 @@ INCOMING_NAME: Final = "incoming"
 SUCCESSOR_NAME: Final = "successor"
 FORMER_FILE_NAME: Final = "former.mdb"
 _LOCK_FILE_NAME: Final = "lock.mdb"
+_UNWRITTEN_BYTES_MAX: Final = 256 * 1024
+"""A successor goes to the disk while it comes. All of it at the end would keep others' writes waiting."""
 
 
 @final
@@ -37,6 +39,7 @@ class LmdbIncoming(IncomingEngine):
         self._directory: Final = directory
         self._ops: Final = file_ops
         self._path: Final = directory / INCOMING_NAME
+        self._unwritten_bytes = 0
         discard(directory, file_ops)
         try:
             for name in (INCOMING_NAME, SUCCESSOR_NAME):
@@ -53,9 +56,14 @@ class LmdbIncoming(IncomingEngine):
             # One thread begins and ends the transaction, as LMDB's lock wants it.
             with self._environment.begin(write=True) as txn:
                 txn.cursor(self._tables[table]).putmulti(pairs, append=True)
+            for key, value in pairs:
+                self._unwritten_bytes += len(key) + len(value)
+            if self._unwritten_bytes >= _UNWRITTEN_BYTES_MAX:
+                self._unwritten_bytes = 0
+                start_write_back(self._path / DATA_FILE_NAME)
         except (lmdb.MapFullError, lmdb.DiskError) as error:
             raise EngineFull(f"no room in {self._path}: {error}") from error
-        except lmdb.Error as error:
+        except (lmdb.Error, OSError) as error:
             raise EngineError(f"cannot write to {self._path}: {error}") from error
 
     def finish(self) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 PIECE_BYTES: Final = 1 << 20
+_WRITE: Final = 2
 _WAIT_BEFORE_WRITE_AND_WAIT_AFTER: Final = 7
 _CLEAN_S: Final = 0.0001
 """A piece that took less had nothing to write."""
@@ -41,9 +42,20 @@ def write_back(path: Path, write_range: WriteRange | None = _WRITE_RANGE) -> Non
         descriptor = file.fileno()
         for offset in range(0, os.fstat(descriptor).st_size, PIECE_BYTES):
             began_s = time.perf_counter()
-            if write_range(descriptor, offset, PIECE_BYTES, _WAIT_BEFORE_WRITE_AND_WAIT_AFTER):
-                number = ctypes.get_errno()
-                raise OSError(number, os.strerror(number), str(path))
+            _check(write_range(descriptor, offset, PIECE_BYTES, _WAIT_BEFORE_WRITE_AND_WAIT_AFTER), path)
             taken_s = time.perf_counter() - began_s
             if taken_s > _CLEAN_S:
                 time.sleep(min(taken_s, _PAUSE_S_MAX))
+
+
+def start_write_back(path: Path, write_range: WriteRange | None = _WRITE_RANGE) -> None:
+    """Gives the disk the changed pages of a file that is being filled, and does not wait for it. Raises OSError."""
+    if write_range is not None:
+        with path.open("rb") as file:
+            _check(write_range(file.fileno(), 0, 0, _WRITE), path)  # A length of 0 means the whole file.
+
+
+def _check(result: int, path: Path) -> None:
+    if result:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number), str(path))

@@ -30,6 +30,8 @@ from etcdcore.transport.peer import Peer
 _log = structlog.get_logger()
 
 PIECE_BYTES: Final = 262_144
+READ_BYTES_MAX: Final = 16 * PIECE_BYTES
+"""Each read takes some turns of the loop, and a busy leader's turns are long."""
 STALL_TIMEOUT_S: Final = 30.0
 """Without any progress for so long a transfer is given up."""
 FINISH_TIMEOUT_S: Final = 600.0
@@ -76,12 +78,10 @@ class SnapshotTransfers:
             head = encode_message(source.message)
             _write(writer, LENGTH.pack(len(head)) + head)
             start = offset = await _read_status(reader, STALL_TIMEOUT_S)
-            while piece := await source.read(offset, PIECE_BYTES):
-                offset += len(piece)
-                peer.counts.sent_bytes += len(piece)
-                _write(writer, _PIECE.pack(len(piece), extend(0, piece)) + piece)
-                async with asyncio.timeout(STALL_TIMEOUT_S):
-                    await writer.drain()
+            while data := await source.read(offset, READ_BYTES_MAX):
+                offset += len(data)
+                peer.counts.sent_bytes += len(data)
+                await _write_pieces(writer, data)
             _write(writer, _PIECE.pack(0, 0))
             await _read_status(reader, FINISH_TIMEOUT_S)
             return offset - start
@@ -145,6 +145,14 @@ class SnapshotTransfers:
             _write_status(writer, _FINE, sink.offset, "")
         finally:
             sink.close()
+
+
+async def _write_pieces(writer: asyncio.StreamWriter, data: bytes) -> None:
+    for start in range(0, len(data), PIECE_BYTES):
+        piece = data[start : start + PIECE_BYTES]
+        _write(writer, _PIECE.pack(len(piece), extend(0, piece)) + piece)
+        async with asyncio.timeout(STALL_TIMEOUT_S):
+            await writer.drain()
 
 
 async def _fill(sink: SnapshotSink, reader: asyncio.StreamReader, peer: Peer) -> int:

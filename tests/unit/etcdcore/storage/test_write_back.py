@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.storage.write_back import PIECE_BYTES, find_write_range, write_back
+from etcdcore.storage.write_back import PIECE_BYTES, find_write_range, start_write_back, write_back
 
 
 def make_file(directory: Path, size: int) -> Path:
@@ -46,9 +46,10 @@ def test_a_failure_names_the_file(tmp_path: Path) -> None:
         return -1
 
     path = make_file(tmp_path, 1)
-    with pytest.raises(OSError, match=str(path)) as caught:
-        write_back(path, write_range)
-    assert caught.value.errno == errno.EIO
+    for write in (write_back, start_write_back):
+        with pytest.raises(OSError, match=str(path)) as caught:
+            write(path, write_range)
+        assert caught.value.errno == errno.EIO
 
 
 def test_without_the_call_nothing_is_done(tmp_path: Path) -> None:
