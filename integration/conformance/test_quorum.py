@@ -82,7 +82,30 @@ def test_three_servers_and_an_observer_say_what_they_are(kind: type[QuorumMember
             return (observers["synced_observers"], [one["sid"] for one in observers["observers"]]) == (1, [4])
 
         wait_until(has_observer, 60, "the leader's AdminServer lists the observer")
+        an_observer_serves_a_session(quorum)
         members_are_changed(quorum)
+
+
+def an_observer_serves_a_session(quorum: Quorum) -> None:
+    """Its client writes, reads and watches like any other, and its ephemeral znode ends with the session."""
+    observed, other = KazooClient(quorum.members[3].address, 30), KazooClient(quorum.members[0].address, 30)
+    try:
+        for client in (observed, other):
+            client.start(timeout=60)
+        observed.create("/observed", b"first", ephemeral=True)
+        heard: list[str] = []
+        assert observed.get("/observed", watch=lambda event: heard.append(event.type))[0] == b"first"
+        assert other.set("/observed", b"second").ephemeralOwner == observed.client_id[0]
+        wait_until(lambda: heard == ["CHANGED"], 60, "the observer's client hears of the change")
+        observed.sync("/")
+        assert observed.get("/observed")[0] == b"second"
+        assert outcome(lambda: observed.create("/observed")) == "NodeExistsError"
+        observed.stop()
+        wait_until(lambda: other.exists("/observed") is None, 60, "the ephemeral znode ends with its session")
+    finally:
+        for client in (observed, other):
+            client.stop()
+            client.close()
 
 
 def members_are_changed(quorum: Quorum) -> None:
