@@ -16,7 +16,7 @@ from zkbridge.membership import ServerLine
 from zkbridge.plan.plan import NOBODY, server_context
 from zkbridge.plan.reconfig import plan_config, read_config
 from zkbridge.server.clock import wall_ms
-from zkbridge.server.member_lines import lines_of
+from zkbridge.server.member_lines import line_of, lines_of
 from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.paths import CONFIG_PATH
 from zkbridge.tree.replica import Replica
@@ -47,17 +47,23 @@ class MembershipRecord:
         self._overlay: Final = overlay
         self._committer: Final = committer
         self._keyspace: Final = keyspace
-        self._first_lines: Final = tuple(first_lines)
         self._is_enabled: Final = is_enabled
         self._wrong_looks = 0
+        self._numbers: Final[dict[int, int]] = {}
+        """The number of the line in which each member was last shown, by member id."""
+        self._last_lines: Final = {line.server_id: line for line in first_lines}
+        """The last line of each number. A member that is replaced is missing for a while, and gets its line back."""
 
     def look(self) -> None:
         """To be called now and then. Where the writer is, writes the members down if the record differs from them."""
-        if not self._committer.can_submit:
-            return
         config = self._replica.znodes[CONFIG_PATH]
         shown = read_config(config.data)
-        lines = lines_of(self._ensemble.members(), shown.lines or self._first_lines)
+        members = self._ensemble.members()
+        self._last_lines.update({line.server_id: line for line in shown.lines})
+        lines = lines_of(members, [*shown.lines, *self._last_lines.values()], self._numbers)
+        self._numbers.update({one.member_id: line.server_id for one in members if (line := line_of(one, shown.lines))})
+        if not self._committer.can_submit:
+            return
         is_made = shown.lines != () and (shown.version != 0 or not self._is_enabled)
         if lines == shown.lines and is_made:
             self._wrong_looks = 0

@@ -468,7 +468,16 @@ async def test_one_request_puts_a_new_server_in_the_place_of_a_dead_one(tmp_path
         assert reply.code == 0
         kept = {line.server_id for line in read_config(GetDataResponse.decode(reply.body, 0).data).lines}
         assert {1, 2, 3, 7} - kept == {gone.server_id}
-        assert other in three.members.members[three.leader()].admin.members()
+        admin = three.members.members[three.leader()].admin
+        assert other in admin.members()
+        # `member update` changes the address for the members, and nothing else of the line.
+        quorum.record.look()
+        added = next(one for one in admin.members() if one.peer_urls == ("http://127.0.0.1:4001",))
+        await admin.update_member(added.member_id, ["http://moved:4005"])
+        for _ in range(LOOKS):
+            quorum.record.look()
+        await until(lambda: b"moved" in (config.data or b""))
+        assert b"server.7=moved:4005:4002:participant;0.0.0.0:4003\n" in (config.data or b"")
 
 
 @on_loop

@@ -1,0 +1,11 @@
+"""The store's members as `server.N` lines."""
+
+from zkbridge.backend.interface import EnsembleMember
+from zkbridge.membership import parse_server_line
+from zkbridge.server.member_lines import lines_of
+
+
+def test_a_member_that_has_moved_is_known_by_its_name_and_keeps_the_rest_of_its_line() -> None:
+    known = parse_server_line("server.0", "old:2888:3999;public:2181")
+    (line,) = lines_of([EnsembleMember(7, "server.0", ("http://new:2889",), False)], [known])
+    assert (line.server_id, line.text()) == (0, "new:2889:3999:participant;public:2181")
