@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from etcdcore.apply.results import PutResult as PutResult
     from etcdcore.apply.results import RangeResult as RangeResult
     from etcdcore.apply.results import TxnResult as TxnResult
-    from etcdcore.bootstrap import found_or_join as found_or_join
     from etcdcore.bootstrap import member_settings as member_settings
+    from etcdcore.bootstrap import own_settings as own_settings
     from etcdcore.config import ConfigError as ConfigError
     from etcdcore.config import MemberConfig as MemberConfig
     from etcdcore.config import ServerConfig as ServerConfig
@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from etcdcore.errors import PeerUrlsExist as PeerUrlsExist
     from etcdcore.errors import RevisionCompacted as RevisionCompacted
     from etcdcore.errors import ServerStopped as ServerStopped
+    from etcdcore.founding import Roster as Roster
     from etcdcore.listening import StartError as StartError
     from etcdcore.log_output import LogOutput as LogOutput
     from etcdcore.member.member import Member as Member
@@ -53,6 +54,9 @@ if TYPE_CHECKING:
     from etcdcore.member.proposals import RevisionListener as RevisionListener
     from etcdcore.member.recovery import RecoveryReport as RecoveryReport
     from etcdcore.peer_port import PeerPort as PeerPort
+    from etcdcore.roster.differences import roster_differences as roster_differences
+    from etcdcore.roster.newcomer import find_place as find_place
+    from etcdcore.roster.newcomer import roster_of as roster_of
     from etcdcore.rpc.secure_port import HandshakeWitness as HandshakeWitness
     from etcdcore.rpc.secure_port import SecurePort as SecurePort
     from etcdcore.server import EtcdServer as EtcdServer
@@ -83,7 +87,11 @@ _HOMES: Final = {
     "PutResult": "etcdcore.apply.results",
     "RangeResult": "etcdcore.apply.results",
     "TxnResult": "etcdcore.apply.results",
-    "found_or_join": "etcdcore.bootstrap",
+    "own_settings": "etcdcore.bootstrap",
+    "Roster": "etcdcore.founding",
+    "find_place": "etcdcore.roster.newcomer",
+    "roster_of": "etcdcore.roster.newcomer",
+    "roster_differences": "etcdcore.roster.differences",
     "member_settings": "etcdcore.bootstrap",
     "ConfigError": "etcdcore.config",
     "MemberConfig": "etcdcore.config",

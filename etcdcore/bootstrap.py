@@ -22,16 +22,22 @@ from etcdcore.apply.members import derive_member_id
 from etcdcore.config import ConfigError, MemberConfig, ServerConfig, parse_url
 from etcdcore.founding import Founder, JoinedCluster, KnownMember
 from etcdcore.listening import peer_tls_of
+from etcdcore.storage.wal import Wal
 from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.pages import NoPage, get_page
 
 _log = structlog.get_logger()
 
 LOG_PATH: Final = Path("member") / "wal"
-"""Below the data directory. With one there, what etcd's flags call initial is of no more interest."""
+"""Below the data directory."""
 
-JOIN_PAUSE_S: Final = 1.0
-"""Until the others are asked again whether they know this member."""
+
+def has_log(config: ServerConfig) -> bool:
+    """With a log, the flags called initial are ignored. A crash in the first start can leave its directory empty."""
+    try:
+        return Wal.exists(config.data_path / LOG_PATH)
+    except OSError:
+        return True  # opening the directory tells what is wrong with it
 
 
 def parse_initial_cluster(text: str) -> tuple[Founder, ...]:
@@ -44,12 +50,8 @@ def parse_initial_cluster(text: str) -> tuple[Founder, ...]:
     return tuple(Founder(name, tuple(named)) for name, named in urls.items())
 
 
-async def member_settings(config: ServerConfig, settings: MemberConfig) -> MemberConfig:
-    """The same with all that etcd's flags for clusters say; if there is no data yet, also with whom the member begins.
-
-    For programs that have settings of their own for the store. Raises ConfigError.
-    """
-    of_flags = await own_settings(config)
+def member_settings(of_flags: MemberConfig, settings: MemberConfig) -> MemberConfig:
+    """Adds what `of_flags` says of the cluster, for programs that have settings of their own for the store."""
     return replace(
         settings,
         name=of_flags.name,
@@ -65,43 +67,13 @@ async def member_settings(config: ServerConfig, settings: MemberConfig) -> Membe
 
 async def own_settings(config: ServerConfig) -> MemberConfig:
     """A member's, from the flags; if there is no data yet, also with whom it begins. Raises ConfigError."""
-    return config.member() if (config.data_path / LOG_PATH).exists() else await begin(config)
-
-
-async def found_or_join(config: ServerConfig) -> ServerConfig:
-    """For a program whose configuration names the members and doesn't say whether they run already.
-
-    If they do and don't know this one, it waits until somebody adds it. Raises ConfigError.
-    """
-    founders = parse_initial_cluster(config.initial_cluster)
-    own = _check(config, founders)
-    others = [founder for founder in founders if founder.name != config.name]
-    is_told = False
-    told: set[str] = set()
-    while not (config.data_path / LOG_PATH).exists():
-        known = await _ask(config, others, told)
-        if not known:
-            break
-        members = known[0].members
-        place = next((one for one in members if sorted(one.peer_urls) == sorted(own.peer_urls)), None)
-        if place is not None:
-            if place.member_id == derive_member_id(own.peer_urls, config.cluster_token):
-                break
-            names = {one.member_id: one.name or f"{one.member_id:x}" for one in members}
-            names[place.member_id] = config.name
-            cluster = ",".join(f"{names[one.member_id]}={url}" for one in members for url in one.peer_urls)
-            return replace(config, initial_cluster=cluster, initial_cluster_state="existing")
-        if not is_told:
-            is_told = True
-            _log.warning("member_unknown", peer_urls=own.peer_urls, cure="the ensemble runs without it: add it there")
-        await asyncio.sleep(JOIN_PAUSE_S)
-    return config
+    return config.member() if has_log(config) else await begin(config)
 
 
 async def begin(config: ServerConfig) -> MemberConfig:
     """The settings of a member that has no log yet. Raises ConfigError, which says what to do."""
     founders = parse_initial_cluster(config.initial_cluster)
-    own = _check(config, founders)
+    own = check_founders(config, founders)
     others = [founder for founder in founders if founder.name != config.name]
     if config.initial_cluster_state == "existing":
         known = await _ask(config, others)
@@ -118,7 +90,7 @@ async def begin(config: ServerConfig) -> MemberConfig:
     return replace(config.member(), founders=founders if others else ())
 
 
-def _check(config: ServerConfig, founders: Sequence[Founder]) -> Founder:
+def check_founders(config: ServerConfig, founders: Sequence[Founder]) -> Founder:
     """This member, as the initial cluster has it. Raises ConfigError."""
     advertised = config.initial_advertise_peer_urls
     if not founders:
@@ -162,21 +134,20 @@ def _join(
     )
 
 
-async def _ask(
-    config: ServerConfig, others: Sequence[Founder], told: set[str] | None = None
-) -> list[JoinedCluster]:
-    """What those of the others who answer know of the cluster. Raises ConfigError for our own TLS files.
+async def _ask(config: ServerConfig, others: Sequence[Founder]) -> list[JoinedCluster]:
+    """Raises ConfigError for our own TLS files."""
+    return list((await ask_others(Dialer(peer_tls_of(config)), others, set())).values())
+
+
+async def ask_others(dialer: Dialer, others: Sequence[Founder], told: set[str]) -> dict[str, JoinedCluster]:
+    """Returns what the others know of the cluster, by the URLs that have answered.
 
     `told`: URLs that the log has said to be without an answer, for who asks again and again.
     """
-    dialer = Dialer(peer_tls_of(config))
     async with asyncio.TaskGroup() as group:
-        asked = [
-            group.create_task(_ask_one(dialer, url, set() if told is None else told), name=url)
-            for one in others
-            for url in one.peer_urls
-        ]
-    return [cluster for cluster in (task.result() for task in asked) if cluster is not None]
+        urls = [url for one in others for url in one.peer_urls]
+        asked = {url: group.create_task(_ask_one(dialer, url, told), name=url) for url in urls}
+    return {url: cluster for url, task in asked.items() if (cluster := task.result()) is not None}
 
 
 async def _ask_one(dialer: Dialer, url: str, told: set[str]) -> JoinedCluster | None:

@@ -32,3 +32,26 @@ class JoinedCluster:
     """This member's, which the cluster gave it."""
     members: tuple[KnownMember, ...]
     """This one included."""
+
+
+@dataclass(frozen=True, slots=True)
+class Roster:
+    """All members as one member's configuration lists them. Other rosters have the same names, maybe other URLs."""
+
+    own_name: str
+    members: tuple[Founder, ...]
+    is_own_url_guessed: bool = False
+    """The configuration does not say where the others reach this member."""
+
+    @property
+    def others(self) -> tuple[Founder, ...]:
+        return tuple(one for one in self.members if one.name != self.own_name)
+
+    @property
+    def voter_names(self) -> list[str]:
+        return sorted(one.name for one in self.members if not one.is_learner)
+
+    def urls_of(self, name: str, stored: tuple[str, ...] = ()) -> tuple[str, ...]:
+        """Returns where a member is looked for: at the URLs that the cluster has stored, then at the roster's."""
+        listed = [url for one in self.members if one.name == name for url in one.peer_urls]
+        return tuple(dict.fromkeys([*stored, *listed]))

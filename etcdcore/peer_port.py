@@ -1,7 +1,7 @@
 """The port of a member for the other members, from before it has a leader until it has stopped.
 
 Peers speak their own protocol there (`transport`). Whoever else knocks is told over HTTP what a program may ask without
-being a member: the version and the list of members.
+being a member: the version and the list of members. A member with a roster also gives newcomers their places.
 """
 
 import asyncio
@@ -13,12 +13,15 @@ from typing import Final, final
 
 import structlog
 
-from etcdcore.config import ConfigError, ServerConfig
+from etcdcore.config import PEER_URLS_DEFAULT, ConfigError, ServerConfig
 from etcdcore.corruption import CorruptionCheck
 from etcdcore.errors import CoreError, EngineError, ServerStopped
+from etcdcore.founding import Roster
 from etcdcore.listening import NoPages, OpenPorts, StartError, limits_of, peer_tls_of, port_tls
 from etcdcore.member.member import Member
 from etcdcore.member.ports import PeersPort
+from etcdcore.roster.admission import Admission
+from etcdcore.roster.questions import PLACE_PATH, answer
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.listener import Listener
@@ -63,9 +66,12 @@ async def publish(member: Member, peer_urls: Sequence[str] = ()) -> None:
 class PeerPort:
     """`Member.open(..., connect=peer_port.connect)`, then `start`, and `stop` after the member's."""
 
-    def __init__(self, config: ServerConfig, removed: Callable[[], None] | None = None) -> None:
+    def __init__(
+        self, config: ServerConfig, removed: Callable[[], None] | None = None, roster: Roster | None = None
+    ) -> None:
         """`removed`: called when a peer says that this member is one no more."""
         self._config: Final = config
+        self._roster: Final = roster
         self._removed: Final = removed
         self._is_removed: Final = asyncio.Event()
         self._open: Final = OpenPorts(config)
@@ -75,7 +81,7 @@ class PeerPort:
     def connect(self, member: Member) -> PeersPort:
         """The member's way to its peers."""
         silence_s = SILENCE_ELECTIONS * self._config.election_timeout_ms / 1000
-        side = MemberSide(member, time.time_ns(), self._note_removal)
+        side = MemberSide(member, time.time_ns(), self._note_removal, self._roster)
         has_port = bool(self._config.listen_peer_urls)
         self._transport = PeerTransport(side, Dialer(peer_tls_of(self._config)), silence_s, Random(), has_port)
         return self._transport
@@ -93,8 +99,9 @@ class PeerPort:
 
     async def start(self, group: asyncio.TaskGroup, member: Member) -> None:
         """Binds, and begins to look for the peers. Raises StartError; `stop` is due all the same."""
-        config, transport = self._config, self.transport
-        listener = Listener(group, MethodTable(), _PeerPages(member), limits_of(config), transport)
+        config, transport, roster = self._config, self.transport, self._roster
+        admission = None if roster is None else Admission(member, roster, transport, Dialer(peer_tls_of(config)))
+        listener = Listener(group, MethodTable(), _PeerPages(member, admission), limits_of(config), transport)
         try:
             tls = port_tls(config, config.peer_tls, config.listen_peer_urls, "peer")
         except ConfigError as error:
@@ -109,6 +116,9 @@ class PeerPort:
         and what makes the member fail.
         """
         own_urls = self._config.initial_advertise_peer_urls
+        is_guessed = self._roster is not None and self._roster.is_own_url_guessed
+        if is_guessed and member.admin.members()[0].peer_urls != PEER_URLS_DEFAULT:
+            own_urls = ()  # a guess replaces no stored address
         try:
             async with asyncio.TaskGroup() as group:
                 watching = group.create_task(self._until_removed(), name="removal")
@@ -144,8 +154,9 @@ class PeerPort:
 class _PeerPages(HttpHandler):
     """`/version`, `/members` and the hash of the history; the paths of etcd's own protocol are nobody's here."""
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: Member, admission: Admission | None) -> None:
         self._member: Final = member
+        self._admission: Final = admission
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
         if request.path == "/version":
@@ -155,6 +166,8 @@ class _PeerPages(HttpHandler):
             return HttpResponse(200, headers, self._members().encode())
         if request.path == HASH_PATH and request.method == "GET":
             return await self._hash(request)
+        if request.path == PLACE_PATH and request.method == "POST" and self._admission is not None:
+            return await answer(request, self._admission.give_place)
         return await NoPages().handle(request)
 
     async def _hash(self, request: HttpRequest) -> HttpResponse:

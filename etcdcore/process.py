@@ -18,7 +18,7 @@ import structlog
 import uvloop
 
 from etcdcore.announcement import starting_line
-from etcdcore.bootstrap import LOG_PATH
+from etcdcore.bootstrap import has_log
 from etcdcore.errors import EngineError
 from etcdcore.flags.settings import Settings
 from etcdcore.listening import StartError
@@ -68,7 +68,7 @@ def _causes(error: Exception) -> list[Exception]:
 
 
 async def _serve(settings: Settings, received: list[signal.Signals]) -> None:
-    is_initialized = (settings.config.data_path / LOG_PATH).exists()
+    is_initialized = has_log(settings.config)
     processors = os.cpu_count() or 1
     line = starting_line(settings, platform.python_version(), platform.machine(), processors, is_initialized)
     threshold_mb = settings.values.get(DEFRAG_FLAG, 0)

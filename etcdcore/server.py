@@ -15,7 +15,7 @@ import structlog
 
 from etcdcore.api.services import Services, build_services
 from etcdcore.api.settings import ApiSettings
-from etcdcore.bootstrap import LOG_PATH, own_settings
+from etcdcore.bootstrap import LOG_PATH, has_log, own_settings
 from etcdcore.config import DISK_TIMEOUT_S, ConfigError, ServerConfig, Url
 from etcdcore.corruption import CorruptionCheck
 from etcdcore.errors import EngineError
@@ -164,7 +164,7 @@ class ServerLife:
     async def _discover(self) -> str | None:
         """The initial cluster, or None when `stop` came before it was complete. Raises StartError."""
         wal_path = self.config.data_path / LOG_PATH
-        if wal_path.exists():
+        if has_log(self.config):
             text = "discovery token is ignored since cluster already initialized; valid logs are found"
             _log.warning(text, **{"wal-dir": str(wal_path)})
             return ""

@@ -7,7 +7,7 @@ etcd drops what this member does not know to be committed.
 """
 
 from etcdcore.apply.admin import CHANGE_PROMOTE, CHANGE_REMOVE, MemberChange
-from etcdcore.apply.members import ClusterMember
+from etcdcore.apply.members import ClusterMember, Members
 from etcdcore.errors import ConfChangeRefused
 from etcdcore.member.recovery import OpenedParts
 from etcdcore.raft.encoding import decode_conf_change, encode_conf_change
@@ -60,6 +60,19 @@ def go_on_alone(parts: OpenedParts, applied_index: LogIndex) -> None:
         wal.files.write(write, b"".join(write.parts))
     log.append(entries)
     log.set_hard_state(forced)
+
+
+def was_always_alone(parts: OpenedParts, members: Members, applied_index: LogIndex) -> bool:
+    """Looks into the log too: after a crash it may hold changes that the store has lost."""
+    if len(members.members) > 1 or members.removed:
+        return False
+    log = parts.log
+    for entry in log.entries(LogIndex(applied_index + 1), LogIndex(log.last_index() + 1), NO_LIMIT):
+        if entry.kind == ENTRY_CONF_CHANGE:
+            for change in decode_conf_change(entry.data).changes:
+                if change.member_id != parts.identity.member_id:
+                    return False
+    return True
 
 
 def _change(kind: str, raft_kind: int, member_id: MemberId) -> ConfChangeV2:

@@ -26,7 +26,7 @@ from etcdcore.member.inbox import PeerInbox
 from etcdcore.member.leader_calls import LeaderCalls
 from etcdcore.member.life import Life, LifeState
 from etcdcore.member.log import WalLog
-from etcdcore.member.lone_start import go_on_alone
+from etcdcore.member.lone_start import go_on_alone, was_always_alone
 from etcdcore.member.membership_changes import MembershipChanges
 from etcdcore.member.ports import Clock, Host, PeersPort
 from etcdcore.member.recovery import OpenedParts, check_applied, open_parts
@@ -126,6 +126,8 @@ class Member(MemberView, TimedWork):
             # Entries up to the applied index are not applied again, nor are the membership changes among them.
             parts.log.set_conf_state(self._state.conf_state)
         check_applied(parts, self._state.applied_index)
+        members = self._state.applier.admin.members
+        parts.report.was_always_alone = was_always_alone(parts, members, self._state.applied_index)
         if config.force_new_cluster:
             go_on_alone(parts, self._state.applied_index)
         raft_config = RaftConfig(

@@ -43,6 +43,8 @@ class RecoveryReport:
     """Entries that the log had lost although they were durable: the engine has their effects, the log is new."""
     engine_restored: bool = False
     """The machine had gone down: the engine went back to its last synced state."""
+    was_always_alone: bool = False
+    """Neither the store nor the log tells of any other member, present or removed."""
     unreadable_markers: list[SnapshotUnreadable] = field(default_factory=list)
 
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Container, Sequence
 from typing import Final, final
 
 from etcdcore.apply.members import ClusterMember
+from etcdcore.founding import Roster
 from etcdcore.member.member import Member
 from etcdcore.raft.messages import Message
 from etcdcore.snapshot.ports import SnapshotPort
@@ -16,7 +17,8 @@ from etcdcore.types import MemberId
 class MemberSide(OwnMember):
     """`started`: nanoseconds since 1970; `removed`: called when a peer says that this member is one no more."""
 
-    def __init__(self, member: Member, started: int, removed: Callable[[], None]) -> None:
+    def __init__(self, member: Member, started: int, removed: Callable[[], None], roster: Roster | None) -> None:
+        self._roster: Final = roster
         self._member: Final = member
         self._started: Final = started
         self._removed: Final = removed
@@ -32,7 +34,13 @@ class MemberSide(OwnMember):
         return self._member.snapshots
 
     def members(self) -> Sequence[ClusterMember]:
-        return self._member.admin.members()
+        members, roster = self._member.admin.members(), self._roster
+        if roster is None:
+            return members
+        return [
+            ClusterMember(one.member_id, one.name, roster.urls_of(one.name, one.peer_urls), (), one.is_learner)
+            for one in members
+        ]
 
     def removed(self) -> Container[int]:
         return self._member.admin_state.members.removed

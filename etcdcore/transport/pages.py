@@ -18,21 +18,24 @@ class NoPage(Exception):
     """There was no answer, or none of status 200; the text says why."""
 
 
-async def get_page(dialer: Dialer, url: str, path: str, timeout_s: float = ANSWER_TIMEOUT_S) -> tuple[Message, bytes]:
-    """Headers and body. Raises NoPage."""
+async def get_page(
+    dialer: Dialer, url: str, path: str, timeout_s: float = ANSWER_TIMEOUT_S, posted: bytes = b""
+) -> tuple[Message, bytes]:
+    """Returns headers and body. With `posted` the request is a POST. Raises NoPage."""
     try:
         async with asyncio.timeout(timeout_s):
-            return await _get(dialer, url, path)
+            return await _get(dialer, url, path, posted)
     except (OSError, HTTPException, ValueError) as error:  # a timeout is an OSError
         raise NoPage(str(error) or type(error).__name__) from error
 
 
-async def _get(dialer: Dialer, url: str, path: str) -> tuple[Message, bytes]:
+async def _get(dialer: Dialer, url: str, path: str, posted: bytes) -> tuple[Message, bytes]:
     """HTTP/1.0 has the body end with the connection."""
     reader = asyncio.StreamReader()
     transport, _ = await dialer.open(url, lambda: asyncio.StreamReaderProtocol(reader))
     try:
-        transport.write(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+        request = f"POST {path} HTTP/1.0\r\nContent-Length: {len(posted)}" if posted else f"GET {path} HTTP/1.0"
+        transport.write(f"{request}\r\n\r\n".encode() + posted)
         received = b""
         while data := await reader.read(ANSWER_BYTES_MAX):
             received += data

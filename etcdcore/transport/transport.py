@@ -120,6 +120,8 @@ class PeerTransport(PeersPort, Doorman, GuestProtocol):
                 self.members_changed()
                 while True:
                     await asyncio.sleep(self._silence_s / BEATS)
+                    # A member's name comes with no membership change, and a roster may have more URLs for that name.
+                    self.members_changed()
                     for peer in self._peers.values():
                         peer.beat(self._silence_s)
         finally:

@@ -1,0 +1,41 @@
+"""The place that a member had before it lost its data, in a file of its data directory.
+
+Between the removal of the old id and the addition of the new one, the cluster does not list the member at all. The file
+lets a newcomer go on after a crash at that point. A member that an operator has removed has no such file.
+"""
+
+import json
+from dataclasses import asdict
+from pathlib import Path
+from typing import Final
+
+from etcdcore.founding import KnownMember
+from etcdcore.roster.questions import MALFORMED, decode_place
+from etcdcore.storage.file_ops import OsFileOps
+
+FILE_NAME: Final = "former-place"
+
+
+def read_former_place(data_path: Path) -> KnownMember | None:
+    """A torn file counts as none: nothing is asked of the cluster before the file is whole."""
+    try:
+        return decode_place(json.loads((data_path / FILE_NAME).read_bytes()))
+    except (FileNotFoundError, *MALFORMED):
+        return None
+
+
+def write_former_place(data_path: Path, place: KnownMember) -> None:
+    """Returns once the file is durable. Raises OSError."""
+    ops = OsFileOps()
+    ops.make_directory(data_path)
+    descriptor = ops.create(data_path / FILE_NAME)
+    try:
+        ops.write(descriptor, json.dumps(asdict(place)).encode(), 0)
+        ops.sync(descriptor)
+    finally:
+        ops.close(descriptor)
+    ops.sync_directory(data_path)
+
+
+def forget_former_place(data_path: Path) -> None:
+    (data_path / FILE_NAME).unlink(missing_ok=True)
