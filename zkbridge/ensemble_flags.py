@@ -26,7 +26,6 @@ def settings_of(
     advertised: tuple[str, ...],
     listened: tuple[str, ...],
     learners: frozenset[str] = frozenset(),
-    finds_out_state: bool = False,
 ) -> EnsembleSettings:
     """Who the members are comes from the caller, everything else from the flags."""
     return EnsembleSettings(
@@ -39,7 +38,6 @@ def settings_of(
         heartbeat_interval_ms=sources.number("heartbeat_interval", None, 100, least=1),
         election_timeout_ms=sources.number("election_timeout", None, 1000, least=1),
         learners=learners,
-        finds_out_state=finds_out_state,
         peer_cert_file=sources.text("peer_cert_file", None, ""),
         peer_key_file=sources.text("peer_key_file", None, ""),
         peer_trusted_ca_file=sources.text("peer_trusted_ca_file", None, ""),

@@ -19,8 +19,10 @@ class EnsembleSettings:
     """Names of founders that have no vote."""
     client_url: str = ""
     """Where clients of ZooKeeper find this server. The others know by it that it has served before."""
-    finds_out_state: bool = False
-    """Nobody has said whether the cluster is new: the others are asked."""
+    has_roster: bool = False
+    """The members come from `server.N` lines: they are known by name, and nobody says whether the cluster is new."""
+    is_own_url_guessed: bool = False
+    """This server's own line has a wildcard for its host."""
     peer_cert_file: str = ""
     peer_key_file: str = ""
     peer_trusted_ca_file: str = ""

@@ -10,8 +10,9 @@ Source: ZooKeeper QuorumPeerConfig.parseDynamicConfig, setupMyId, checkValidity;
 """
 
 import contextlib
+import socket
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Final
 
@@ -125,22 +126,39 @@ def _ensemble(sources: Sources, membership: Membership, own: ServerLine) -> Ense
     scheme = "https" if has_tls else "http"
     listens_everywhere = sources.boolean(None, "quorumListenOnAllIPs", False)
     urls = {
-        line.server_id: tuple(peer_url(host, port, scheme) for host, port, _ in line.addresses)
+        line.server_id: tuple(peer_url(_dialed(host, line is own), port, scheme) for host, port, _ in line.addresses)
         for line in membership.lines
     }
     listened = dict.fromkeys(
         peer_url(EVERY_INTERFACE if listens_everywhere else _address_of(host), port, scheme)
         for host, port, _ in own.addresses
     )
-    return settings_of(
+    settings = settings_of(
         sources,
         member_name(own.server_id),
         ",".join(f"{member_name(server_id)}={url}" for server_id, its in urls.items() for url in its),
         urls[own.server_id],
         tuple(listened),
         frozenset(member_name(line.server_id) for line in membership.lines if line.is_observer),
-        finds_out_state=sources.flag("initial_cluster_state") is None,
     )
+    is_guessed = any(_is_wildcard(host) for host, _, _ in own.addresses)
+    return replace(settings, has_roster=True, is_own_url_guessed=is_guessed)
+
+
+def _is_wildcard(host: str) -> bool:
+    try:
+        return ip_address(host).is_unspecified
+    except ValueError:
+        return False
+
+
+def _dialed(host: str, is_own: bool) -> str:
+    """A wildcard means this machine. Its name stands in for this server's address until another server tells that."""
+    if not _is_wildcard(host):
+        return host
+    if is_own:
+        return socket.gethostname().lower()
+    return "::1" if ":" in host else "127.0.0.1"
 
 
 def _address_of(host: str) -> str:

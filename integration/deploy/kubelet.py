@@ -158,6 +158,10 @@ class Kubelet:
                 pod.child.kill()
                 pod.child.spawn()
         (container,) = found["spec"]["containers"]
+        is_member = any(variable["name"] == "ZOO_SERVERS" for variable in container.get("env", ()))
+        if is_member and "server_started" not in pod.child.log_text():
+            # It reopens its ports once it has its place (DECISIONS 152). A real kubelet forgives a failed probe.
+            pod.has_lived = False
         is_alive = self._answers(container, "livenessProbe", pod)
         assert is_alive or not pod.has_lived or not pod.child.is_running(), f"{pod.name}: {pod.child.log_tail()}"
         pod.has_lived = is_alive

@@ -7,7 +7,6 @@ import shutil
 import urllib.error
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -121,28 +120,12 @@ def test_an_ensemble_loses_one_server_at_a_time_and_nothing_else(controllers: Ap
         lost, asked = others
         shutil.rmtree(kubelet.volume(f"data-{lost}"))
         api.ask(f"/api/v1/namespaces/ensemble/pods/{lost}", "DELETE")
-        kubelet.until(lambda: "has already been bootstrapped" in kubelet.log(lost), "the server misses its data")
-        etcdctl = str(golang.install(golang.ETCDCTL))
-        name = f"server.{lost[-1]}"
-        listed = kubelet.run_in(asked, etcdctl, "member", "list").splitlines()
-        (member_id,) = (line.split(", ")[0] for line in listed if line.split(", ")[2] == name)
-        url = f"http://{lost}.zookeeper-members:2888"
-        for change in (("remove", member_id), ("add", name, f"--peer-urls={url}")):
-            command = (etcdctl, "member", *change)
-            kubelet.until(partial(is_changed, kubelet, asked, command), f"member {change[0]}")
+        kubelet.until(lambda: "member_data_lost" in kubelet.log(lost), "the server misses its data")
+        kubelet.until(lambda: "server_started" in kubelet.log(lost).partition("member_data_lost")[2], "it rejoins")
         kubelet.until(lambda: ready_count(api, workload) == 3, "three servers are ready after the loss")
         check_kept(network, kubelet.addresses("zookeeper")[lost])
-
-
-def is_changed(kubelet: Kubelet, asked: str, command: Sequence[str]) -> bool:
-    """False: a server that has just come back does not count for a majority yet, as in etcd."""
-    try:
-        kubelet.run_in(asked, *command)
-    except AssertionError as refusal:
-        if "unhealthy cluster" not in str(refusal):
-            raise
-        return False
-    return True
+        listed = kubelet.run_in(asked, str(golang.install(golang.ETCDCTL)), "member", "list").splitlines()
+        assert len(listed) == 3
 
 
 def leader(network: Network, servers: Mapping[str, str]) -> str:

@@ -418,7 +418,12 @@ async def _serve(config: Config) -> None:
         await Bridge(config, open_external(config.external_etcd, config.prefix)).serve(stop)
         return
     opening = open_embedded(
-        config.data_dir, config.compaction_retention_s, config.wal_segment_bytes, config.etcd_addr, config.ensemble
+        config.data_dir,
+        config.compaction_retention_s,
+        config.wal_segment_bytes,
+        config.etcd_addr,
+        config.ensemble,
+        lambda stand_in, is_over: Bridge(config, stand_in).serve(is_over),
     )
     # A new member may wait for long until the others know it.
     backend = await unless_stopped(opening, stop)

@@ -1,9 +1,14 @@
 """Opens the store: alone, or as one member of an ensemble that it founds or joins."""
 
+import asyncio
+import shutil
 import time
+from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
+
+import structlog
 
 from etcdcore import ConfigError, EngineError, Member, MemberConfig, ServerConfig, StorageError, TlsConfig
 from zkbridge.backend.embedded.store import EmbeddedBackend
@@ -11,13 +16,23 @@ from zkbridge.backend.interface import BackendError
 from zkbridge.ensemble_settings import EnsembleSettings
 
 if TYPE_CHECKING:
-    from etcdcore import PeerPort
+    from etcdcore import PeerPort, Roster
+
+_log = structlog.get_logger()
 
 SEGMENT_BYTES_DEFAULT: Final = 64 << 20
 """A segment of the log; the one in use and a spare are reserved, and a third may wait to be dropped."""
 
 LEARNERS_MAX: Final = 1024
 """Observers are many where clients are far away. etcd allows one learner, which is to become a voter soon."""
+
+STAND_IN_AFTER_S: Final = 1.0
+"""A server that waits longer for its place opens its ports meanwhile, on an empty store that never has a leader."""
+STAND_IN_DIRECTORY: Final = "stand-in"
+STAND_IN_SEGMENT_BYTES: Final = 1 << 16
+
+ServeStandIn = Callable[[EmbeddedBackend, asyncio.Event], Coroutine[None, None, None]]
+"""Serves on a backend until the event is set, and stops the backend."""
 
 
 async def open_embedded(
@@ -26,6 +41,7 @@ async def open_embedded(
     segment_bytes: int = SEGMENT_BYTES_DEFAULT,
     etcd_addr: str = "",
     ensemble: EnsembleSettings | None = None,
+    serve_stand_in: ServeStandIn | None = None,
 ) -> EmbeddedBackend:
     """Opens the store below a directory: locks it and replays its log, blocking meanwhile.
 
@@ -46,7 +62,7 @@ async def open_embedded(
     try:
         if ensemble is None:
             return EmbeddedBackend(Member.open(config), etcd_urls, _ms_since(started))
-        member, peers = await _open_among_peers(config, _server_config(data_dir, ensemble), ensemble)
+        member, peers = await _open_among_peers(config, _server_config(data_dir, ensemble), ensemble, serve_stand_in)
     except (EngineError, StorageError, ConfigError) as error:
         raise BackendError(str(error)) from error
     except OSError as error:
@@ -60,17 +76,65 @@ def _ms_since(started: float) -> int:
 
 
 async def _open_among_peers(
-    config: MemberConfig, flags: ServerConfig, ensemble: EnsembleSettings
+    config: MemberConfig, flags: ServerConfig, ensemble: EnsembleSettings, serve_stand_in: ServeStandIn | None
 ) -> "tuple[Member, PeerPort]":
     # Late: a server that is alone does not wait for them.
-    from etcdcore import PeerPort, found_or_join, member_settings
+    from etcdcore import PeerPort, member_settings, own_settings, roster_of
 
-    if ensemble.finds_out_state:
-        flags = await found_or_join(flags)
-    peers = PeerPort(flags)
-    settings = await member_settings(flags, config)
-    founders = tuple(replace(founder, is_learner=founder.name in ensemble.learners) for founder in settings.founders)
-    return Member.open(replace(settings, founders=founders), connect=peers.connect), peers
+    roster = roster_of(flags, ensemble.learners, ensemble.is_own_url_guessed) if ensemble.has_roster else None
+    of_flags = await own_settings(flags) if roster is None else await _wait_place(flags, roster, serve_stand_in)
+    peers = PeerPort(flags, roster=roster)
+    member = Member.open(member_settings(of_flags, config), connect=peers.connect)
+    if roster is not None and not flags.force_new_cluster:
+        await _check_roster(member, roster)
+    return member, peers
+
+
+async def _wait_place(flags: ServerConfig, roster: "Roster", serve_stand_in: ServeStandIn | None) -> MemberConfig:
+    """As in ZooKeeper, probes and read-only clients are answered while the server waits for the others."""
+    from etcdcore import find_place
+
+    directory, is_over = flags.data_path / STAND_IN_DIRECTORY, asyncio.Event()
+    try:
+        async with asyncio.TaskGroup() as group:
+            finding = group.create_task(find_place(flags, roster), name="find place")
+            finding.add_done_callback(lambda _: is_over.set())
+            await asyncio.wait([finding], timeout=STAND_IN_AFTER_S)
+            if serve_stand_in is not None and not finding.done():
+                await serve_stand_in(_open_stand_in(directory, roster), is_over)
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None
+    shutil.rmtree(directory, ignore_errors=True)
+    return finding.result()
+
+
+def _open_stand_in(directory: Path, roster: "Roster") -> EmbeddedBackend:
+    """The member is one of several voters and has no way to the others, so it can never write."""
+    assert roster.others, "a server that is alone waits for nobody"
+    shutil.rmtree(directory, ignore_errors=True)
+    voters = tuple(replace(one, is_learner=False) for one in roster.members)
+    config = MemberConfig(
+        directory, name=roster.own_name, founders=voters, in_memory=True, segment_bytes=STAND_IN_SEGMENT_BYTES
+    )
+    return EmbeddedBackend(Member.open(config), is_stand_in=True)
+
+
+async def _check_roster(member: Member, roster: "Roster") -> None:
+    """Warns of lines that differ from the stored members. Raises ConfigError if they would make two ensembles."""
+    from etcdcore import roster_differences
+
+    if member.recovery_report.was_always_alone and roster.voter_names != [roster.own_name]:
+        await member.stop()
+        raise ConfigError(
+            f"{member.data_path} holds the data of a standalone server, but the configuration names "
+            f"{', '.join(roster.voter_names)}: the others would found a second ensemble without this data. To keep "
+            "it, start this server with only its own server.N line, standaloneEnabled=false and reconfigEnabled=true; "
+            "then start each other server without data and add it with `reconfig -add` (docs/members.md). To give "
+            f"the data up, remove {member.data_path / 'member'}"
+        )
+    for difference in roster_differences(roster, member.admin.members(), member.member_id):
+        cure = "the stored members count: change them with reconfig, or correct the server.N lines"
+        _log.warning("server_lines_differ", reason=difference, cure=cure)
 
 
 def _server_config(data_dir: Path, ensemble: EnsembleSettings) -> ServerConfig:

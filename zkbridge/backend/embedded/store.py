@@ -60,12 +60,21 @@ class _Barrier(Proposal):
 class EmbeddedBackend(FencedBackend):
     """Over a member that is open; the caller runs `serve` in its task group. One sink at most."""
 
-    __slots__ = ("_ensemble", "_etcd_urls", "_facts", "_peers", "_writes", "member")
+    __slots__ = ("_ensemble", "_etcd_urls", "_facts", "_is_stand_in", "_peers", "_writes", "member")
 
     def __init__(
-        self, member: Member, etcd_urls: tuple[str, ...] = (), open_ms: int = 0, peers: "PeerPort | None" = None
+        self,
+        member: Member,
+        etcd_urls: tuple[str, ...] = (),
+        open_ms: int = 0,
+        peers: "PeerPort | None" = None,
+        is_stand_in: bool = False,
     ) -> None:
-        """`etcd_urls`: where `serve_etcd` listens. `peers`: the member's way to the others of its ensemble."""
+        """`etcd_urls`: where `serve_etcd` listens. `peers`: the member's way to the others of its ensemble.
+
+        `is_stand_in`: the member is empty, and is there only while the server waits for its place.
+        """
+        self._is_stand_in: Final = is_stand_in
         self.member: Final = member
         self._peers: Final = peers
         self._ensemble: Final = EmbeddedEnsemble(member)
@@ -118,6 +127,8 @@ class EmbeddedBackend(FencedBackend):
     def why_away(self) -> str:
         if self.member.has_leader:
             return ""
+        if self._is_stand_in:
+            return "no leader is known: this server has no data yet, and waits for its place among the others"
         voters = [one for one in self.member.admin.members() if not one.is_learner]
         count = len(voters)
         if self._peers is not None:

@@ -1,0 +1,94 @@
+"""What operators do with `server.N` lines and data directories, and ZooKeeper lets them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from kazoo.client import KazooClient
+
+from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.quorum import OurMember, server_line
+
+
+def test_servers_with_a_wildcard_in_their_own_lines_found_an_ensemble_and_an_erased_one_rejoins(tmp_path: Path) -> None:
+    ports = {number: free_port() for number in (1, 2, 3)}
+    lines = {number: server_line(number, port) for number, port in ports.items()}
+    with ExitStack() as stack:
+        servers = []
+        for own, host in ((1, "127.0.0.1"), (2, "localhost"), (3, "127.0.0.1")):
+            file = [line.replace("127.0.0.1", "0.0.0.0" if n == own else host, 1) for n, line in lines.items()]
+            servers.append(OurMember(tmp_path / f"s{own}", own, file, {}, ports[own]))
+            stack.callback(servers[-1].kill)
+        first, second, third = servers
+        for _ in range(2):
+            assert first.stop() == 0
+            first.child.spawn()
+            wait_until(lambda: ask_four_letters(first.port, "ruok") == "imok", 120, "one alone answers probes")
+        second.start()
+        third.start()
+        with client_of(third) as client:
+            client.create("/kept", b"x")
+            wait_until(lambda: b"0.0.0.0" not in client.get("/zookeeper/config")[0], 60, "the record is written")
+            record = client.get("/zookeeper/config")[0].decode()
+        assert record.replace("localhost", "127.0.0.1").split()[:-1] == list(lines.values())
+
+        second.kill()
+        shutil.rmtree(second.folder / "data" / "member")
+        second.start()
+        assert "member_data_lost" in second.child.log_text()
+        first.kill()
+        with client_of(second) as client:
+            client.retry(client.set, "/", b"the new member votes")
+            assert client.get("/kept")[0] == b"x"
+            expected = record.encode().split()[:-1]
+            wait_until(lambda: client.get("/zookeeper/config")[0].split()[:-1] == expected, 60, "the record is whole")
+
+
+def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(tmp_path: Path) -> None:
+    ports = [free_port() for _ in range(3)]
+    lines = [server_line(number, port) for number, port in enumerate(ports, 1)]
+    growing = {"standaloneEnabled": "false", "reconfigEnabled": "true", "skipACL": "yes"}
+    with ExitStack() as stack:
+
+        def spawn(number: int, line_count: int, settings: dict[str, str]) -> OurMember:
+            server = OurMember(tmp_path / f"s{number}", number, lines[:line_count], settings, ports[number - 1])
+            stack.callback(server.kill)
+            server.child.spawn()
+            return server
+
+        alone = spawn(1, 1, {})
+        with client_of(alone) as client:
+            client.create("/kept", b"x")
+        alone.stop()
+        refused = spawn(1, 3, {})
+        wait_until(lambda: not refused.child.is_running() or refused.mode() != "", 120, "it ends, or serves")
+        assert refused.child.exit_status() == 1
+        assert "holds the data of a standalone server" in refused.child.log_text()
+
+        first, second = spawn(1, 1, growing), spawn(2, 3, growing)
+        with client_of(first) as client:
+            wait_until(lambda: b"version=0" not in client.get("/zookeeper/config")[0], 60, "the record is written")
+            # The answer may be lost: the first has no majority until the second has joined.
+            client.reconfig_async(lines[1], None, None, -1)
+            second.wait_serving()
+        first.kill()
+        spawn(1, 3, growing).wait_serving()
+        assert "server.3 is configured, but is no member" in first.child.log_text()
+        with client_of(second) as client:
+            assert client.get("/kept")[0] == b"x"
+
+
+@contextmanager
+def client_of(server: OurMember) -> Iterator[KazooClient]:
+    """Connects once the server serves."""
+    server.wait_serving()
+    client = KazooClient(server.address, timeout=30, command_retry={"max_tries": -1, "max_delay": 1, "deadline": 120})
+    client.start(timeout=120)
+    try:
+        yield client
+    finally:
+        client.stop()
+        client.close()
