@@ -114,7 +114,7 @@ class Observer:
 
     def _note(self, line: str) -> None:
         line = self._named(line)
-        line = re.sub(r"(?<=cluster )[0-9a-f]{10,16}", "…", _TIME.sub("…", line))
+        line = re.sub(r"(?<=cluster ) *[0-9a-f]{10,16}", "…", _TIME.sub("…", line))
         self.seen.append(re.sub(r" +", " ", line))
 
 
