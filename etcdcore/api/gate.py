@@ -31,6 +31,7 @@ from etcdcore.apply.commands import (
 )
 from etcdcore.apply.costs import cost_of
 from etcdcore.auth.records import READ
+from etcdcore.auth.tokens import index_of
 from etcdcore.errors import (
     AuthRevisionOld,
     CoreError,
@@ -122,14 +123,22 @@ class Gate:
             return NoLeader()
         return None
 
+    def is_token_ahead(self, call: Call) -> bool:
+        """Whether the call has to wait for the log entry of its token (`token_wait`).
+
+        It also waits while authentication is off here: the entry that turns it on may be missing as well.
+        """
+        token = _token_of(call)
+        if token is None or index_of(token) <= self._member.applied_index:
+            return False
+        return self.check_call(call, True) is None
+
     def identify(self, call: Call) -> Identity | CoreError:
         """Who is calling; `NOBODY` while authentication is off, or if he names nobody. Refuses InvalidAuthToken."""
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
             return NOBODY
-        token = call.metadata.get("token")
-        if token is None:
-            token = call.metadata.get("authorization")
+        token = _token_of(call)
         if token is None:
             if self._settings.client_cert_auth and call.common_name:
                 return Identity(call.common_name, auth.revision)
@@ -223,6 +232,11 @@ class Gate:
         if revision == 0 or revision == self._member.admin_state.auth.revision:
             return None
         return AuthRevisionOld()
+
+
+def _token_of(call: Call) -> str | None:
+    token = call.metadata.get("token")
+    return call.metadata.get("authorization") if token is None else token
 
 
 def _is_text(value: str) -> bool:

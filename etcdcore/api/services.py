@@ -36,6 +36,7 @@ from etcdcore.api.tasks import (
     TaskStreamMethod,
     UnaryHandler,
 )
+from etcdcore.api.token_wait import TokenWait
 from etcdcore.api.watch import WatchService, add_watch
 from etcdcore.api.write_call import time_out_all
 from etcdcore.errors import CoreError, ServerStopped
@@ -63,6 +64,8 @@ class Services:
         self.member: Final = member
         self.settings: Final = settings
         self.table: Final = MethodTable()
+        self.etcd_methods: Final = MethodTable()
+        """The methods that ask who is calling. They enter `table` behind the wait for tokens."""
         self.gate: Final = Gate(member, settings)
         self.headers: Final = Headers(member)
         self.tasks: Final = CallTasks()
@@ -75,13 +78,13 @@ class Services:
         self.watches: Final = WatchService(member, self.gate, self.headers, settings, self.leader_watch, rng)
 
     def unary(self, path: str, handler: UnaryHandler) -> None:
-        self.table.add(TaskMethod(path, self.tasks, handler))
+        self.etcd_methods.add(TaskMethod(path, self.tasks, handler))
 
     def stream(self, path: str, handler: StreamHandler) -> None:
-        self.table.add(TaskStreamMethod(path, self.tasks, handler))
+        self.etcd_methods.add(TaskStreamMethod(path, self.tasks, handler))
 
     def server_stream(self, path: str, handler: ServerStreamHandler) -> None:
-        self.table.add(TaskServerStreamMethod(path, self.tasks, handler))
+        self.etcd_methods.add(TaskServerStreamMethod(path, self.tasks, handler))
 
     async def serve(self) -> None:
         """Long-lived: cancel it to end all that the services have under way."""
@@ -127,9 +130,9 @@ class Services:
 def build_services(member: Member, settings: ApiSettings | None = None) -> Services:
     """All services of a member that is open; it need not be serving yet."""
     services = Services(member, ApiSettings() if settings is None else settings)
-    add_kv(services.table, member, services.gate, services.headers, services.settings)
-    add_lease(services.table, services.leases)
-    add_watch(services.table, services.watches)
+    add_kv(services.etcd_methods, member, services.gate, services.headers, services.settings)
+    add_lease(services.etcd_methods, services.leases)
+    add_watch(services.etcd_methods, services.watches)
     calls = AdminCalls(member, services.gate, services.headers)
     maintenance = MaintenanceService(calls, services.health, services.settings.stop_on_defrag)
     for service in (AuthService(calls), ClusterService(calls), maintenance):
@@ -138,6 +141,7 @@ def build_services(member: Member, settings: ApiSettings | None = None) -> Servi
     ranges = RangeStreamService(calls, services.settings.request_bytes_max)
     services.server_stream(RANGE_STREAM, ranges.serve_call)
     services.server_stream(SNAPSHOT_PATH, SnapshotService(member, services.gate).serve_call)
+    TokenWait(member, services.gate, services.tasks).add_methods(services.table, services.etcd_methods)
     ungated = MethodTable()
     add_health(ungated, services.health)
     add_contests(ungated, services.tasks, LocalChannel(services.table))

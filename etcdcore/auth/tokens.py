@@ -15,6 +15,13 @@ LETTERS: Final = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 TOKENS_MAX: Final = 100_000
 """Some 20 MB. Clients that log in for each request would otherwise fill the memory within the time to live."""
 TTL_S_DEFAULT: Final = 300
+_INDEX_DIGITS_MAX: Final = 20
+
+
+def index_of(token: str) -> int:
+    """The log index that a simple token names; 0 for any other text."""
+    digits = token[token.find(".") + 1 :]
+    return int(digits) if len(digits) <= _INDEX_DIGITS_MAX and digits.isdecimal() else 0
 
 
 @final

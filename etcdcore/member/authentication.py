@@ -67,7 +67,7 @@ class Authentication:
     def identify(self, token: str) -> tuple[str, int] | CoreError:
         """The user of a token, and the auth revision at which he was found to be who he is. Refuses InvalidAuthToken.
 
-        Differs: etcd waits for the log index that a simple token names; here it is applied, or the token is nobody's.
+        The caller has waited for the log entry that a simple token names: see `api.token_wait`.
         """
         state = self._admin.state
         if self._jwt is not None:

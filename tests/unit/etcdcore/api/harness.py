@@ -10,6 +10,7 @@ from google.protobuf.message import Message
 
 from etcdcore.api.services import Services, build_services
 from etcdcore.api.settings import ApiSettings
+from etcdcore.member.member import Member
 from etcdcore.mvcc.engine import Engine
 from etcdcore.rpc.calls import Call, CallListener, StreamMethod, UnaryMethod
 from etcdcore.storage.file_ops import FileOps
@@ -138,7 +139,14 @@ async def serving(
 ) -> AsyncIterator[Client]:
     """The services of a member that leads, for the time of the `with`."""
     config = quick_config(folder, **member_settings)
-    async with running(config, file_ops, engine) as (member, _), asyncio.TaskGroup() as group:
+    async with running(config, file_ops, engine) as (member, _), client_of(member, settings) as client:
+        yield client
+
+
+@asynccontextmanager
+async def client_of(member: Member, settings: ApiSettings | None = None) -> AsyncIterator[Client]:
+    """The services of any member that runs, for the time of the `with`."""
+    async with asyncio.TaskGroup() as group:
         services = build_services(member, settings)
         task = group.create_task(services.serve())
         for _ in range(2):

@@ -17,6 +17,8 @@ from etcdcore.types import MemberId, Term
 from tests.unit.etcdcore.member.fakes import Recorder, quick_config, until
 
 PIECE_BYTES = 4096
+PATIENT: Final[dict[str, float]] = {"election_ticks": 30}
+"""Settings for tests in which a busy machine should cause no election."""
 
 
 class Witness(Recorder):
