@@ -4,6 +4,7 @@ Invariants:
 1. A keepalive stream has one answer for each request, in order: a lease that has run out holds up what is behind it
    until it is revoked, so that the answer 0 is true for good.
 2. Only the leader knows when a lease runs out: another member asks it, for all that wait on a stream at once.
+   A leader that is not sure of its answer asks in the same way (`member.leader_calls`).
 """
 
 from collections import deque
@@ -22,6 +23,7 @@ from etcdcore.apply.results import LeaseGrantResult, LeaseRevokeResult, Outcome
 from etcdcore.errors import CoreError
 from etcdcore.member.leader_calls import LEASE_TIMES, RENEW, Reply, pack_numbers, unpack_numbers
 from etcdcore.member.member import Member
+from etcdcore.member.proposals import Proposal
 from etcdcore.mvcc.revision import varint
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
@@ -134,6 +136,8 @@ class KeepAliveStream(CallListener):
 
     def step(self) -> None:
         """Answers what can be answered, in order (I1)."""
+        if self._is_asking:
+            return
         service = self._service
         member = service.member
         requests = self._requests
@@ -143,7 +147,7 @@ class KeepAliveStream(CallListener):
             if error is not None:
                 self._fail_with(error)
                 return
-            if not member.is_leader:
+            if not member.leader_calls.is_sure_of(lease_id):
                 self._ask_leader()  # I2
                 return
             ttl_s = member.renew_lease(lease_id)
@@ -169,11 +173,7 @@ class KeepAliveStream(CallListener):
     def not_renewed(self, error: CoreError) -> None:
         """The leader could not be asked."""
         self._is_asking = False
-        if self._call.is_done:
-            return
-        if self._service.member.is_leader:
-            self.step()
-        else:
+        if not self._call.is_done:
             self._fail_with(error)
 
     def _check(self, lease_id: int) -> CoreError | None:
@@ -182,8 +182,6 @@ class KeepAliveStream(CallListener):
         return gate.check_renewal(identity, lease_id) if isinstance(identity, Identity) else identity
 
     def _ask_leader(self) -> None:
-        if self._is_asking:
-            return
         asked: list[int] = []
         for lease_id in self._requests:
             if self._check(lease_id) is not None:
@@ -330,21 +328,49 @@ class TimeToLiveMethod(UnaryMethod):
         if not isinstance(identity, Identity):
             call.refuse(identity)
             return
+        lookup = _TimesLookup(service, call, identity, wanted.ID, wanted.keys)
+        if wanted.keys and not service.member.is_current():
+            service.member.read_index(lookup)
+        else:
+            lookup.look_up()
+
+
+@final
+class _TimesLookup(Proposal):
+    """One LeaseTimeToLive. The keys come from this member, which may lag: it reads them behind a read barrier."""
+
+    __slots__ = ("_call", "_identity", "_lease_id", "_service", "_wants_keys")
+
+    def __init__(self, service: LeaseService, call: Call, identity: Identity, lease_id: int, wants_keys: bool) -> None:
+        self._service: Final = service
+        self._call: Final = call
+        self._identity: Final = identity
+        self._lease_id: Final = lease_id
+        self._wants_keys: Final = wants_keys
+
+    def applied(self, result: Outcome | int) -> None:
+        self.look_up()
+
+    def dropped(self, error: CoreError, is_decided: bool) -> None:
+        self._call.refuse(error)
+
+    def look_up(self) -> None:
+        service, call, lease_id = self._service, self._call, self._lease_id
         member = service.member
         keys: list[bytes] = []
-        if wanted.keys:
-            found = member.lessor.keys_of(wanted.ID)
+        if self._wants_keys:
+            found = member.lessor.keys_of(lease_id)
             if not isinstance(found, CoreError):
                 keys = found
-                error = gate.check_keys(identity, keys)
+                error = service.gate.check_keys(self._identity, keys)
                 if error is not None:
                     call.refuse(error)
                     return
-        reply = _TimesReply(service.headers, call, wanted.ID, keys)
-        if member.is_leader:
-            reply.tell(*member.lease_time_to_live(wanted.ID))
+        reply = _TimesReply(service.headers, call, lease_id, keys)
+        if member.leader_calls.is_sure_of(lease_id):
+            reply.tell(*member.lease_time_to_live(lease_id))
         else:
-            member.leader_calls.ask(LEASE_TIMES, pack_numbers([wanted.ID]), reply)
+            member.leader_calls.ask(LEASE_TIMES, pack_numbers([lease_id]), reply)
 
 
 @final

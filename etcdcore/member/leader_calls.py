@@ -10,6 +10,8 @@ membership change has a number by which it is known again: see `member.membershi
 Invariants:
 1. Each question is answered once: by the leader, by the end of its time, or by that of the member.
 2. A leader makes membership changes one after the other; of those that wait for it there is a bound.
+3. A leader that was paused, or does not know a lease, answers about it only behind a read barrier. For that it puts
+   its own clients' questions to itself.
 """
 
 import asyncio
@@ -21,6 +23,8 @@ from typing import Final, final
 from mypy_extensions import mypyc_attr
 
 from etcdcore import errors
+from etcdcore.apply.results import Outcome
+from etcdcore.config import MemberConfig
 from etcdcore.errors import (
     CoreError,
     LeaderChanged,
@@ -32,7 +36,8 @@ from etcdcore.errors import (
 )
 from etcdcore.member.driver import Driver
 from etcdcore.member.ports import PeersPort
-from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE, NO_MEMBER, Message
+from etcdcore.member.proposals import Proposal
+from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE, NO_INDEX, NO_MEMBER, Message
 from etcdcore.types import LogIndex, MemberId
 
 # Kinds of questions.
@@ -47,6 +52,10 @@ REPEAT_TICKS: Final = 5
 ASKING_MAX: Final = 65_536
 """Questions of one member that wait for their answers."""
 CHANGES_WAITING_MAX: Final = 64
+PAUSE_TICKS: Final = 3
+"""A member that has not ticked for so long was paused, and another may lead. Source: etcd's ensureLeadership."""
+DOUBT_ELECTIONS: Final = 3
+"""The doubt lasts so many election timeouts. Within two, raft deposes a leader whom no quorum answers."""
 
 _DONE: Final = 0
 _REFUSED: Final = 1
@@ -92,13 +101,34 @@ class _Question:
 class LeaderCalls:
     """Both sides, for one member. `serve` is a task; all else is called on the loop."""
 
-    __slots__ = ("_asked", "_changes", "_driver", "_early", "_making", "_number", "_peers", "_tick", "_ticks_max")
+    __slots__ = (
+        "_asked",
+        "_changes",
+        "_confirming_count",
+        "_doubt_ticks",
+        "_driver",
+        "_early",
+        "_making",
+        "_number",
+        "_pause_ms",
+        "_peers",
+        "_sure_from_tick",
+        "_tick",
+        "_ticked_at_ms",
+        "_ticks_max",
+    )
 
-    def __init__(self, driver: Driver, peers: PeersPort, ticks_max: int, first_number: int) -> None:
+    def __init__(self, driver: Driver, peers: PeersPort, config: MemberConfig, first_number: int) -> None:
         """`first_number`: another one at each start, so that no late answer is taken for one of now."""
         self._driver: Final = driver
         self._peers: Final = peers
-        self._ticks_max: Final = ticks_max
+        self._ticks_max: Final = int(config.request_timeout_s * 1000) // config.tick_ms
+        self._pause_ms: Final = PAUSE_TICKS * config.tick_ms
+        self._doubt_ticks: Final = DOUBT_ELECTIONS * config.election_ticks
+        self._ticked_at_ms = driver.now_ms()
+        self._sure_from_tick = 0
+        self._confirming_count = 0
+        """Counts the questions that wait for a read barrier."""
         self._number = first_number
         self._tick = 0
         self._asked: Final[dict[int, _Question]] = {}
@@ -133,6 +163,10 @@ class LeaderCalls:
     def tick(self) -> None:
         """Ends what has waited too long, and asks again for what may be lost."""
         self._tick += 1
+        now_ms = self._driver.now_ms()
+        if now_ms - self._ticked_at_ms > self._pause_ms:
+            self._sure_from_tick = self._tick + self._doubt_ticks
+        self._ticked_at_ms = now_ms
         if not self._asked or self._tick % REPEAT_TICKS:
             return
         for question in list(self._asked.values()):
@@ -152,9 +186,17 @@ class LeaderCalls:
         if leader_id == NO_MEMBER or not questions:
             return
         if self._driver.raft.is_leader:
-            self.drop_all(LeaderChanged())  # who asks again is answered here
+            for question in questions:
+                self._ask_here(question)
             return
         self._peers.send([self._message(MSG_CALL, leader_id, one.number, one.context) for one in questions])
+
+    def _ask_here(self, question: _Question) -> None:
+        if question.context[0] == CHANGE:
+            self.withdraw(question.number)
+            question.reply.refused(LeaderChanged())  # who asks again is answered here
+        else:
+            self._confirm(self._message(MSG_CALL, self._driver.raft.member_id, question.number, question.context))
 
     def _message(self, kind: int, target: MemberId, number: int, context: bytes) -> Message:
         raft = self._driver.raft
@@ -162,6 +204,15 @@ class LeaderCalls:
         return Message(kind, target, raft.member_id, raft.term, LogIndex(number), commit=applied, context=context)
 
     # --- answering ---
+
+    def is_sure_of(self, lease_id: int) -> bool:
+        """Whether this member may answer about the lease at once (I3); otherwise `ask` finds the answer."""
+        driver = self._driver
+        if driver.raft.lone_read_index() != NO_INDEX:
+            return True
+        if not driver.raft.is_leader or lease_id not in driver.state.lessor.leases:
+            return False
+        return self._tick >= self._sure_from_tick and driver.now_ms() - self._ticked_at_ms <= self._pause_ms
 
     def received(self, message: Message) -> None:
         """One of the two kinds of messages."""
@@ -172,12 +223,11 @@ class LeaderCalls:
         elif message.commit > self._driver.state.applied_index:
             if len(self._early) < ASKING_MAX:
                 self._early.append(message)
-        elif message.context[:1] == bytes((RENEW,)):
-            self._answer(message, _DONE, self._renew(message.context[1:]))
-        elif message.context[:1] == bytes((LEASE_TIMES,)):
-            lessor, now_ms = self._driver.state.lessor, self._driver.now_ms()
-            times = [lessor.time_to_live(lease_id, now_ms) for lease_id in unpack_numbers(message.context[1:])]
-            self._answer(message, _DONE, pack_numbers([seconds for pair in times for seconds in pair]))
+        elif message.context and message.context[0] in (RENEW, LEASE_TIMES):
+            if all(self.is_sure_of(lease_id) for lease_id in unpack_numbers(message.context[1:])):
+                self._answer_leases(message)
+            else:
+                self._confirm(message)
         elif message.index not in self._making and not self._changes.full():
             self._making.add(message.index)
             self._changes.put_nowait(message)
@@ -204,6 +254,27 @@ class LeaderCalls:
             finally:
                 self._making.remove(message.index)
 
+    def _confirm(self, question: Message) -> None:
+        if question.context[0] == RENEW:
+            self._renew(question.context[1:])  # No lease shall run out while its renewal waits.
+        if self._confirming_count < ASKING_MAX:
+            self._confirming_count += 1
+            self._driver.read_index(_Confirmation(self, question))
+
+    def barrier_ended(self, question: Message, is_reached: bool) -> None:
+        """A question that gets no answer here is asked again, of whoever leads then."""
+        self._confirming_count -= 1
+        if is_reached and self._driver.raft.is_leader:
+            self._answer_leases(question)
+
+    def _answer_leases(self, question: Message) -> None:
+        if question.context[0] == RENEW:
+            self._answer(question, _DONE, self._renew(question.context[1:]))
+            return
+        lessor, now_ms = self._driver.state.lessor, self._driver.now_ms()
+        times = [lessor.time_to_live(lease_id, now_ms) for lease_id in unpack_numbers(question.context[1:])]
+        self._answer(question, _DONE, pack_numbers([seconds for pair in times for seconds in pair]))
+
     def _renew(self, body: bytes) -> bytes:
         lessor, now_ms = self._driver.state.lessor, self._driver.now_ms()
         answers: list[int] = []
@@ -213,7 +284,11 @@ class LeaderCalls:
         return pack_numbers(answers)
 
     def _answer(self, question: Message, status: int, body: bytes) -> None:
-        self._peers.send([self._message(MSG_CALL_RESPONSE, question.sender, question.index, bytes((status,)) + body)])
+        answer = self._message(MSG_CALL_RESPONSE, question.sender, question.index, bytes((status,)) + body)
+        if answer.target == answer.sender:
+            self._take_answer(answer)
+        else:
+            self._peers.send([answer])
 
     def _take_answer(self, message: Message) -> None:
         question = self._asked.get(message.index)
@@ -230,6 +305,23 @@ class LeaderCalls:
             question.reply.answered(body)
         else:
             question.reply.refused(_error_named(body.decode(errors="replace")))
+
+
+@final
+class _Confirmation(Proposal):
+    """The read barrier of one question."""
+
+    __slots__ = ("_calls", "_question")
+
+    def __init__(self, calls: LeaderCalls, question: Message) -> None:
+        self._calls: Final = calls
+        self._question: Final = question
+
+    def applied(self, result: Outcome | int) -> None:
+        self._calls.barrier_ended(self._question, True)
+
+    def dropped(self, error: CoreError, is_decided: bool) -> None:
+        self._calls.barrier_ended(self._question, False)
 
 
 @final

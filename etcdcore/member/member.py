@@ -159,8 +159,7 @@ class Member(MemberView, TimedWork):
             MemberHost(self),
             rng.getrandbits(64),
         )
-        ticks_max = int(config.request_timeout_s * 1000) // config.tick_ms
-        self.leader_calls: Final = LeaderCalls(self._driver, self._peers, ticks_max, rng.getrandbits(62))
+        self.leader_calls: Final = LeaderCalls(self._driver, self._peers, config, rng.getrandbits(62))
         """What this member asks of the leader for its clients."""
         self._submissions = self._driver.submissions
         self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._life, self)

@@ -1,14 +1,19 @@
 """etcdcore.api.lease: grants, renewals and ends of leases (docs/etcd-api.md#leases)."""
 
+import asyncio
+import time
 from pathlib import Path
 
 import pytest
 
 from etcdcore.api import kv, lease
 from etcdcore.api.settings import ApiSettings
+from etcdcore.apply.commands import LeaseGrant, LeaseRevoke
+from etcdcore.member.leader_calls import PAUSE_TICKS
 from etcdcore.pb import rpc_pb2 as pb
-from tests.unit.etcdcore.api.harness import Client, Refused, serving
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.api.harness import Client, Refused, client_of, serving
+from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
+from tests.unit.etcdcore.member.fakes import decide, on_loop, until
 from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 
 
@@ -165,3 +170,54 @@ def test_ids_of_leases_are_read_as_by_the_generated_classes() -> None:
         assert lease.decode_lease_id(pb.LeaseRevokeRequest(ID=lease_id).SerializeToString()) == lease_id
     assert lease.decode_lease_id(b"\x08\x01\x08\x02") == 2
     assert lease.decode_lease_id(b"\x12\x01x") == 0
+
+
+@on_loop
+async def test_a_leader_that_was_paused_renews_nothing_on_its_own(tmp_path: Path) -> None:
+    """The others have gone on without it. A tick before the request does not make it sure again."""
+    async with ensemble(tmp_path, PATIENT) as three:
+        await decide(await three.leader(), LeaseGrant(7, 100))
+        old = await three.leader()
+        async with client_of(old) as client:
+            three.cut.add(old.config.name)
+            time.sleep((PAUSE_TICKS + 1) * old.config.tick_ms / 1000)  # noqa: ASYNC251  # the pause
+            before, after = client.open(lease.KEEP_ALIVE), client.open(lease.KEEP_ALIVE)
+            before.write(pb.LeaseKeepAliveRequest(ID=7))
+            old.tick()
+            after.write(pb.LeaseKeepAliveRequest(ID=7))
+            await decide(await three.leader(), LeaseRevoke(7))
+            three.cut.clear()
+            for stream in (before, after):
+                assert (await stream.read(pb.LeaseKeepAliveResponse)).TTL == 0
+
+
+@on_loop
+async def test_a_leader_says_that_a_lease_is_gone_only_if_a_quorum_confirms_it(tmp_path: Path) -> None:
+    """Another member may have granted it. A client that hears TTL 0 gives its lease up for good."""
+    async with ensemble(tmp_path, PATIENT) as three:
+        await decide(await three.leader(), LeaseGrant(7, 100))
+        old = await three.leader()
+        async with client_of(old) as client:
+            stream = client.open(lease.KEEP_ALIVE)
+            for lease_id in (7, 8, 7):
+                stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
+            assert [(await stream.read(pb.LeaseKeepAliveResponse)).TTL for _ in range(3)] == [100, 0, 100]
+            three.cut.add(old.config.name)
+            stream.write(pb.LeaseKeepAliveRequest(ID=8))
+            await decide(await three.leader(), LeaseGrant(8, 50))
+            three.cut.clear()
+            assert (await stream.read(pb.LeaseKeepAliveResponse)).TTL == 50
+
+
+@on_loop
+async def test_a_member_that_lags_lists_all_keys_of_a_lease(tmp_path: Path) -> None:
+    async with ensemble(tmp_path, PATIENT) as three:
+        leader = await three.leader()
+        follower = next(member for member in three.members.values() if member is not leader)
+        async with client_of(leader) as ahead, client_of(follower) as behind:
+            three.cut.add(follower.config.name)
+            await grant(ahead, 100, 7)
+            await attach(ahead, b"k", 7)
+            asyncio.get_running_loop().call_soon(three.cut.clear)
+            request = pb.LeaseTimeToLiveRequest(ID=7, keys=True)
+            assert (await behind.call(lease.TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)).keys == [b"k"]
