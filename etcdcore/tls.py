@@ -31,6 +31,8 @@ _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.T
 _NAMES_ASKED: Final[ContextVar[list[str] | None]] = ContextVar("names asked", default=None)
 """What the client asks for in the handshake in whose context we are. When it fails, its SSLObject is gone before
 anybody could ask it."""
+_NOT_ALLOWED: Final = "client certificate authentication failed"
+"""etcd says so of a name that is not allowed, also when it has dialed and the certificate is the server's."""
 _DAYS_PER_YEAR: Final = 365
 _KEY_MODE: Final = 0o600
 
@@ -144,9 +146,10 @@ def check_names(tls: TlsConfig, ssl_object: ssl.SSLObject) -> None:
 def _check_allowed(tls: TlsConfig, certificate: x509.Certificate) -> None:
     name = common_name(certificate)
     if tls.allowed_cns and name not in tls.allowed_cns:
-        raise TlsRefused(f"common name {name!r} is none of the allowed {', '.join(tls.allowed_cns)}")
+        raise TlsRefused(f"{_NOT_ALLOWED}: common name {name!r} is none of the allowed {', '.join(tls.allowed_cns)}")
     if tls.allowed_hostnames and not any(_has_name(certificate, allowed) for allowed in tls.allowed_hostnames):
-        raise TlsRefused(f"the certificate of {name!r} is for none of {', '.join(tls.allowed_hostnames)}")
+        hosts = ", ".join(tls.allowed_hostnames)
+        raise TlsRefused(f"{_NOT_ALLOWED}: the certificate of {name!r} is for none of {hosts}")
 
 
 @final

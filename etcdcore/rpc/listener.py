@@ -88,6 +88,10 @@ class GuestProtocol(ABC):
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
         """A connection that begins so, and what it has said so far, `preface` included, if that is whole already."""
 
+    @abstractmethod
+    def turn_away(self, data: bytes) -> bytes:
+        """The only answer to a connection whose certificate the doorkeeper has refused, and which began with `data`."""
+
 
 @final
 class Listener(H2Owner):
@@ -265,6 +269,7 @@ class _Sniffer(asyncio.Protocol):
         self._doorkeeper: Final = doorkeeper
         self._transport: asyncio.Transport | None = None
         self._data = b""
+        self._is_refused = False
         self._timer: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -276,8 +281,10 @@ class _Sniffer(asyncio.Protocol):
             if refusal:
                 name = self._doorkeeper.server_name(ssl_object)
                 self._doorkeeper.rejected(peer_of(transport), name, refusal)
-                self._transport.abort()
-                return
+                self._is_refused = True
+                if self._listener.guest is None:
+                    self._transport.abort()
+                    return
         self._timer = asyncio.get_running_loop().call_later(SNIFF_TIMEOUT_S, self.abort)
 
     def data_received(self, data: bytes) -> None:
@@ -285,6 +292,9 @@ class _Sniffer(asyncio.Protocol):
         if len(self._data) < SNIFF_BYTES:
             return
         guest = self._listener.guest
+        if self._is_refused:
+            self._turn_away(guest)
+            return
         if guest is not None and self._data[:SNIFF_BYTES] == guest.preface[:SNIFF_BYTES]:
             self._hand_over(guest)
             return
@@ -298,6 +308,13 @@ class _Sniffer(asyncio.Protocol):
             return
         self._end()
         self._listener.take_over(transport, self._data, is_http2)
+
+    def _turn_away(self, guest: GuestProtocol | None) -> None:
+        """The handshake is over, so no alert of TLS can say why any more."""
+        data, self._data = self._data, b""
+        if guest is not None and self._transport is not None and not self._transport.is_closing():
+            self._transport.write(guest.turn_away(data))
+            self._transport.close()
 
     def _hand_over(self, guest: GuestProtocol) -> None:
         transport = self._transport

@@ -32,6 +32,14 @@ TARGET: Final = "target"
 OLDER: Final = "older"
 VERSION: Final = "version"
 PURPOSE: Final = "purpose"
+CERTIFICATE: Final = "certificate"
+
+BAD_CERTIFICATE: Final = (
+    "remote error: tls: bad certificate: the peer does not allow the name in this member's certificate, or the "
+    "certificate is revoked; see the peer's log, and its --peer-cert-allowed-cn, --peer-cert-allowed-hostname and "
+    "--peer-crl-file"
+)
+"""It begins with etcd's words. It does not tell a stranger which names are allowed."""
 
 
 @dataclass(frozen=True, slots=True)

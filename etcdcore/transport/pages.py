@@ -12,6 +12,8 @@ HASH_PATH: Final = "/members/hashkv"
 """With `?revision=N`: the hash of a member's history, as JSON."""
 ANSWER_TIMEOUT_S: Final = 5.0
 ANSWER_BYTES_MAX: Final = 16 << 20
+REASON_BYTES_MAX: Final = 400
+"""So much of a refusal's body goes into the log."""
 
 
 class NoPage(Exception):
@@ -43,5 +45,6 @@ async def _get(dialer: Dialer, url: str, path: str) -> tuple[Message, bytes]:
     head, _, body = received.partition(b"\r\n\r\n")
     status, _, headers = head.partition(b"\r\n")
     if status.split()[1:2] != [b"200"]:
-        raise ValueError(f"expected status 200, got {status[:80]!r}")
+        reason = body[:REASON_BYTES_MAX].decode(errors="replace").strip()
+        raise ValueError(f"expected status 200, got {status[:80]!r}: {reason}")
     return parse_headers(BytesIO(headers + b"\r\n\r\n")), body

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+import re
+import shutil
 from pathlib import Path
 
 import pytest
 
-from integration.peers.etcd import TARGETS, OurEtcd, target_names
+from integration.peers.etcd import TARGETS, EtcdServer, OurEtcd, target_names
 from integration.peers.etcd_cluster import EtcdCluster
 from integration.peers.process import wait_until
 from tests.certificates import Authority
+
+BAD_CERTIFICATE = "remote error: tls: bad certificate"
+
+
+def _wait_line(member: EtcdServer, pattern: str) -> None:
+    wait_until(lambda: re.search(pattern, member.child.log_text()) is not None, 60, f"{member.name} logs {pattern}")
 
 
 @pytest.mark.parametrize("target", target_names())
@@ -30,12 +38,17 @@ def test_a_member_without_an_allowed_name_is_kept_out_and_told_in_the_log(target
         for one in two:
             wait_until(lambda: cluster.etcdctl(one).run("put", "a", "b").status == 0, 60, f"{one.name} serves")  # noqa: B023
         for one in two:
-            refused = "rejected connection on peer endpoint"
-            wait_until(lambda: refused in one.child.log_text(), 60, f"{one.name} says whom it keeps out")  # noqa: B023
+            _wait_line(one, "rejected connection on peer endpoint.*client certificate authentication failed")
         assert "ready to serve client requests" not in third.child.log_text()
+        _wait_line(third, f"remote-peer-id.*{BAD_CERTIFICATE}" if target == "etcdcore" else BAD_CERTIFICATE)
+        # A member that joins asks for the list of members first, and hears the same.
         if target == "etcdcore":
-            told = "failed to reach the peer URL"
-            wait_until(lambda: told in third.child.log_text(), 60, "the stranger says that he is kept out")
+            third.kill()
+            shutil.rmtree(third.data_dir)
+            third.child.log_path.unlink()
+            third.child.command.append("--initial-cluster-state=existing")
+            third.child.spawn()
+            _wait_line(third, f"failed to get cluster response.*{BAD_CERTIFICATE}")
     finally:
         cluster.kill()
 
