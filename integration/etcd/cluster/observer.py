@@ -56,8 +56,7 @@ class Observer:
 
     def metrics(self, member: EtcdServer) -> None:
         """What a dashboard asks: who leads, and whether the others are reached."""
-        with urllib.request.urlopen(f"{member.client_url}/metrics", timeout=HTTP_TIMEOUT_S) as answer:
-            text = answer.read().decode()
+        text = _metrics_page(member)
         for name in ("etcd_server_has_leader", "etcd_server_is_leader", "etcd_server_is_learner"):
             self._note(f"{member.name}: " + "".join(re.findall(rf"^{name} .*$", text, re.MULTILINE)))
         for name in ("active_peers", "peer_sent_bytes_total", "peer_received_bytes_total"):
@@ -89,20 +88,17 @@ class Observer:
     def notices_the_loss(self, member: EtcdServer, lost_id: str) -> None:
         """Until a member knows that another one is gone, it counts him among those that make a quorum."""
         gone = re.compile(rf'^etcd_network_active_peers{{.*"{lost_id}"}} 0$', re.MULTILINE)
+        wait_until(lambda: gone.search(_metrics_page(member)) is not None, SETTLE_S, f"{member.name} misses {lost_id}")
 
-        def is_noticed() -> bool:
-            with urllib.request.urlopen(f"{member.client_url}/metrics", timeout=HTTP_TIMEOUT_S) as answer:
-                return gone.search(answer.read().decode()) is not None
-
-        wait_until(is_noticed, SETTLE_S, f"{member.name} misses {lost_id}")
-
-    def hashes_agree(self) -> None:
-        """The whole history has one hash on all running members, once they all have all of it."""
+    def hashes_agree(self, compacted: int = -1) -> None:
+        """The whole history has one hash on all running members, once they all have all of it and have
+        compacted it at this revision."""
         etcdctl = self.cluster.etcdctl(*self.cluster.running())
 
         def is_one() -> bool:
             told = [one["HashKV"] for one in json.loads(etcdctl("endpoint", "hashkv", "-w", "json"))]
-            return len({(one["hash"], one.get("hash_revision")) for one in told}) == 1
+            is_compacted = all(one.get("compact_revision") == compacted for one in told)
+            return is_compacted and len({(one["hash"], one.get("hash_revision")) for one in told}) == 1
 
         wait_until(is_one, SETTLE_S, "the members' hashes agree")
         self._note(f"hashes of {len(self.cluster.running())} members agree")
@@ -116,6 +112,17 @@ class Observer:
         line = self._named(line)
         line = re.sub(r"(?<=cluster )[0-9a-f]{10,16}", "…", _TIME.sub("…", line))
         self.seen.append(re.sub(r" +", " ", line))
+
+
+def _metrics_page(member: EtcdServer) -> str:
+    with urllib.request.urlopen(f"{member.client_url}/metrics", timeout=HTTP_TIMEOUT_S) as answer:
+        return str(answer.read().decode())
+
+
+def metric(member: EtcdServer, series: str) -> float:
+    """The value of a series, given with its labels; 0 if the member does not show it."""
+    found = re.search(rf"^{re.escape(series)} (\S+)$", _metrics_page(member), re.MULTILINE)
+    return float(found[1]) if found else 0.0
 
 
 def errors_of(member: EtcdServer) -> list[str]:

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from etcdcore.mvcc.engine import KEY
 from etcdcore.storage.lmdb_engine import LmdbEngine
 from integration.etcd.cluster.observer import errors_of
 from integration.peers.etcd import EtcdServer, OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster
 from integration.peers.process import wait_until
+
+BY_TIME = ["--corrupt-check-time=1s"]
+BY_COMPACTION = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=1s"]
 
 
 def _damage(member: EtcdServer) -> None:
@@ -22,8 +27,9 @@ def _damage(member: EtcdServer) -> None:
     engine.close()
 
 
-def test_the_deviant_is_named_and_nobody_writes_on(tmp_path: Path) -> None:
-    with EtcdCluster(OurEtcd, tmp_path, flags=["--corrupt-check-time=1s"]) as cluster:
+@pytest.mark.parametrize("flags", [BY_TIME, BY_COMPACTION], ids=["by time", "by compaction"])
+def test_the_deviant_is_named_and_nobody_writes_on(flags: list[str], tmp_path: Path) -> None:
+    with EtcdCluster(OurEtcd, tmp_path, flags=flags) as cluster:
         etcdctl = cluster.etcdctl()
         etcdctl("put", "key", "right")
         damaged = cluster.followers()[0]
@@ -37,6 +43,8 @@ def test_the_deviant_is_named_and_nobody_writes_on(tmp_path: Path) -> None:
         assert "found data inconsistency with peers" in damaged.child.log_text()
         damaged.child.command[:] = command
         damaged.child.spawn()
+        if flags == BY_COMPACTION:
+            etcdctl("compact", "2")
         wait_until(lambda: "CORRUPT" in etcdctl("alarm", "list"), 60, "the leader raises an alarm")
         assert etcdctl("alarm", "list").split() == [f"memberID:{deviant}", "alarm:CORRUPT"]
         assert "corrupt cluster" in etcdctl.run("put", "a", "b").errors

@@ -13,6 +13,7 @@ import pytest
 from etcdcore.client import connect
 from etcdcore.client.requests import put
 from integration.durability.small_disk import fill, mounted
+from integration.etcd.cluster.observer import metric
 from integration.etcd.cluster.relay import relayed
 from integration.peers.etcd import EtcdServer, OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster
@@ -91,6 +92,10 @@ def test_a_member_that_was_away_for_100_000_writes_catches_up_while_the_others_s
     away.wait_serving()
     wait_equal(cluster)
     assert cluster.etcdctl(away)("get", "meanwhile", "--print-value-only").strip() == str(written - 1)
+    ids = cluster.ids()
+    sends = f'etcd_network_snapshot_send_success{{To="{ids[away.name]:x}"}}'
+    wait_until(lambda: any(metric(member, sends) for member in cluster.members), CATCH_UP_S, "the send is counted")
+    assert any(metric(away, f'etcd_network_snapshot_receive_success{{From="{one:x}"}}') for one in ids.values())
 
 
 def test_a_member_killed_while_it_receives_begins_anew(cluster: EtcdCluster) -> None:
