@@ -139,6 +139,8 @@ class Snapshots(SnapshotPort):
         self._tasks: asyncio.TaskGroup | None = None
         self._copies: Final[list[StateCopy]] = []
         self._copy_count = 0
+        self._is_place_wanted = False
+        """A member can use none of the copies, and there may be no more: the next one without a reader goes."""
         self._log_bytes_at_copy: Final[dict[bytes, int]] = {}
         self._broken_s: Final[dict[MemberId, float]] = {}
         """When the last transfer to a member broke off, or could not begin."""
@@ -193,7 +195,8 @@ class Snapshots(SnapshotPort):
         return None
 
     def _begin_copy(self) -> StateCopy | None:
-        if self._tasks is None or len(self._copies) >= COPIES_MAX:
+        self._is_place_wanted = len(self._copies) >= COPIES_MAX
+        if self._tasks is None or self._is_place_wanted:
             return None
         if self._parts.data_dir.free_bytes() < ROOM_BYTES_MIN:
             _log.warning("no room for a snapshot to another member")
@@ -316,8 +319,9 @@ class Snapshots(SnapshotPort):
     async def _tidy(self) -> None:
         now_s = asyncio.get_running_loop().time()
         for copy in list(self._copies):
-            is_idle = copy.reader_count == 0 and now_s - copy.last_used_s > KEPT_S
-            if is_idle or (copy.reader_count == 0 and not copy.is_usable):
+            is_spent = now_s - copy.last_used_s > KEPT_S or not copy.is_usable
+            if copy.reader_count == 0 and (is_spent or self._is_place_wanted):
+                self._is_place_wanted = False
                 self._copies.remove(copy)
                 del self._log_bytes_at_copy[copy.name]
                 await copy.remove()

@@ -8,14 +8,15 @@ from typing import Final
 import pytest
 
 from etcdcore import Compaction, Member, Put
+from etcdcore.member.snapshots import COPIES_MAX
 from etcdcore.mvcc.watch_outlet import WatchOutlet
 from etcdcore.mvcc.watch_stream import WatchResponse, WatchStream
 from etcdcore.raft.messages import MSG_SNAPSHOT, ConfState, Message, Snapshot, SnapshotMeta
 from etcdcore.snapshot.ports import SnapshotBroken
 from etcdcore.storage.file_ops import OsFileOps
-from etcdcore.types import LogIndex, Term
+from etcdcore.types import LogIndex, MemberId, Term
 from tests.unit.etcdcore.member.ensemble import PIECE_BYTES, Ensemble, ensemble
-from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, until
+from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running, until
 from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 
 SETTINGS: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
@@ -241,3 +242,21 @@ async def test_a_member_killed_at_any_step_of_an_installation_starts_and_catches
             await caught_up(three, away)
             await three.stop(away)
         assert resumed > 3, "from where the log named the snapshot on, it was there at the start"
+
+
+@on_loop
+async def test_a_copy_that_nobody_reads_makes_room_for_a_newcomer_s(tmp_path: Path) -> None:
+    """Members that join one after the other need a copy each: the older ones do not name them."""
+    async with running(quick_config(tmp_path)) as (leader, _):
+        *earlier, last = (
+            Message(MSG_SNAPSHOT, MemberId(number), leader.member_id, leader.term) for number in range(COPIES_MAX + 1)
+        )
+        slow, done = (leader.snapshots.open_source(message) for message in earlier)
+        assert slow is not None and done is not None
+        assert await done.read(0, 1)
+        done.close()
+        assert leader.snapshots.open_source(last) is None
+        await leader.snapshots._tidy()
+        assert await slow.read(0, 1)
+        # The one who was refused has to pause, so another one asks.
+        assert leader.snapshots.open_source(earlier[0]) is not None
