@@ -8,6 +8,7 @@ simulator. A client that loses its server tries another one, as real ones do.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from typing import Final
 
 from etcdcore.founding import Founder
@@ -42,7 +43,7 @@ SETTLE_LIMIT_S: Final = 120.0
 class RoamingClient(SimClient):
     """Tries another server each time."""
 
-    ports: tuple[int, ...] = ()
+    ports: Sequence[int] = ()
 
     def _connect(self) -> None:
         self.port = self._world.rng.choice(self.ports)
@@ -93,11 +94,11 @@ class BridgedMachine(MemberMachine):
         name: str,
         founders: tuple[Founder, ...],
         network: SimNetwork,
-        has_quorum: bool,
+        port: int,
     ) -> None:
         super().__init__(world, links, judge, name, founders)
         self.network: Final = network
-        self.port: Final = FIRST_PORT + [founder.name for founder in founders].index(name)
+        self.port: Final = port
         settings = EnsembleSettings(name, "", "new", "", (f"http://{name}:2380",), (), TICK_MS, ELECTION_MS)
         self.config: Final = Config(
             self.data_dir,
@@ -107,7 +108,7 @@ class BridgedMachine(MemberMachine):
             server_id=0,
             tick_time_ms=TICK_MS,
             min_session_timeout_ms=2 * TICK_MS,
-            ensemble=settings if has_quorum else None,
+            ensemble=settings,
         )
 
     def bridge(self) -> Bridge:
@@ -117,25 +118,32 @@ class BridgedMachine(MemberMachine):
 
 
 class BridgedScenario(Scenario):
-    """One run. `has_quorum`: with the rooms that tell who leads and cut clients that should go elsewhere."""
+    """One run, of three or five servers unless `members` says how many."""
 
-    has_quorum = False
+    pause_s_max = 0.3
+    """The time goes to ZooKeeper's clients here; etcd's have seeds of their own."""
 
-    def __init__(self, seed: int, faults_wanted: int | None = None, members: int | None = 3) -> None:
+    def __init__(self, seed: int, faults_wanted: int | None = None, members: int | None = None) -> None:
         super().__init__(seed, faults_wanted, members)
         self.network: Final = SimNetwork(self.world)
         self.history: Final = History()
         self._traffic: Final = Traffic(self.world.rng)
         self._conversations: Final = Conversations(seed, self.network)
-        self.servers: Final = [
-            BridgedMachine(
-                self.world, self.links, self.judge, machine.name, machine.founders, self.network, self.has_quorum
-            )
-            for machine in self.machines
-        ]
-        self.machines[:] = self.servers
+        self._ports: Final[list[int]] = []
+        """Clients try all of these, also those of machines that are lost."""
+        self.machines[:] = [self._new_machine(machine.name, machine.founders) for machine in self.machines]
         self._clients[:] = [Client(self.judge, server) for server in self.servers]
         self.roaming: Final[list[RoamingClient]] = []
+
+    @property
+    def servers(self) -> list[BridgedMachine]:
+        """The machines that belong to the ensemble now."""
+        return [machine for machine in self.machines if isinstance(machine, BridgedMachine)]
+
+    def _new_machine(self, name: str, founders: tuple[Founder, ...] = ()) -> BridgedMachine:
+        port = FIRST_PORT + len(self._ports)
+        self._ports.append(port)
+        return BridgedMachine(self.world, self.links, self.judge, name, founders, self.network, port)
 
     def _load(self) -> None:
         self.world.run_until(lambda: self._leader() is not None, 30, "there is a leader")
@@ -153,7 +161,7 @@ class BridgedScenario(Scenario):
 
     def _add_client(self) -> RoamingClient:
         name = f"client{len(self.roaming) + 1}"
-        RoamingClient.ports = tuple(server.port for server in self.servers)
+        RoamingClient.ports = self._ports
         client = RoamingClient(self.world, self.network, self.history, name, FIRST_PORT, TIMEOUT_MS)
         self.roaming.append(client)
         self.world.after(0.01, lambda: self._ask(client))

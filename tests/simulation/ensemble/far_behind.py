@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from etcdcore import Compaction, CoreError, Member
+from etcdcore import Compaction, Member
 from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.scenario import LOAD_S, Scenario
@@ -51,21 +51,21 @@ class FarBehind(Scenario):
             self._stop,
             self._stop,
             self._fill_disk,
-            self._rewrite,
+            self._defragment,
             self._stall_disk,
             self._disturb,
             self._pause,
         ]
-        self.world.after(COMPACTION_S, self._compact)
+        self.world.after(COMPACTION_S, self._compact_often)
 
-    def _compact(self) -> None:
+    def _compact_often(self) -> None:
         leader = self._leader()
         if leader is not None:
             revision = leader.member().revision() - self.world.rng.randint(0, 30)
             if revision > 1:
                 leader.member().submit(Compaction(revision), None)
         if self.world.now_s < 2 * LOAD_S:
-            self.world.after(COMPACTION_S, self._compact)
+            self.world.after(COMPACTION_S, self._compact_often)
 
     def _kill_receiver(self) -> None:
         rng = self.world.rng
@@ -97,20 +97,6 @@ class FarBehind(Scenario):
                 lambda: disk.refused_count,
             )
 
-    def _rewrite(self) -> None:
-        machine = self._some()
-        if machine is None or machine.process is None or machine.process.outcome is not None:
-            return
-        member = machine.member()
-
-        async def rewrite() -> None:
-            try:
-                await member.admin.defragment()
-            except CoreError as error:
-                self.world.note(f"{machine.name} is not rewritten: {error.text}")
-
-        machine.process.spawn(rewrite())
-
     def _settle(self) -> None:
         for machine in self.machines:
             machine.disk.is_full = False
@@ -118,9 +104,7 @@ class FarBehind(Scenario):
 
 
 class BridgedFarBehind(FarBehind, BridgedScenario):
-    """The same of three members with bridges: each of them skips a part of the log that others have asked it about."""
-
-    has_quorum = True
+    """The same of members with bridges: each of them skips a part of the log that others have asked it about."""
 
 
 class FullLeader(Scenario):

@@ -19,10 +19,8 @@ LIMIT_S: Final = 30.0
 class WatchedFollower(BridgedScenario):
     """`befall` is something that ends by itself after `lasting_s` at the latest."""
 
-    has_quorum = True
-
     def __init__(self, seed: int, befall: Callable[[BridgedMachine], None], lasting_s: float) -> None:
-        super().__init__(seed, faults_wanted=0)
+        super().__init__(seed, faults_wanted=0, members=3)
         self._befall: Final = befall
         self._lasting_s: Final = lasting_s
         self.connections = 0

@@ -11,7 +11,7 @@ from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.system.client import SimClient
 from tests.simulation.system.history import Kind, Operation
 
-CLIENTS_EACH: Final = 2
+CLIENTS: Final = 4
 PAUSE_S: Final = 0.02
 BEFORE_S: Final = 0.3
 AFTER_S: Final = 2.0
@@ -22,8 +22,8 @@ LIMIT_S: Final = 30.0
 class LostLeader(BridgedScenario):
     """`happens` is one of `kill`, `stop` and `break_streams`, and comes when others' requests are with the leader."""
 
-    def __init__(self, seed: int, happens: Callable[[LostLeader], None]) -> None:
-        super().__init__(seed, faults_wanted=0)
+    def __init__(self, seed: int, happens: Callable[[LostLeader], None], members: int) -> None:
+        super().__init__(seed, faults_wanted=0, members=members)
         self._happens: Final = happens
         self._led: MemberMachine | None = None
         self._writers: Final[list[SimClient]] = []
@@ -52,7 +52,7 @@ class LostLeader(BridgedScenario):
         world.run_until(lambda: self._leader() is not None, LIMIT_S, "there is a leader")
         self._led = self._leader()
         others = [server for server in self.servers if server is not self._led]
-        for server in others * CLIENTS_EACH:
+        for server in others * (CLIENTS // len(others)):
             name = f"client{len(self._writers) + 1}"
             self._writers.append(SimClient(world, self.network, self.history, name, server.port, TIMEOUT_MS))
         world.run_until(lambda: all(one.is_connected for one in self._writers), LIMIT_S, "all are connected")
@@ -62,7 +62,7 @@ class LostLeader(BridgedScenario):
         for client in self._writers:
             self._write(client, 0)
         world.run_for(BEFORE_S)
-        world.run_until(lambda: all(map(_asks, others)), LIMIT_S, "the leader is asked by both")
+        world.run_until(lambda: all(map(_asks, others)), LIMIT_S, "the leader is asked by all")
         self.at_s = world.now_s
         self._happens(self)
         world.run_for(AFTER_S)

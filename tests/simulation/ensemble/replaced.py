@@ -6,6 +6,7 @@ from typing import Final
 
 from etcdcore.errors import CoreError
 from etcdcore.founding import JoinedCluster, KnownMember
+from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.client import Client
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.scenario import Scenario
@@ -36,9 +37,9 @@ class ReplacingScenario(Scenario):
         lost.end()
         self.machines.remove(lost)
         self._lost.append(lost)
-        leader.process.spawn(self._ask(leader, member_id, f"{lost.name}{self._tried_count}"))
+        leader.process.spawn(self._operate(leader, member_id, f"{lost.name}{self._tried_count}"))
 
-    async def _ask(self, leader: MemberMachine, lost_id: int, name: str) -> None:
+    async def _operate(self, leader: MemberMachine, lost_id: int, name: str) -> None:
         """What an operator does."""
         admin = leader.member().admin
         url = f"http://{name}:2380"
@@ -52,7 +53,7 @@ class ReplacingScenario(Scenario):
             KnownMember(one.member_id, one.name, one.peer_urls, one.client_urls, one.is_learner)
             for one in admin.members()
         )
-        machine = MemberMachine(self.world, self.links, self.judge, name, ())
+        machine = self._new_machine(name)
         machine.joined = JoinedCluster(leader.member().cluster_id, added.member_id, known)
         self.world.after(self.world.rng.uniform(0.0, 0.5), lambda: self._join(machine))
 
@@ -63,3 +64,7 @@ class ReplacingScenario(Scenario):
         self._clients.append(client)
         self._act(client)
         self.replaced_count += 1
+
+
+class BridgedReplacing(ReplacingScenario, BridgedScenario):
+    """The same with bridges: the clients of a lost server move, and a new one gets its tree from a snapshot."""

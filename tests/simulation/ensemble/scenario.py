@@ -9,7 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from etcdcore.errors import EngineError
+from etcdcore.apply.commands import Compaction
+from etcdcore.errors import CoreError, EngineError
 from etcdcore.founding import Founder
 from etcdcore.mvcc.hashing import KvHash
 from etcdcore.storage.errors import StorageError
@@ -44,6 +45,9 @@ class Summary:
 
 class Scenario:
     """One run. `faults_wanted` is how many are tried; those without an effect are not counted."""
+
+    pause_s_max = 0.06
+    """Each of etcd's clients acts again within this time."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None, members: int | None = None) -> None:
         self.world: Final = World(seed)
@@ -80,7 +84,13 @@ class Scenario:
             self._disturb,
             self._slow_disk,
             self._stall_disk,
+            self._compact,
+            self._defragment,
         ]
+
+    def _new_machine(self, name: str) -> MemberMachine:
+        """Makes an empty machine that is no founder."""
+        return MemberMachine(self.world, self.links, self.judge, name, ())
 
     def run(self) -> Summary:
         """Raises what a check, an invariant or an assertion of the product raises; the message has the seed."""
@@ -139,7 +149,7 @@ class Scenario:
                 client.swap(key)
             else:
                 client.read(key)
-        self.world.after(rng.uniform(0.001, 0.06), lambda: self._act(client))
+        self.world.after(rng.uniform(0.001, self.pause_s_max), lambda: self._act(client))
 
     def _leader(self) -> MemberMachine | None:
         """The writer of the latest term."""
@@ -311,6 +321,27 @@ class Scenario:
         links.repetition = rng.choice((0.0, 0.1, 0.5))
         links.lateness = rng.choice((0.0, 0.05, 0.3))
         self._heal_later(f"of messages {links.loss} lost, {links.repetition} twice, {links.lateness} late")
+
+    def _compact(self) -> None:
+        leader = self._leader()
+        if leader is not None:
+            self.world.fault("all history is compacted")
+            leader.member().submit(Compaction(leader.member().revision()), None)
+
+    def _defragment(self) -> None:
+        machine = self._some()
+        if machine is None or machine.process is None or machine.process.outcome is not None:
+            return
+        member = machine.member()
+
+        async def defragment() -> None:
+            try:
+                await member.admin.defragment()
+            except CoreError as error:
+                self.world.note(f"{machine.name} is not defragmented: {error.text}")
+
+        self.world.fault(f"{machine.name} is defragmented")
+        machine.process.spawn(defragment())
 
     def _slow_disk(self) -> None:
         machine = self._some()

@@ -13,6 +13,7 @@ from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
 from tests.simulation.ensemble.far_behind import BridgedFarBehind
 from tests.simulation.ensemble.lost_leader import LostLeader
 from tests.simulation.ensemble.planted import PLANTED_IN_BRIDGES
+from tests.simulation.ensemble.replaced import BridgedReplacing
 from tests.simulation.pinned import finds
 from tests.simulation.system.history import OK, Kind
 from tests.simulation.system.run import quiet
@@ -21,6 +22,7 @@ from zkbridge.errors import NO_NODE
 SEEDS = 140
 CHUNKS = 14
 FAR_BEHIND_SEEDS = 10
+REPLACING_SEEDS = 6
 CAUGHT_BY = {"fence forgotten": 4, "session expired by two": 3}
 """The first seed that finds each planted bug."""
 
@@ -47,16 +49,23 @@ def test_bridges_that_skip_parts_of_the_log_serve_their_clients() -> None:
     assert snapshots > FAR_BEHIND_SEEDS // 2
 
 
+def test_servers_are_replaced_under_their_clients() -> None:
+    scenarios = [BridgedReplacing(seed) for seed in range(1, 1 + REPLACING_SEEDS)]
+    assert sum(scenario.run().snapshots for scenario in scenarios) > 0
+    assert sum(scenario.replaced_count for scenario in scenarios) > REPLACING_SEEDS // 2
+
+
+@pytest.mark.parametrize("members", [3, 5])
 @pytest.mark.parametrize(
     ("happens", "gap_s", "terms"),
     [(LostLeader.kill, 3 * ELECTION_MS / 1000, 2), (LostLeader.stop, 0.1, 2), (LostLeader.break_streams, 0.1, 1)],
     ids=["killed", "stopped", "streams broken"],
 )
 def test_clients_of_other_servers_notice_nothing_of_a_lost_leader(
-    happens: Callable[[LostLeader], None], gap_s: float, terms: int
+    happens: Callable[[LostLeader], None], gap_s: float, terms: int, members: int
 ) -> None:
     """But for a pause while nobody leads: writes on their way are answered as ever, those that are refused too."""
-    scenario = LostLeader(1, happens)
+    scenario = LostLeader(1, happens, members)
     assert scenario.run().terms >= terms, "another one leads"
     assert set(scenario.connections) == {1}, "nobody had to connect again"
     assert {write.code for write in scenario.asked(Kind.SET)} == {OK}

@@ -24,7 +24,7 @@ import structlog
 
 from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.far_behind import BridgedFarBehind, FarBehind
-from tests.simulation.ensemble.replaced import ReplacingScenario
+from tests.simulation.ensemble.replaced import BridgedReplacing, ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario as EnsembleScenario
 from tests.simulation.shared.scenario import SharedScenario
 from tests.simulation.system.scenario import Scenario
@@ -32,14 +32,15 @@ from tests.simulation.system.scenario import Scenario
 KINDS: Final[dict[str, Callable[[int, int | None], Any]]] = {
     "server": Scenario,
     "members": EnsembleScenario,
-    "servers": partial(BridgedScenario, members=None),
+    "servers": BridgedScenario,
     "members-far-behind": FarBehind,
     "servers-far-behind": BridgedFarBehind,
     "members-replaced": ReplacingScenario,
+    "servers-replaced": BridgedReplacing,
     "servers-on-etcd": SharedScenario,
 }
-"""One server with ZooKeeper's clients; members with etcd's; three or five servers with both; three of them that fall
-behind again and again; members that are lost and replaced; servers on a store that is not theirs alone."""
+"""One server with ZooKeeper's clients; members with etcd's; three or five servers with both; either kind falling
+behind again and again; either kind lost and replaced; servers on a store that is not theirs alone."""
 CHUNK: Final = 20
 QUIET: Final = 50
 """Above every level that the product logs."""
