@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, final
 
+from etcdcore.member.contact import MajorityContact
 from etcdcore.member.driver import Driver
 from etcdcore.member.leader_calls import LeaderCalls
 from etcdcore.member.life import Life
@@ -15,11 +16,14 @@ from etcdcore.types import MemberId
 class PeerInbox:
     """One for each member, as `member.inbox`. Each call is an outer boundary: what it raises makes the member fail."""
 
-    __slots__ = ("_calls", "_driver", "_life", "_work")
+    __slots__ = ("_calls", "_contact", "_driver", "_life", "_work")
 
-    def __init__(self, driver: Driver, calls: LeaderCalls, life: Life, work: TimedWork) -> None:
+    def __init__(
+        self, driver: Driver, calls: LeaderCalls, contact: MajorityContact, life: Life, work: TimedWork
+    ) -> None:
         self._driver: Final = driver
         self._calls: Final = calls
+        self._contact: Final = contact
         self._life: Final = life
         self._work: Final = work
 
@@ -29,6 +33,7 @@ class PeerInbox:
             return
         try:
             for message in messages:
+                self._contact.hear(message)
                 if message.kind in (MSG_CALL, MSG_CALL_RESPONSE):
                     self._calls.received(message)
                 else:

@@ -121,6 +121,12 @@ class LeaderCalls:
         self._send([question])
         return number
 
+    def probe(self, member_ids: list[MemberId]) -> None:
+        """Makes these members say something. It asks about no lease at all, which members of every release answer."""
+        if member_ids:
+            raft, context = self._driver.raft, bytes((LEASE_TIMES,))
+            self._peers.send([Message(MSG_CALL, one, raft.member_id, raft.term, context=context) for one in member_ids])
+
     def new_number(self) -> int:
         """One that nobody else has."""
         self._number += 1

@@ -21,6 +21,7 @@ from etcdcore.member.applied_state import AppliedState
 from etcdcore.member.authentication import Authentication
 from etcdcore.member.checkpoint import Checkpoints
 from etcdcore.member.clock import MonotonicClock
+from etcdcore.member.contact import MajorityContact
 from etcdcore.member.driver import Driver
 from etcdcore.member.inbox import PeerInbox
 from etcdcore.member.leader_calls import LeaderCalls
@@ -163,7 +164,8 @@ class Member(MemberView, TimedWork):
         self.leader_calls: Final = LeaderCalls(self._driver, self._peers, ticks_max, rng.getrandbits(62))
         """What this member asks of the leader for its clients."""
         self._submissions = self._driver.submissions
-        self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._life, self)
+        self._contact = MajorityContact(parts.identity.member_id, self._driver.membership)
+        self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._contact, self._life, self)
         """For the way to the peers."""
         self._checkpoints: Final = Checkpoints(config, parts, self._state, self._driver.log_writes.growth)
         self.snapshots: Final = Snapshots(self, self._driver, parts, self._checkpoints, self.open_view)
@@ -385,6 +387,7 @@ class Member(MemberView, TimedWork):
     def tick(self) -> None:
         self._driver.tick()
         self.leader_calls.tick()
+        self.leader_calls.probe(self._contact.tick())
         if self._raft.leader_id != self._leader_told:
             self._tell_leader()
 

@@ -17,6 +17,7 @@ from etcdcore.config import MemberConfig
 from etcdcore.errors import CoreError, NoSpace, ServerStopped
 from etcdcore.lease.lessor import Lessor
 from etcdcore.member.applied_state import AppliedState
+from etcdcore.member.contact import MajorityContact
 from etcdcore.member.driver import Driver
 from etcdcore.member.life import Life
 from etcdcore.member.log import WalLog
@@ -40,6 +41,7 @@ class MemberFacts:
     """What is so here now."""
 
     _config: MemberConfig
+    _contact: MajorityContact
     _driver: Driver
     _parts: OpenedParts
     _raft: RawNode
@@ -82,6 +84,10 @@ class MemberFacts:
     @property
     def has_leader(self) -> bool:
         return self._raft.leader_id != NO_MEMBER
+
+    def cut_off_ms(self) -> int:
+        """For how long this member has run without hearing a leader or a majority, in whole ticks."""
+        return self._contact.silent_ticks() * self._config.tick_ms
 
     @property
     def term(self) -> Term:

@@ -382,6 +382,10 @@ class Ensemble(ABC):
         """0: none is known."""
 
     @abstractmethod
+    def cut_off_ms(self) -> int:
+        """For how long this member has heard neither a leader nor a majority. Its own pauses do not count."""
+
+    @abstractmethod
     def log_positions(self) -> tuple[int, int]:
         """Up to where the log is applied here, and up to where it is known to be committed, by whatever leader."""
 

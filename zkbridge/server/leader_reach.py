@@ -1,14 +1,17 @@
 """For how long clients are served without a leader, or far behind it.
 
-    leader lost --> elections, nobody notices --> PATIENCE_ELECTIONS timeouts without one: clients are cut and sent away
-                                     a leader, and all that it knew is applied here: clients are taken again
+    in election timeouts                 newcomers are sent on    clients are cut
+    no majority is heard                 within 1                 within 3          from the last message
+    a majority is heard, nobody leads    after 1                  after 5           from when the leader is missed
 
-The same happens to a member that hears its leader and can't follow: its disk stands still, say, or it waits for a
+Clients are taken again when there is a leader, and all that it knew is applied here.
+
+A member that hears its leader and can't follow cuts clients after five too: its disk is stuck or full, or it awaits a
 snapshot. Heartbeats say what is committed, and a look in each election timeout remembers it: what was known so many
 looks ago has to be applied here by now. Looks and not seconds, since to a process that was stopped a long pause is one.
 
 So no read is older than nine election timeouts: the five, two until a member finds that its leader is gone, and two
-more if that leader was cut off with it and had to find out first.
+more if that leader had lost its majority and had to find out first.
 
 Who comes meanwhile has nothing to lose here, and is sent on to the other servers after one election timeout. Some
 clients (go-zookeeper) would wait for the answer to their first request much longer than their session lasts.
@@ -36,10 +39,15 @@ PATIENCE_ELECTIONS: Final = 5
 """Election timeouts: room for a split vote and another election."""
 NEWCOMERS_ELECTIONS: Final = 1
 """The same for connections without a session."""
+CUT_OFF_ELECTIONS: Final = 3
+"""Election timeouts without a majority. When the leader dies, one busy peer looks like a cut link: it gets so long."""
+CONTACT_LOOKS: Final = 10
+"""The contact with the majority is looked at so often in an election timeout."""
 ASK_AGAIN_S: Final = 0.1
 """Until the new leader is asked once more how far it is."""
 NO_LEADER: Final = "no leader is known: this member is cut off from the majority, or there is none"
-BEHIND: Final = "this member can't keep up with its leader: its disk or the way between them is too slow"
+CUT_OFF: Final = "no majority of the members answers: this member is cut off from them, or they do not run"
+BEHIND: Final = "this member can't keep up with its leader: its disk is full or too slow, or the network is too slow"
 
 
 @final
@@ -63,6 +71,7 @@ class LeaderReach(LeadershipWatcher):
         self._heard: Final = heard
         self._connections: Final = connections
         self._availability: Final = availability
+        self._election_ms: Final = election_timeout_ms
         self._election_s: Final = election_timeout_ms / 1000
         self._pause_s: Final = tick_ms / 2000
         self._newcomers: asyncio.TimerHandle | None = None
@@ -85,21 +94,28 @@ class LeaderReach(LeadershipWatcher):
             self._availability.change_for_newcomers("")
             self.ask()
         elif not self._is_away:
-            later = asyncio.get_running_loop().call_later
-            self._newcomers = later(NEWCOMERS_ELECTIONS * self._election_s, self._send_on)
+            delay_s = NEWCOMERS_ELECTIONS * self._election_s
+            self._newcomers = asyncio.get_running_loop().call_later(delay_s, self._send_on, NO_LEADER)
             if self._patience is None:
-                self._patience = later(PATIENCE_ELECTIONS * self._election_s, self._give_up)
+                self._be_patient(PATIENCE_ELECTIONS)
 
-    def _send_on(self) -> None:
-        self._availability.change_for_newcomers(NO_LEADER)
+    def _be_patient(self, elections: int) -> None:
+        """Waits one election timeout at a time, so that a pause of this process uses up only one."""
+        if elections:
+            self._patience = asyncio.get_running_loop().call_later(self._election_s, self._be_patient, elections - 1)
+        else:
+            self._give_up(BEHIND if self._has_leader else NO_LEADER)
+
+    def _send_on(self, reason: str) -> None:
+        self._availability.change_for_newcomers(reason)
         for client in list(self._connections.clients):
             if client.session is None and client.is_connecting:
                 client.abort()
 
-    def _give_up(self) -> None:
+    def _give_up(self, reason: str) -> None:
         self.end()
         self._is_away = True
-        self._sink.reach_changed(BEHIND if self._has_leader else NO_LEADER)
+        self._sink.reach_changed(reason)
 
     def ask(self) -> None:
         """The leader says up to where this member has to come before all is as it was."""
@@ -125,6 +141,21 @@ class LeaderReach(LeadershipWatcher):
                 timer.cancel()
         self._newcomers = self._patience = None
 
+    async def serve_contact(self) -> None:
+        """Long-lived: sees that this member hears a majority. It acts at the last look before each limit."""
+        look_ms = self._election_ms / CONTACT_LOOKS
+        while True:
+            await asyncio.sleep(look_ms / 1000)
+            elections = (self._ensemble.cut_off_ms() + look_ms) / self._election_ms
+            if elections < NEWCOMERS_ELECTIONS:
+                if self._availability.newcomers_reason == CUT_OFF:
+                    self._availability.change_for_newcomers("")
+            elif not self._availability.newcomers_reason:
+                self._send_on(CUT_OFF)
+            if elections >= CUT_OFF_ELECTIONS and not self._is_away:
+                self._give_up(CUT_OFF)
+                self.ask()
+
     async def serve_lag(self) -> None:
         """Long-lived: sees that this member follows. It costs nobody a message."""
         committed = self._committed
@@ -135,7 +166,7 @@ class LeaderReach(LeadershipWatcher):
                 continue
             applied, known = self._ensemble.log_positions()
             if len(committed) == PATIENCE_ELECTIONS and applied < committed[0] and not self._is_away:
-                self._give_up()
+                self._give_up(BEHIND if self._has_leader else NO_LEADER)
                 self.ask()
             committed.append(known)
 

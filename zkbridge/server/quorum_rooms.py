@@ -83,6 +83,7 @@ class QuorumRooms:
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._reach.serve(), name="leader reach")
+                group.create_task(self._reach.serve_contact(), name="contact with the majority")
                 group.create_task(self._reach.serve_lag(), name="lag behind the leader")
                 group.create_task(self.reconfiguration.serve(), name="reconfiguration")
         finally:

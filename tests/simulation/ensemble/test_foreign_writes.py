@@ -109,7 +109,7 @@ class HeldUp(BridgedScenario):
 
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_writes_that_wait_for_foreign_ones_keep_their_promises_under_faults(seed: int) -> None:
-    scenario = HeldUp(seed)
+    scenario = HeldUp(seed, members=3)
     with quiet():
         scenario.run()
     assert scenario.write_count > 0

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedMachine
+from tests.simulation.ensemble.bridged import BridgedMachine
 from tests.simulation.ensemble.follower import PAUSE_S, WatchedFollower
+from tests.simulation.ensemble.reach import ELECTION_S, WatchedServers
 from tests.simulation.system.disk import LATENCY_S
 from tests.simulation.system.run import quiet
 from zkbridge.server.leader_reach import PATIENCE_ELECTIONS
 
-ELECTION_S = ELECTION_MS / 1000
 BOUND_S = 9 * ELECTION_S
 """As docs/members.md says it."""
 LONG_S = 1.2 * BOUND_S
+SEEDS = range(1, 3)
 
 
 @pytest.fixture(autouse=True)
@@ -36,6 +37,17 @@ def test_a_server_whose_disk_stands_still_stops_reads() -> None:
     assert ELECTION_S < scenario.oldest_read_s() < BOUND_S
 
 
+def test_a_server_whose_disk_is_full_cuts_its_clients_when_the_others_write() -> None:
+    def fill(follower: BridgedMachine) -> None:
+        follower.disk.is_full = True
+        follower.world.after(LONG_S, lambda: setattr(follower.disk, "is_full", False))
+
+    scenario = WatchedFollower(1, fill, LONG_S)
+    scenario.run()
+    assert scenario.connections == 2, "the reader was cut once"
+    assert PATIENCE_ELECTIONS * ELECTION_S - 2 * PAUSE_S < scenario.oldest_read_s() < BOUND_S
+
+
 def test_a_server_that_is_cut_off_stops_reads() -> None:
     def cut_off(follower: BridgedMachine) -> None:
         follower.links.isolate({follower.member_id}, False)
@@ -44,7 +56,76 @@ def test_a_server_that_is_cut_off_stops_reads() -> None:
     scenario = WatchedFollower(1, cut_off, LONG_S)
     scenario.run()
     assert scenario.connections == 2, "the reader was cut once"
-    assert ELECTION_S < scenario.oldest_read_s() < BOUND_S
+    assert ELECTION_S < scenario.oldest_read_s() < 3 * ELECTION_S
+
+
+@pytest.mark.parametrize(
+    ("members", "delays"),
+    [(3, {0: 0}), (3, {1: 0}), (5, {1: 0, 2: 0}), (5, {0: 0, 1: 2})],
+    ids=["the leader", "a follower", "two followers", "a follower with its leader"],
+)
+def test_a_minority_refuses_newcomers_within_one_timeout_and_cuts_clients_within_three(
+    members: int, delays: dict[int, int]
+) -> None:
+    """`delays` has the minority. A follower believes its leader, which steps down within two election timeouts."""
+
+    def cut_off(servers: list[BridgedMachine]) -> None:
+        servers[0].links.isolate({servers[place].member_id for place in delays}, False)
+
+    for seed in SEEDS:
+        scenario = WatchedServers(seed, members, cut_off, 6)
+        scenario.run()
+        assert scenario.writing == set(range(members)) - delays.keys()
+        assert scenario.cut.keys() == delays.keys()
+        for place, delay in delays.items():
+            assert scenario.refused[place] <= 1 + delay
+            assert 2.5 < scenario.cut[place] <= 3 + delay
+
+
+def _pause(server: BridgedMachine, timeouts: float) -> None:
+    assert server.process is not None
+    server.process.loop.pause()
+    server.world.after(timeouts * ELECTION_S, server.process.loop.resume)
+
+
+def _leader_dies(servers: list[BridgedMachine]) -> None:
+    servers[0].judge.member_died(servers[0].member_id)
+    servers[0].end()
+
+
+def _leader_dies_and_a_voter_is_paused(servers: list[BridgedMachine]) -> None:
+    _leader_dies(servers)
+    _pause(servers[1], 2.5)
+
+
+def _leader_dies_and_a_disk_stalls(servers: list[BridgedMachine]) -> None:
+    _leader_dies(servers)
+    servers[1].disk.stalled_until_s = servers[1].world.now_s + 3.5 * ELECTION_S
+
+
+def _all_are_paused_during_an_election(servers: list[BridgedMachine]) -> None:
+    _leader_dies(servers)
+    servers[1].world.run_until(lambda: not all(one.member().has_leader for one in servers[1:]), LONG_S, "it is missed")
+    servers[1].world.run_for(ELECTION_S / 1000)
+    for server in servers[1:]:
+        _pause(server, 6)
+
+
+@pytest.mark.parametrize(
+    "befall", [_leader_dies_and_a_voter_is_paused, _leader_dies_and_a_disk_stalls, _all_are_paused_during_an_election]
+)
+def test_a_slow_election_cuts_nobody(befall: Callable[[list[BridgedMachine]], None]) -> None:
+    for seed in SEEDS:
+        scenario = WatchedServers(seed, 3, befall, 9)
+        scenario.run()
+        assert (scenario.cut, scenario.writing) == ({}, {1, 2})
+
+
+@pytest.mark.parametrize("members", [3, 5])
+def test_an_election_refuses_no_newcomer(members: int) -> None:
+    scenario = WatchedServers(1, members, _leader_dies, 4)
+    scenario.run()
+    assert not scenario.refused and not scenario.cut
 
 
 def test_a_server_that_was_paused_or_has_a_slow_disk_keeps_its_clients() -> None:

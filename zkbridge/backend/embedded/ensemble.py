@@ -60,6 +60,9 @@ class EmbeddedEnsemble(Ensemble):
     def leader_id(self) -> int:
         return self.member.leader_id
 
+    def cut_off_ms(self) -> int:
+        return self.member.cut_off_ms()
+
     def log_positions(self) -> tuple[int, int]:
         return self.member.applied_index, self.member.known_commit_index
 

@@ -23,6 +23,9 @@ class Way(Ensemble):
     def __init__(self) -> None:
         self.sent: list[tuple[int, list[int]]] = []
 
+    def cut_off_ms(self) -> int:
+        return 0
+
     def log_positions(self) -> tuple[int, int]:
         return 0, 0
 

@@ -1,0 +1,76 @@
+"""A client writes on each server while something happens: when does each server refuse newcomers, and cut clients?"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedMachine, BridgedScenario
+from tests.simulation.ensemble.follower import LIMIT_S, SESSION_MS
+from tests.simulation.system.client import SimClient
+
+ELECTION_S: Final = ELECTION_MS / 1000
+WRITE_PAUSE_S: Final = ELECTION_S / 2
+LOOK_S: Final = ELECTION_S / 100
+
+
+class WatchedServers(BridgedScenario):
+    """`befall` is given the servers, the leader first. Results name a server by its place in that list.
+
+    All times are election timeouts since it happened.
+    """
+
+    def __init__(self, seed: int, members: int, befall: Callable[[list[BridgedMachine]], None], lasting: int) -> None:
+        super().__init__(seed, faults_wanted=0, members=members)
+        self._befall: Final = befall
+        self._lasting: Final = lasting
+        self.refused: Final[dict[int, float]] = {}
+        self.cut: Final[dict[int, float]] = {}
+        self.writing: Final[set[int]] = set()
+        """The servers that have acknowledged a write which was sent after it happened."""
+
+    def _load(self) -> None:
+        world = self.world
+        world.run_until(lambda: self._leader() is not None, LIMIT_S, "there is a leader")
+        servers = sorted(self.servers, key=lambda server: server is not self._leader())
+        clients = [SimClient(world, self.network, self.history, one.name, one.port, SESSION_MS) for one in servers]
+        world.run_until(lambda: all(client.is_connected for client in clients), LIMIT_S, "all are connected")
+        self._traffic.set_scene(clients[0])
+        world.run_until(lambda: not clients[0].pending_count, LIMIT_S, "the scene is set")
+        self._is_loading = True
+        for client in clients:
+            self._write(client, 0)
+        world.run_for(world.rng.uniform(0, ELECTION_S))
+        self._befall(servers)
+        self._watch(servers, clients)
+        self._is_loading = False
+        self.links.heal()
+        for server in servers:
+            self._restart(server)
+        world.run_for(LOOK_S)
+        for client in clients:
+            self._wait_served(client)
+            self._let_leave(client)
+
+    def _wait_served(self, client: SimClient) -> None:
+        self.world.run_until(lambda: client.is_connected and not client.pending_count, LIMIT_S, "it is served again")
+
+    def _write(self, client: SimClient, number: int) -> None:
+        if self._is_loading:
+            if client.is_connected:
+                client.set(self._traffic.registers[0], f"{client.name} {number}".encode())
+            self.world.after(WRITE_PAUSE_S, lambda: self._write(client, number + 1))
+
+    def _watch(self, servers: list[BridgedMachine], clients: list[SimClient]) -> None:
+        began_s = self.world.now_s
+        while (passed := (self.world.now_s - began_s) / ELECTION_S) < self._lasting:
+            for place, (server, client) in enumerate(zip(servers, clients, strict=True)):
+                if server.process is None:
+                    continue
+                if server.bridge()._availability.newcomers_reason:
+                    self.refused.setdefault(place, passed)
+                if not client.is_connected or client.connection > 1:
+                    self.cut.setdefault(place, passed)
+            self.world.run_for(LOOK_S)
+        names = {write.client for write in self.history.acknowledged_writes() if write.called_s > began_s}
+        self.writing.update(place for place, client in enumerate(clients) if client.name in names)
