@@ -11,19 +11,19 @@ import os
 import shutil
 import threading
 import time
-from collections import Counter
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from itertools import count
 from pathlib import Path
 from typing import TypeVar
 
 import pytest
 from kazoo.client import KazooClient
+from kazoo.recipe.lock import Lock
 
 from etcdcore.client import EtcdError, connect
 from etcdcore.client.admin import Members
+from integration.faults.recipe_judge import QueueHistory, check_turns
 from integration.peers import kazoo_suite
 from integration.peers.process import free_port, wait_until
 from integration.peers.quorum import OurMember, Quorum, server_line
@@ -183,7 +183,7 @@ def test_a_lone_server_grows_to_three_and_back(tmp_path: Path) -> None:
 def test_locks_elections_and_queues_outlive_their_leader(tmp_path: Path) -> None:
     """Who holds the lock or leads is alone, and each item of the queue is taken once, while the leader is killed.
 
-    Clients of the other servers notice nothing but the time that it takes.
+    Holders and items come in their order. Clients of the other servers notice nothing but the time that it takes.
     """
     with Quorum(OurMember, tmp_path, settings=SETTINGS) as quorum:
         leader = quorum.leader()
@@ -194,48 +194,52 @@ def test_locks_elections_and_queues_outlive_their_leader(tmp_path: Path) -> None
             client.add_listener(states.append)
             client.start(timeout=60)
         inside: list[str] = []
-        taken: list[int] = []
-        numbers = count()
-        rounds: Counter[str] = Counter()
+        history = QueueHistory()
+        holders: dict[str, list[str]] = {"lock": [], "election": []}
         killed = threading.Event()
 
-        def alone(what: str) -> None:
+        def alone(what: str, lock: Lock) -> None:
             inside.append(what)
             time.sleep(0.002)
             assert inside.count(what) == 1, f"two at once: {what}"
             inside.remove(what)
-            rounds[what] += 1
+            holders[what].append(lock.node)
 
         def work(client: KazooClient) -> None:
             queue = client.LockingQueue("/queue")
+            history.put(queue.put)  # So there are always several items to choose from.
             after = 0
             while after < ROUNDS_AFTER:
                 after += killed.is_set()
-                with client.Lock("/lock"):
-                    alone("lock")
+                lock = client.Lock("/lock")
+                with lock:
+                    alone("lock", lock)
                 election = client.Election("/election")
-                election.run(lambda: alone("election"))
-                number = next(numbers)
-                queue.put(b"%d" % number)
-                taken.append(int(queue.get()))
+                election.run(alone, "election", election.lock)
+                history.put(queue.put)
+                history.take(queue.get)
                 assert queue.consume()
 
         try:
             with ThreadPoolExecutor(len(clients)) as pool:
                 working = [pool.submit(work, client) for client in clients]
-                wait_until(lambda: rounds["election"] > 3 * len(clients), 120, "all work")
+                wait_until(lambda: len(holders["election"]) > 3 * len(clients), 120, "all work")
                 leader.kill()
                 killed.set()
                 for one in working:
                     one.result()
             assert set(states) == {"CONNECTED"}
+            clients[0].sync("/queue")
+            entries = sorted(clients[0].get_children("/queue/entries"))
+            history.check([clients[0].get(f"/queue/entries/{entry}")[0] for entry in entries])
         finally:
             killed.set()
             for client in clients:
                 client.stop()
                 client.close()
-        assert sorted(taken) == list(range(next(numbers)))
-        assert min(rounds["lock"], rounds["election"]) >= ROUNDS_AFTER * len(clients)
+        for what, turns in holders.items():
+            check_turns(what, turns)
+            assert len(turns) >= ROUNDS_AFTER * len(clients)
 
 
 def lines_without(quorum: Quorum, server_id: int) -> list[str]:

@@ -1,5 +1,7 @@
 """kazoo's recipes while servers fail: who holds a Lock or leads an Election is alone, and a Queue gives each item once.
 
+Holders come in the order in which they have queued up, items in the order in which they were put, and none is lost.
+
 A holder counts up one node, by a transaction that also checks its place in the lock. So a holder that has lost its
 session unawares changes nothing, and a counter that moved under a place that is still there means that there were two.
 """
@@ -10,27 +12,55 @@ import asyncio
 import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 from typing import Any, Final
 
 from kazoo.client import KazooClient
-from kazoo.exceptions import BadVersionError, KazooException
+from kazoo.exceptions import BadVersionError, KazooException, NoNodeError
 from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.recipe.queue import Queue
 from kazoo.retry import KazooRetry
 
 from integration.faults.clients import TIMEOUT_MS, Address
 from integration.faults.cluster import until
 from integration.faults.load import Load
+from integration.faults.recipe_judge import QueueHistory, check_turns
 from tests.simulation.system.history import Broken
 
 WAIT_S: Final = 2.0
 PAUSE_S: Final = 0.05
+BURST: Final = 4
 START_S_MAX: Final = 120.0
 # kazoo ships no types: its clients and recipes are Any at this edge.
 Client = Any
 UNCERTAIN: Final = (KazooException, KazooTimeoutError)
 """What a command ends with when nobody knows what became of it, beside the refusals."""
+
+
+class Consumer:
+    """Stands between a Queue and its client. The recipe drops an item whose delete got no answer: this notes which."""
+
+    def __init__(self, client: Client, history: QueueHistory) -> None:
+        self._client: Final = client
+        self._history: Final = history
+        self._items: Final[dict[str, bytes]] = {}
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._client, name)
+
+    def get(self, path: str) -> tuple[bytes, object]:
+        self._items[path], stat = self._client.get(path)
+        return self._items[path], stat
+
+    def delete(self, path: str) -> None:
+        try:
+            self._client.delete(path)
+        except UNCERTAIN as error:
+            if not isinstance(error, NoNodeError):
+                self._history.maybe_taken.add(self._items[path])
+            raise
 
 
 class RecipeLoad(Load):
@@ -45,8 +75,10 @@ class RecipeLoad(Load):
         self._errors: Final[list[BaseException]] = []
         self.known: Final[Counter[str]] = Counter()
         self.unknown: Final[Counter[str]] = Counter()
-        self._put: Final[set[bytes]] = set()
-        self._taken: Final[list[bytes]] = []
+        self._turns: Final[dict[str, list[tuple[int, str]]]] = {"lock": [], "election": []}
+        """The version of the counter that each holder has replaced, and the holder's znode."""
+        self._queue: Final = QueueHistory()
+        self._left: Final[list[bytes]] = []
 
     async def begin(self) -> None:
         await asyncio.to_thread(self._set_scene)
@@ -121,20 +153,20 @@ class RecipeLoad(Load):
             raise Broken(
                 f"two were alone at once: {counter} was {value!r} at {stat.version} and moved on under {lock.node}"
             )
-        self.known[name] += not isinstance(done, Exception)
+        if not isinstance(done, Exception):
+            self.known[name] += 1
+            self._turns[name].append((stat.version, lock.node))
 
     def _produce(self, client: Client) -> None:
-        item = b"%d" % len(self._put)
-        self._put.add(item)
-        client.Queue(f"{self._root}/queue").put(item)
-        self._stopping.wait(PAUSE_S)
+        """Puts several items at a time, since a queue of one has no order."""
+        queue = client.Queue(f"{self._root}/queue")
+        for _ in range(BURST):
+            self._queue.put(queue.put)
+        self._stopping.wait(BURST * PAUSE_S)
 
     def _consume(self, client: Client) -> None:
-        item = client.Queue(f"{self._root}/queue").get()
-        if item is None:
+        if not self._queue.take(Queue(Consumer(client, self._queue), f"{self._root}/queue").get):
             self._stopping.wait(PAUSE_S)
-        else:
-            self._taken.append(item)
 
     # --- for the faults: nothing is done to these clients alone ---
 
@@ -157,9 +189,10 @@ class RecipeLoad(Load):
         await until(lambda: not any(thread.is_alive() for thread in self._threads), "kazoo's clients end")
         if self._errors:
             raise self._errors[0]
-        await asyncio.to_thread(self._check_counters)
+        await asyncio.to_thread(self._read_end)
 
-    def _check_counters(self) -> None:
+    def _read_end(self) -> None:
+        """Checks the counters, and notes what is left in the queue."""
         client = self._open()
         try:
             for name in ("lock", "election"):
@@ -168,18 +201,21 @@ class RecipeLoad(Load):
                 known, unknown = self.known[name], self.unknown[name]
                 if not known <= count <= known + unknown:
                     raise Broken(f"{name}: counted to {count}, of {known} done and {unknown} with an unknown end")
+            for entry in sorted(client.get_children(f"{self._root}/queue")):
+                with suppress(NoNodeError):  # A delete that got no answer may take effect as late as this.
+                    self._left.append(client.get(f"{self._root}/queue/{entry}")[0])
         finally:
             client.stop()
             client.close()
 
     def judge(self, folder: Path) -> int:
-        twice = [item for item, count in Counter(self._taken).items() if count > 1]
-        if twice or not self._put.issuperset(self._taken):
-            raise Broken(f"the queue gave {twice or self._taken} more often than they were put")
+        for name, turns in self._turns.items():
+            check_turns(name, [holder for _, holder in sorted(turns)])
+        self._queue.check(self._left)
         return 0
 
     def operation_count(self) -> int:
-        return self.known.total() + len(self._put) + len(self._taken)
+        return self.known.total() + self._queue.operation_count()
 
     def stop(self) -> None:
         self._stopping.set()
