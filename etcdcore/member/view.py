@@ -186,6 +186,10 @@ class MemberView(MemberFacts):
         """Commands are decided in the order in which they come here: see `Driver.submit`."""
         self._submissions.submit(command, proposal, leader_only)
 
+    def set_reluctant(self, is_reluctant: bool) -> None:
+        """Says whether this member would rather leave the lead to another one."""
+        self._raft.set_reluctant(is_reluctant)
+
     def send_peer_data(self, member_id: MemberId, data: bytes) -> bool:
         """To the listeners over there. False: there is no connection or too much waits, and nothing was sent."""
         return self._peers.send_data(member_id, data)

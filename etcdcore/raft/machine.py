@@ -64,11 +64,12 @@ class Machine(Follower):
     few fields, so none could be anybody else's.
     """
 
-    __slots__ = ("_election_timeout",)
+    __slots__ = ("_election_timeout", "is_reluctant")
 
     def __init__(self, config: RaftConfig, storage: Storage, rng: Random) -> None:
         super().__init__(config, storage, rng)
         self._election_timeout = config.election_ticks
+        self.is_reluctant = False
         self._become_follower(self.term, NO_MEMBER)
 
     def hard_state(self) -> HardState:
@@ -80,13 +81,18 @@ class Machine(Follower):
         self.election_elapsed += 1
         if self.role == ROLE_LEADER:
             self._tick_leader()
-        elif self.election_elapsed >= self._election_timeout:
+        elif self.election_elapsed >= self._election_timeout and not self._lets_others_go_first():
             self.election_elapsed = 0
             if self._is_promotable():
                 self.campaign()
             else:
                 # Differs: etcd's learners name a leader that is gone until there is another one.
                 self.leader_id = NO_MEMBER
+
+    def _lets_others_go_first(self) -> bool:
+        """A reluctant member that misses its leader waits until the timers of all others have run out."""
+        is_early = self.election_elapsed < 2 * self.config.election_ticks
+        return self.is_reluctant and self.leader_id != NO_MEMBER and is_early
 
     def _tick_leader(self) -> None:
         self.heartbeat_elapsed += 1
@@ -374,7 +380,14 @@ class Machine(Follower):
             self.log.commit_to(message.commit)
             self.leader_commit = message.index
             self.before_persist.append(
-                Message(MSG_HEARTBEAT_RESPONSE, message.sender, self.member_id, self.term, context=message.context)
+                Message(
+                    MSG_HEARTBEAT_RESPONSE,
+                    message.sender,
+                    self.member_id,
+                    self.term,
+                    reject=self.is_reluctant,
+                    context=message.context,
+                )
             )
         else:
             self._on_snapshot(message)

@@ -274,7 +274,7 @@ class Message:
     members of earlier releases don't know. append_response: index reached, or with `reject`
     the index refused and in (reject_hint, log_term) where to look next; `force` asks for a snapshot. heartbeat: commit,
     as far as the target's log may follow, context (the read round), and index is what the leader has committed, 0 from
-    members of earlier releases; its response: context.
+    members of earlier releases; its response: context, and `reject` if the sender would rather not lead.
     vote, pre_vote: index and log_term of the candidate's last entry, `force` in a transfer; a refusal: commit and
     log_term of the voter's last committed entry.
     read_index and its response: context, index. transfer_leader: index is the target's member id.

@@ -31,6 +31,7 @@ class Progress:
         "inflight_max",
         "is_learner",
         "is_recently_active",
+        "is_reluctant",
         "is_sending_paused",
         "match",
         "next",
@@ -46,6 +47,7 @@ class Progress:
         self.is_learner = is_learner
         # A new member gets one election timeout's time to show itself before it counts as lost.
         self.is_recently_active = True
+        self.is_reluctant = False
         self.is_sending_paused = False
         self.inflight_max: Final = inflight_max
         self._inflight: deque[LogIndex] = deque()

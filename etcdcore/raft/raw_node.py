@@ -217,19 +217,23 @@ class RawNode:
         """Begins to hand leadership over; proposals are dropped for an election timeout at most."""
         self._machine.transfer_leadership(target)
 
+    def set_reluctant(self, is_reluctant: bool) -> None:
+        """A reluctant member votes as ever, but campaigns last, and is its leader's last choice for a successor."""
+        self._machine.is_reluctant = is_reluctant
+
     def successor(self) -> MemberId:
         """The voter that has most of the log, of those heard of lately if there are any: for `transfer_leadership`.
 
-        NO_MEMBER if this member does not lead, or is the only voter.
+        Of those, reluctant ones come last. NO_MEMBER if this member does not lead, or is the only voter.
         """
         machine = self._machine
         best = NO_MEMBER
         if machine.role != ROLE_LEADER:
             return best
-        best_rank = (False, NO_INDEX)
+        best_rank = (False, False, NO_INDEX)
         for voter in machine.tracker.config.voters:
             progress = machine.tracker.progress[voter]
-            rank = (progress.is_recently_active, progress.match)
+            rank = (progress.is_recently_active, not progress.is_reluctant, progress.match)
             if voter != machine.member_id and (best == NO_MEMBER or rank > best_rank):
                 best, best_rank = voter, rank
         return best

@@ -356,6 +356,7 @@ class Replicator:
         if progress is None:
             return
         progress.is_recently_active = True
+        progress.is_reluctant = message.reject
         progress.is_sending_paused = False
         if progress.match < self.log.last_index() or progress.state == PROBE:
             # A lost append shows here: an empty one is refused, and the probe starts.

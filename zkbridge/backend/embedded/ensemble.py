@@ -47,6 +47,8 @@ class EmbeddedEnsemble(Ensemble):
     def __init__(self, member: Member) -> None:
         self.member: Final = member
         self.audience: EnsembleAudience = _NoAudience()
+        # If this member led before its bridge has loaded the tree and joined, all writes would wait for that.
+        member.set_reluctant(True)
 
     @property
     def member_id(self) -> int:
@@ -104,6 +106,7 @@ class EmbeddedEnsemble(Ensemble):
 
     def join(self, audience: EnsembleAudience) -> None:
         self.audience = audience
+        self.member.set_reluctant(False)
         audience.leadership_changed(self.member.leader_id, self.member.is_writer)
 
     def send(self, member_id: int, data: bytes) -> bool:
