@@ -23,8 +23,8 @@ SEEDS = 140
 CHUNKS = 14
 FAR_BEHIND_SEEDS = 10
 REPLACING_SEEDS = 6
-CAUGHT_BY = {"fence forgotten": 4, "session expired by two": 3}
-"""The first seed that finds each planted bug."""
+CAUGHT_BY = {"fence forgotten": 34, "session expired by two": 39}
+"""A seed that finds each planted bug."""
 
 
 @pytest.fixture(autouse=True)

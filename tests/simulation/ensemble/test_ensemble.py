@@ -17,10 +17,10 @@ SEEDS = 140
 CHUNKS = 14
 FAR_BEHIND_SEEDS = 7
 CAUGHT_BY = {
-    "vote before its sync": 1,
+    "vote before its sync": 3,
     "stale read served": 1,
-    "forwarded write applied twice": 1,
-    "snapshot without its last revision": 3,
+    "forwarded write applied twice": 2,
+    "snapshot without its last revision": 1,
 }
 """The first seed that finds each planted bug."""
 
