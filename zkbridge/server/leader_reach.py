@@ -142,11 +142,11 @@ class LeaderReach(LeadershipWatcher):
         self._newcomers = self._patience = None
 
     async def serve_contact(self) -> None:
-        """Long-lived: sees that this member hears a majority. It acts at the last look before each limit."""
+        """Long-lived: sees that this member hears a majority. It acts two looks early, since timers run late."""
         look_ms = self._election_ms / CONTACT_LOOKS
         while True:
             await asyncio.sleep(look_ms / 1000)
-            elections = (self._ensemble.cut_off_ms() + look_ms) / self._election_ms
+            elections = (self._ensemble.cut_off_ms() + 2 * look_ms) / self._election_ms
             if elections < NEWCOMERS_ELECTIONS:
                 if self._availability.newcomers_reason == CUT_OFF:
                     self._availability.change_for_newcomers("")
