@@ -17,6 +17,7 @@ from etcdcore.config import MemberConfig
 from etcdcore.errors import CoreError, NoSpace, ServerStopped
 from etcdcore.lease.lessor import Lessor
 from etcdcore.member.applied_state import AppliedState
+from etcdcore.member.contact import MajorityContact
 from etcdcore.member.driver import Driver
 from etcdcore.member.life import Life
 from etcdcore.member.log import WalLog
@@ -40,6 +41,7 @@ class MemberFacts:
     """What is so here now."""
 
     _config: MemberConfig
+    _contact: MajorityContact
     _driver: Driver
     _parts: OpenedParts
     _raft: RawNode
@@ -82,6 +84,10 @@ class MemberFacts:
     @property
     def has_leader(self) -> bool:
         return self._raft.leader_id != NO_MEMBER
+
+    def cut_off_ms(self) -> int:
+        """For how long this member has run without hearing a leader or a majority, in whole ticks."""
+        return self._contact.silent_ticks() * self._config.tick_ms
 
     @property
     def term(self) -> Term:
@@ -179,6 +185,10 @@ class MemberView(MemberFacts):
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool = False) -> None:
         """Commands are decided in the order in which they come here: see `Driver.submit`."""
         self._submissions.submit(command, proposal, leader_only)
+
+    def set_reluctant(self, is_reluctant: bool) -> None:
+        """Says whether this member would rather leave the lead to another one."""
+        self._raft.set_reluctant(is_reluctant)
 
     def send_peer_data(self, member_id: MemberId, data: bytes) -> bool:
         """To the listeners over there. False: there is no connection or too much waits, and nothing was sent."""

@@ -35,6 +35,7 @@ class Progress:
         "inflight_max",
         "is_learner",
         "is_recently_active",
+        "is_reluctant",
         "is_sending_paused",
         "match",
         "next",
@@ -50,6 +51,7 @@ class Progress:
         self.is_learner = is_learner
         # A new member gets one election timeout's time to show itself before it counts as lost.
         self.is_recently_active = True
+        self.is_reluctant = False
         self.is_sending_paused = False
         self.inflight_max: Final = inflight_max
         # The last index and the bytes of each append.
