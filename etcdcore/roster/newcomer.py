@@ -29,7 +29,7 @@ from etcdcore.roster.questions import PLACE_PATH, Refused, ask
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.listener import GuestProtocol, Listener
 from etcdcore.transport.dialer import Dialer
-from etcdcore.transport.hello import PREFACE
+from etcdcore.transport.hello import PREFACE, refuse_certificate
 
 _log = structlog.get_logger()
 
@@ -80,6 +80,9 @@ class _NoRaft(GuestProtocol):
 
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
         transport.abort()
+
+    def turn_away(self, data: bytes) -> bytes:
+        return refuse_certificate(data)
 
 
 @final

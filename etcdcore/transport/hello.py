@@ -188,3 +188,10 @@ def _decode(data: bytes) -> dict[str, Any]:  # Any: whatever another program say
     if not isinstance(fields, dict):
         raise DecodeError(f"a peer's hello is no JSON object: {data[:80]!r}")
     return fields
+
+
+def refuse_certificate(data: bytes) -> bytes:
+    """Answers a connection that began with `data`. A member that is about to join asks over HTTP; others say hello."""
+    if PREFACE.startswith(data[: len(PREFACE)]):
+        return encode_answer(Answer(0, BAD_CERTIFICATE, CERTIFICATE))
+    return f"HTTP/1.0 403 Forbidden\r\n\r\n{BAD_CERTIFICATE}\n".encode()

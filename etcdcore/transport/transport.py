@@ -18,18 +18,7 @@ from etcdcore.rpc.listener import GuestProtocol
 from etcdcore.transport.batches import Encoder
 from etcdcore.transport.counts import PeerCounts
 from etcdcore.transport.dialer import Dialer, tune
-from etcdcore.transport.hello import (
-    BAD_CERTIFICATE,
-    CERTIFICATE,
-    CLUSTER,
-    PREFACE,
-    REMOVED,
-    Answer,
-    Hello,
-    Identity,
-    answer_to,
-    encode_answer,
-)
+from etcdcore.transport.hello import CLUSTER, PREFACE, REMOVED, Answer, Hello, Identity, answer_to, refuse_certificate
 from etcdcore.transport.incoming import Doorman, IncomingLink, LinkReceiver
 from etcdcore.transport.own_member import OwnMember
 from etcdcore.transport.peer import Peer
@@ -190,10 +179,7 @@ class PeerTransport(PeersPort, Doorman, GuestProtocol):
         IncomingLink(self).begin(transport, data)
 
     def turn_away(self, data: bytes) -> bytes:
-        """A member that is about to join asks over HTTP; all others say hello."""
-        if PREFACE.startswith(data[: len(PREFACE)]):
-            return encode_answer(Answer(0, BAD_CERTIFICATE, CERTIFICATE))
-        return f"HTTP/1.0 403 Forbidden\r\n\r\n{BAD_CERTIFICATE}\n".encode()
+        return refuse_certificate(data)
 
     def greet(self, hello: Hello, address: str) -> Answer:
         known = self._peers.get(hello.sender)
