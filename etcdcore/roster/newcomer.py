@@ -8,11 +8,13 @@
 Invariants:
 1. A newcomer never founds a cluster without a majority, nor after it has seen the cluster run.
 2. It takes no id of which any member has said that it has served.
+3. It asks for nothing unless it has locked its data directory and found no data there: a removal is for good.
 """
 
 import asyncio
 import random
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import asdict, replace
 from typing import Final, final
 
@@ -28,6 +30,8 @@ from etcdcore.roster.founders import Founding
 from etcdcore.roster.questions import PLACE_PATH, Refused, ask
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.listener import GuestProtocol, Listener
+from etcdcore.storage.datadir import DataDir
+from etcdcore.storage.errors import DataDirUnusable
 from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.hello import PREFACE, refuse_certificate
 
@@ -48,10 +52,27 @@ def roster_of(config: ServerConfig, learners: frozenset[str], is_own_url_guessed
 
 
 async def find_place(config: ServerConfig, roster: Roster) -> MemberConfig:
-    """Returns the member's settings; without data, only once it has a place. Raises ConfigError, OSError."""
+    """Returns the member's settings; without data, only once it has a place.
+
+    Raises ConfigError, OSError, StorageError.
+    """
     if has_log(config) or not roster.others:
         return config.member()
     check_founders(config, roster.members)
+    with closing(DataDir.open(config.data_path)) as data_dir:
+        _check_empty(data_dir)  # I3
+        return await _listen_and_wait(config, roster)
+
+
+def _check_empty(data_dir: DataDir) -> None:
+    if any(data_dir.db_path.glob("*.mdb")) or any(data_dir.snapshot_path.glob("*.snap")):
+        raise DataDirUnusable(
+            f"{data_dir.member_path} holds data, but {data_dir.wal_path} holds no log: put the log back, or remove "
+            f"{data_dir.member_path} so that this member gets its data from the others"
+        )
+
+
+async def _listen_and_wait(config: ServerConfig, roster: Roster) -> MemberConfig:
     newcomer, ports = _Newcomer(config, roster), OpenPorts(config)
     tls = port_tls(config, config.peer_tls, config.listen_peer_urls, "peer")
     try:

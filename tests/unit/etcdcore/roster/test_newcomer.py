@@ -1,0 +1,37 @@
+"""A member whose data directory can't be used asks nobody for a place: the others would remove its id for good."""
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from etcdcore import ServerConfig, find_place, roster_of
+from etcdcore.storage.datadir import DataDir
+from etcdcore.storage.errors import DataDirLocked, DataDirUnusable
+from tests.unit.etcdcore.member.fakes import on_loop
+
+
+async def _find_place(folder: Path) -> None:
+    config = ServerConfig(
+        name="a",
+        data_dir=str(folder),
+        listen_peer_urls=("http://127.0.0.1:0",),
+        initial_advertise_peer_urls=("http://127.0.0.1:1",),
+        initial_cluster="a=http://127.0.0.1:1,b=http://127.0.0.1:2",
+    )
+    await find_place(config, roster_of(config, frozenset()))
+
+
+@pytest.mark.parametrize("left", ["db/data.mdb", "snap/1-1.snap", "format"])
+@on_loop
+async def test_a_damaged_directory_is_not_taken_for_an_erased_one(left: str, tmp_path: Path) -> None:
+    DataDir.open(tmp_path).close()
+    (tmp_path / "member" / left).write_bytes(b"x")
+    with pytest.raises(DataDirUnusable):
+        await _find_place(tmp_path)
+
+
+@on_loop
+async def test_a_directory_in_use_is_refused(tmp_path: Path) -> None:
+    with closing(DataDir.open(tmp_path)), pytest.raises(DataDirLocked):
+        await _find_place(tmp_path)
