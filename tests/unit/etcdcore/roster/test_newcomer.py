@@ -26,7 +26,9 @@ async def _find_place(folder: Path) -> None:
 @on_loop
 async def test_a_damaged_directory_is_not_taken_for_an_erased_one(left: str, tmp_path: Path) -> None:
     DataDir.open(tmp_path).close()
-    (tmp_path / "member" / left).write_bytes(b"x")
+    path = tmp_path / "member" / left
+    path.parent.mkdir(exist_ok=True)
+    path.write_bytes(b"x")
     with pytest.raises(DataDirUnusable):
         await _find_place(tmp_path)
 
