@@ -1,6 +1,10 @@
 """With whom a member begins: the other founders of a new cluster, or the cluster that it was added to."""
 
 from dataclasses import dataclass
+from typing import Final
+
+SALT_BITS: Final = 32
+"""A salt changes so many low bits of a cluster id. The others still tell who the founders were."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -10,6 +14,8 @@ class Founder:
     name: str
     peer_urls: tuple[str, ...]
     is_learner: bool = False
+    salt: int = 0
+    """All founders have the same. It gives a cluster another id than an earlier one at the same URLs."""
 
 
 @dataclass(frozen=True, slots=True)

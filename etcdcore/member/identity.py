@@ -76,7 +76,7 @@ def new_identity(config: MemberConfig) -> Identity:
     if len(own) != 1:
         names = ", ".join(founder.name for founder in founders)
         raise ConfigError(f"the initial cluster must name {config.name!r}, this member, once; it has {names}")
-    return Identity(own[0].member_id, derive_cluster_id(list(member_ids)), _sorted(founders))
+    return Identity(own[0].member_id, derive_cluster_id(list(member_ids)) ^ config.founders[0].salt, _sorted(founders))
 
 
 def read_identity(metadata: bytes, config: MemberConfig) -> Identity:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Final, final
 
-from etcdcore.founding import Roster
+from etcdcore.founding import SALT_BITS, Roster
 from etcdcore.listening import NoPages
 from etcdcore.roster.ballots import Ballot, Founders, Vote, Voter
 from etcdcore.roster.questions import (
@@ -95,8 +95,9 @@ class Founding(HttpHandler):
             raise Refused("no member of the cluster answers")
         # The others know better than this member where they reach it.
         view = next((fellow.roster for fellow in self._fellows.values()), self._roster)
+        salt = secrets.randbits(SALT_BITS)
         wanted = tuple(
-            replace(one, peer_urls=view.urls_of(own_name)) if one.name == own_name else one
+            replace(one, peer_urls=view.urls_of(own_name) if one.name == own_name else one.peer_urls, salt=salt)
             for one in self._roster.members
         )
         if chosen := await self._voter.propose(self.nonce, wanted, majority, self._poll):

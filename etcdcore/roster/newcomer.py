@@ -23,7 +23,7 @@ import structlog
 from etcdcore.apply.members import derive_cluster_id, derive_member_id
 from etcdcore.bootstrap import ask_others, check_founders, has_log, parse_initial_cluster
 from etcdcore.config import ConfigError, MemberConfig, ServerConfig
-from etcdcore.founding import Founder, JoinedCluster, KnownMember, Roster
+from etcdcore.founding import SALT_BITS, Founder, JoinedCluster, KnownMember, Roster
 from etcdcore.listening import OpenPorts, StartError, limits_of, peer_tls_of, port_tls
 from etcdcore.roster.former_place import FILE_NAME, forget_former_place, read_former_place, write_former_place
 from etcdcore.roster.founders import Founding
@@ -183,13 +183,14 @@ class _Newcomer:
         """While the members are still the founders, this member begins as they did. Otherwise it needs a snapshot."""
         founders = tuple(Founder(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
         ids = {one.name: derive_member_id(one.peer_urls, self._config.cluster_token) for one in founders}
+        salt = derive_cluster_id(list(ids.values())) ^ cluster.cluster_id
         if (
-            derive_cluster_id(list(ids.values())) == cluster.cluster_id
+            salt >> SALT_BITS == 0
             and list(ids.values()) == [one.member_id for one in cluster.members]
             and ids.get(self._roster.own_name) == cluster.member_id
             and _voter_names(founders) == self._roster.voter_names
         ):
-            return replace(self._config.member(), founders=founders)
+            return replace(self._config.member(), founders=tuple(replace(one, salt=salt) for one in founders))
         return replace(self._config.member(), joined=cluster)
 
     def _tell_refusal(self, refused: Refused) -> None:

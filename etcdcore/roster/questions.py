@@ -4,7 +4,7 @@ import json
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
-from etcdcore.founding import Founder, KnownMember
+from etcdcore.founding import SALT_BITS, Founder, KnownMember
 from etcdcore.rpc.http import HttpRequest, HttpResponse
 from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.pages import ANSWER_TIMEOUT_S, NoPage, get_page
@@ -56,7 +56,8 @@ async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fiel
 
 def decode_founder(fields: Fields) -> Founder:
     """Reads what `asdict` has made. Raises one of MALFORMED."""
-    return Founder(str(fields["name"]), tuple(map(str, fields["peer_urls"])), bool(fields["is_learner"]))
+    salt = int(fields["salt"]) % (1 << SALT_BITS) if "salt" in fields else 0
+    return Founder(str(fields["name"]), tuple(map(str, fields["peer_urls"])), bool(fields["is_learner"]), salt)
 
 
 def decode_place(fields: Fields) -> KnownMember:

@@ -16,6 +16,7 @@ from etcdcore.bootstrap import LOG_PATH
 from etcdcore.errors import MemberNotFound, RequestTimedOut
 from etcdcore.founding import KnownMember
 from etcdcore.listening import peer_tls_of
+from etcdcore.member.identity import new_identity
 from etcdcore.roster.former_place import read_former_place, write_former_place
 from etcdcore.roster.questions import PLACE_PATH, Refused, ask
 from etcdcore.transport.dialer import Dialer
@@ -96,6 +97,26 @@ def test_a_member_without_data_never_comes_back_under_its_old_id(tmp_path: Path)
                 await three.stop(name)
 
     asyncio.run(run(a_stranger_gets_no_place, a_crash_interrupts_the_replacement, two_wait_for_a_majority))
+
+
+def test_a_cluster_that_is_founded_again_has_another_id(tmp_path: Path) -> None:
+    """Otherwise a survivor of the first would take the log of the second for its own."""
+
+    async def found(three: Three) -> int:
+        configs = [replace(three.config(name), initial_cluster=three.config("a").initial_cluster) for name in "ab"]
+        tasks = [three.group.create_task(find_place(one, roster_of(one, frozenset()))) for one in configs]
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+        return new_identity(done.pop().result()).cluster_id
+
+    async def run() -> None:
+        async with asyncio.timeout(240), asyncio.TaskGroup() as group:
+            three = Three(tmp_path, group)
+            assert await found(three) != await found(three)
+
+    asyncio.run(run())
 
 
 async def a_stranger_gets_no_place(three: Three) -> None:
