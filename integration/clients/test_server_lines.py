@@ -27,6 +27,7 @@ def test_servers_with_a_wildcard_in_their_own_lines_found_an_ensemble_and_an_era
             assert first.stop() == 0
             first.child.spawn()
             wait_until(lambda: ask_four_letters(first.port, "ruok") == "imok", 120, "one alone answers probes")
+        assert '"level": "error"' not in first.child.log_text()
         second.start()
         third.start()
         with client_of(third) as client:

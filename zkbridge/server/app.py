@@ -290,8 +290,12 @@ class Bridge:
         while not stop.is_set():
             try:
                 async with asyncio.timeout(START_PATIENCE_S):
-                    await self._backend.wait_writable()
-                return True
+                    await unless_stopped(self._backend.wait_writable(), stop)
+                if not stop.is_set():
+                    return True
+            except asyncio.CancelledError:
+                self.feed.ending()
+                raise
             except TimeoutError:
                 why_away = self._backend.why_away()
                 found = report_wait(self._backend.is_out_of_room(), why_away, self._backend.is_catching_up())

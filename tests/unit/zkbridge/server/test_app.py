@@ -21,7 +21,7 @@ from zkbridge.server.app import Bridge
 
 
 async def _turns() -> None:
-    for _ in range(10):
+    for _ in range(30):
         await asyncio.sleep(0)
 
 
@@ -49,6 +49,19 @@ async def test_a_start_that_waits_for_the_store_ends_when_it_is_asked_to_stop(tm
     stop.set()
     assert not await bridge.start(stop)
     assert not backend.apply_one(), "nothing was asked of the store"
+
+
+@on_loop
+async def test_a_start_without_a_leader_ends_at_once_when_it_is_asked_to_stop(tmp_path: Path) -> None:
+    """A stand-in ends so. Until then the others miss this member, and they may need it for their majority."""
+    member, stop = Member.open(quick_config(tmp_path / "data")), asyncio.Event()
+    async with asyncio.TaskGroup() as group:
+        start = group.create_task(Bridge(Config(data_dir=tmp_path), EmbeddedBackend(member)).start(stop))
+        await _turns()
+        stop.set()
+        await _turns()
+        assert start.done() and not start.result()
+    await member.stop()
 
 
 @on_loop
