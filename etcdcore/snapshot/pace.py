@@ -9,9 +9,10 @@ Invariant: the whole state is due when the log has grown by `growth_bytes_max`, 
 from collections.abc import Callable
 from typing import Final, final
 
-COPY_S: Final = 30.0
+COPY_S: Final = 10.0
 """What a copy takes while nobody writes, as far as the two rates below allow."""
-BYTES_PER_S_MIN: Final = 8 << 20
+BYTES_PER_S_MIN: Final = 4 << 20
+"""At twice this rate the p99 of the clients in `integration.bench.absence` doubles, on two cores."""
 BYTES_PER_S_MAX: Final = 64 << 20
 
 
