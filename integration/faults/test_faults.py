@@ -39,8 +39,8 @@ def test_a_bridge_loses_nothing_whatever_happens_to_process_disk_and_network() -
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize(("system", "injections"), [("ensemble", 46), ("bridges", 14)])
-def test_several_bridges_are_one_zookeeper_whichever_of_them_fails(system: str, injections: int) -> None:
+@pytest.mark.parametrize(("system", "injections"), [("ensemble", 52), ("five", 12), ("core", 16), ("bridges", 14)])
+def test_several_servers_are_one_system_whichever_of_them_fails(system: str, injections: int) -> None:
     assert run(system, injections)["judged"] > 0
 
 
