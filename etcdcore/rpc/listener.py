@@ -52,6 +52,8 @@ SWEEP_INTERVAL_S_MIN: Final = 0.05
 
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
 """What a server's TLS context has to offer."""
+CERTIFICATE_REFUSED: Final = b"BAD CERTIFICATE\n"
+"""A member that has dialed sends this in place of an alert of TLS, if it does not allow the name in our certificate."""
 
 
 class Doorkeeper(HandshakeWitness):
@@ -292,6 +294,9 @@ class _Sniffer(asyncio.Protocol):
         if len(self._data) < SNIFF_BYTES:
             return
         guest = self._listener.guest
+        if guest is not None and self._data.startswith(CERTIFICATE_REFUSED):
+            self._tell_refused()
+            return
         if self._is_refused:
             self._turn_away(guest)
             return
@@ -308,6 +313,12 @@ class _Sniffer(asyncio.Protocol):
             return
         self._end()
         self._listener.take_over(transport, self._data, is_http2)
+
+    def _tell_refused(self) -> None:
+        if self._doorkeeper is not None and self._transport is not None:
+            reason = "remote error: tls: bad certificate: the peer does not allow the name in this member's certificate"
+            self._doorkeeper.rejected(peer_of(self._transport), "", reason)
+        self.abort()
 
     def _turn_away(self, guest: GuestProtocol | None) -> None:
         """The handshake is over, so no alert of TLS can say why any more."""

@@ -4,9 +4,10 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Callable
-from typing import Final, TypeVar, final
+from typing import Final, TypeVar, cast, final
 
 from etcdcore.config import ConfigError, TlsConfig, Url, parse_url
+from etcdcore.rpc.listener import CERTIFICATE_REFUSED
 
 UNSENT_BYTES: Final = 131_072
 """What the kernel keeps unsent: more would only wait there, where nothing urgent can overtake it."""
@@ -31,9 +32,11 @@ class Dialer:
             context = self._context() if parsed.is_secure else None
         except ConfigError as error:
             raise OSError(str(error)) from error
+        protocol = new_protocol()
+        check = _NameCheck(self._tls, protocol)
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
-                opened, protocol = await _connect(parsed, context, new_protocol)
+                opened, _ = await _connect(parsed, context, lambda: protocol if context is None else check)
         except TimeoutError as error:
             raise OSError(f"no connection within {DIAL_TIMEOUT_S:g} s") from error
         except ssl.SSLError:
@@ -41,9 +44,9 @@ class Dialer:
         except ValueError as error:
             # Of names that no resolver takes: `member update` lets anything through, as etcd's does.
             raise OSError(f"{url!r} leads nowhere: {error}") from error
+        if check.refusal:
+            raise OSError(check.refusal)
         tune(opened)
-        if context is not None:
-            self._check_names(opened)
         return opened, protocol
 
     def _context(self) -> ssl.SSLContext:
@@ -52,14 +55,28 @@ class Dialer:
 
         return client_context(self._tls)
 
-    def _check_names(self, opened: asyncio.Transport) -> None:
+
+@final
+class _NameCheck(asyncio.Protocol):
+    """Gives a connection over TLS to its protocol if the peer has an allowed name. Any other peer is told why not."""
+
+    def __init__(self, tls: TlsConfig, protocol: asyncio.BaseProtocol) -> None:
+        self._tls: Final = tls
+        self._protocol: Final = protocol
+        self.refusal = ""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
         from etcdcore.tls import TlsRefused, check_names
 
         try:
-            check_names(self._tls, opened.get_extra_info("ssl_object"))
+            check_names(self._tls, transport.get_extra_info("ssl_object"))
         except TlsRefused as error:
-            opened.abort()
-            raise OSError(str(error)) from error
+            self.refusal = str(error)
+            cast(asyncio.Transport, transport).write(CERTIFICATE_REFUSED)
+            transport.close()
+        else:
+            transport.set_protocol(self._protocol)
+            self._protocol.connection_made(transport)
 
 
 async def _connect(

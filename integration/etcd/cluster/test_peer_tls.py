@@ -41,6 +41,13 @@ def test_a_member_without_an_allowed_name_is_kept_out_and_told_in_the_log(target
             _wait_line(one, "rejected connection on peer endpoint.*client certificate authentication failed")
         assert "ready to serve client requests" not in third.child.log_text()
         _wait_line(third, f"remote-peer-id.*{BAD_CERTIFICATE}" if target == "etcdcore" else BAD_CERTIFICATE)
+        # It hears of the refusal also if it refuses the others in turn.
+        third.kill()
+        third.child.log_path.unlink()
+        third.child.command.append("--peer-cert-allowed-cn=stranger")
+        third.child.spawn()
+        _wait_line(third, f"rejected connection on peer endpoint.*{BAD_CERTIFICATE}")
+        third.child.command.pop()
         # A member that joins asks for the list of members first, and hears the same.
         if target == "etcdcore":
             third.kill()
