@@ -14,6 +14,7 @@ BRIDGE: Final = Path(zkbridge.__file__).parent
 CORE: Final = Path(etcdcore.__file__).parent
 WALL_CLOCKS: Final = {"time", "time_ns", "localtime", "gmtime", "ctime", "now", "utcnow", "today"}
 WALL_CLOCKS_OF_THE_CORE: Final = {
+    "admission.py",  # part of a new member's id, as in etcd
     "authentication.py",  # how long a JWT is good is a date in it
     "cluster.py",  # part of a new member's id, as in etcd
     "log_file.py",  # the name of a file that is set aside
