@@ -23,7 +23,7 @@ SEEDS = 140
 CHUNKS = 14
 FAR_BEHIND_SEEDS = 10
 REPLACING_SEEDS = 6
-CAUGHT_BY = {"fence forgotten": 34, "session expired by two": 39}
+CAUGHT_BY = {"fence forgotten": 54, "session expired by two": 39}
 """A seed that finds each planted bug."""
 
 
