@@ -22,6 +22,7 @@ from etcdcore.apply.members import derive_member_id
 from etcdcore.config import ConfigError, MemberConfig, ServerConfig, parse_url
 from etcdcore.founding import Founder, JoinedCluster, KnownMember
 from etcdcore.listening import peer_tls_of
+from etcdcore.storage.errors import StorageError
 from etcdcore.storage.wal import Wal
 from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.pages import NoPage, get_page
@@ -36,7 +37,7 @@ def has_log(config: ServerConfig) -> bool:
     """With a log, the flags called initial are ignored. A crash in the first start can leave its directory empty."""
     try:
         return Wal.exists(config.data_path / LOG_PATH)
-    except OSError:
+    except (OSError, StorageError):
         return True  # opening the directory tells what is wrong with it
 
 
