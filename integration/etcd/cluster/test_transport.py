@@ -236,7 +236,7 @@ class Source(SnapshotSource):
         if self._snapshots.breaks and offset > len(STATE) // 2:
             self._snapshots.breaks -= 1
             raise SnapshotBroken("planned")
-        return STATE[offset : offset + bytes_max]
+        return STATE[offset : offset + min(bytes_max, len(STATE) // 3)]  # Some pieces at a time, the last one short.
 
     def close(self) -> None:
         self._snapshots.closed += 1
