@@ -50,14 +50,18 @@ OTHERS = (
     "test.SessionTest",
     "test.StatTest",
     "test.SyncCallTest",
-    "test.UnsupportedAddWatcherTest",
     "test.WatchEventWhenAutoResetTest",
     "test.WatcherTest",
     "test.ZooKeeperQuotaTest",
 )
+"""UnsupportedAddWatcherTest is not among them: it brings a stub of a server."""
 INSIDE = "asks the server in its own process which watches it has"
 REAPER = "runs the reaper of the server in its own process by hand, on a clock of its own"
+METRICS = "counts the refusal in the metrics of the server in its own process"
 LEFT_OUT = {
+    "ACLTest.testAcls": "counts the ACLs of the server in its own process",
+    "ACLTest.testAuthWithIPV6Server": "wants its client's address seen, and the stage relays from 127.0.0.1",
+    "ACLTest.testNettyIpAuthDefault": "starts ZooKeeper's Netty server in its own process",
     "ClientTest.testPathValidation": "flips a switch in the server in its own process that makes it refuse a create",
     "CreateContainerTest.testCascadingDeletion": REAPER,
     "CreateContainerTest.testFalseEmpty": REAPER,
@@ -86,6 +90,17 @@ LEFT_OUT = {
     "5 s at each of five addresses that never answer, in any order, and may give its session up before ours",
     "WatcherTest.testWatcherCount": INSIDE,
     "ZKUtilTest.testUnreadableFileInput": "is about a file that nobody may read, and leaves itself out for root",
+    "ZooKeeperQuotaTest.testDeleteBytesQuota": METRICS,
+    "ZooKeeperQuotaTest.testDeleteCountQuota": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenCreateNodeExceedBytesQuota": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenExceedBothBytesAndCountHardQuota": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenExceedBytesHardQuota": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenExceedBytesHardQuotaExtend": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenExceedCountHardQuota": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenExceedCountHardQuotaExtend": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenSetChildDataExceedBytesQuota": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenSetQuotaLessThanExistBytes": METRICS,
+    "ZooKeeperQuotaTest.testSetQuotaWhenSetQuotaLessThanExistCount": METRICS,
 }
 SETTINGS = {"enforceQuota": "true"}
 TESTS_MIN = 90

@@ -95,6 +95,11 @@ public final class RunTests implements TestExecutionListener {
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
+        if (!ProcessFactory.class.getName().equals(System.getProperty(ServerProcess.FACTORY))) {
+            // All later tests would meet the ZooKeeper in this process, and say nothing about the server under test.
+            System.setProperty(ServerProcess.FACTORY, ProcessFactory.class.getName());
+            result = TestExecutionResult.failed(new AssertionError("the test has changed " + ServerProcess.FACTORY));
+        }
         boolean isGood = result.getStatus() == TestExecutionResult.Status.SUCCESSFUL;
         if (isGood && !test.isTest()) {
             return;

@@ -17,7 +17,7 @@ import java.util.stream.Collectors;
 
 /** One run of the script that stands in for ZooKeeper's zkServer.sh, which the system property `suites.script` names. */
 public final class ServerProcess implements Closeable {
-    private static final String FACTORY = "zookeeper.serverCnxnFactory";
+    static final String FACTORY = "zookeeper.serverCnxnFactory";
     private static final long TIMEOUT_MS = 180_000;
     private final Process process;
     private final int port;
