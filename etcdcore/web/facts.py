@@ -27,6 +27,10 @@ class ServerFacts(ABC):
         """The types of the alarms that are raised, of whichever member."""
 
     @abstractmethod
+    def is_out_of_room(self) -> bool:
+        """Whether this member refuses writes since its disk is full. That raises no alarm: the others write on."""
+
+    @abstractmethod
     def has_leader(self) -> bool:
         """Whether a leader is known."""
 
@@ -78,6 +82,9 @@ class MemberFacts(ServerFacts):
 
     def alarms(self) -> tuple[int, ...]:
         return tuple(alarm.kind for alarm in self._member.admin_state.alarms.listed())
+
+    def is_out_of_room(self) -> bool:
+        return self._member.is_out_of_room
 
     def has_leader(self) -> bool:
         return self._member.has_leader

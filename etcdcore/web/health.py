@@ -2,6 +2,8 @@
 
 `/health` answers JSON after alarms, leader and a read; the other two run named checks, all of them or by
 `/livez/<check>`, and answer `ok` or the list of what failed. Source: etcd server/etcdserver/api/etcdhttp/health.go.
+
+Differs: etcd ends on a full disk. Here writes are refused as under the alarm NOSPACE, and `/health` says the same.
 """
 
 from collections.abc import Sequence
@@ -67,7 +69,8 @@ class HealthPages:
         return plain_error(503, f'{{"health":"false","reason":{quote(reason)}}}')
 
     async def _why_unhealthy(self, excluded: Sequence[str], is_serializable: bool) -> str:
-        for alarm in self._facts.alarms():
+        full_disk = (ALARM_NOSPACE,) if self._facts.is_out_of_room() else ()
+        for alarm in self._facts.alarms() + full_disk:
             name = _ALARM_NAMES.get(alarm, "UNKNOWN")
             if name not in excluded:
                 return f"ALARM {name}"

@@ -25,6 +25,9 @@ class SettableFacts(ServerFacts):
     def alarms(self) -> tuple[int, ...]:
         return self.raised
 
+    def is_out_of_room(self) -> bool:
+        return False
+
     def has_leader(self) -> bool:
         return self.leader
 
