@@ -19,6 +19,7 @@ from integration.faults.cluster import until
 from integration.faults.judge import ANY, Call, require_linearizable
 from integration.faults.load import LARGE_BYTES, MUCH, Load
 from integration.faults.members import ETCD_PORT
+from integration.faults.upkeep import until_taken
 from tests.simulation.system.history import Broken
 
 CLIENTS: Final = 4
@@ -187,9 +188,9 @@ class EtcdLoad(Load):
         await until(lambda: not self._alive, "etcd's clients are answered")
         last = f"{self._prefix}last"
         client = next(iter(self._clients.values()))
-        done = await client.put(last, "1", timeout_s=CALL_S_MAX)
+        done = await until_taken(lambda: client.put(last, "1", timeout_s=CALL_S_MAX))
         try:
-            await until(lambda: any(told[1] == last for told in self._told[-KEYS:]), "the watch has told everything")
+            await until(lambda: any(told[1] == last for told in self._told), "the watch has told everything")
         except AssertionError as error:
             raise Broken(f"{error}; it is at {self._told[-1:]}, the last put was at {done.header.revision}") from None
 

@@ -16,6 +16,8 @@ from typing import ClassVar, Final
 
 import psutil
 
+from integration.conformance.frame_socket import Closed
+from integration.conformance.raw_client import RawClient
 from integration.faults.disk import Disk
 from integration.faults.network import Host
 from integration.peers import golang
@@ -188,7 +190,17 @@ class Bridge(Member):
         return [*self.serve_command(), "--data-dir", data, "--wal-segment-bytes", str(4 << 20)]
 
     def is_serving(self) -> bool:
-        return self._answers_four_letters()
+        """On a full disk it still serves reads, and `srvr` answers. A new session is a write."""
+        return self._answers_four_letters() and self._grants_session()
+
+    def _grants_session(self) -> bool:
+        try:
+            client = RawClient(ZOOKEEPER_PORT, self.host.ip)
+            with client.socket:
+                client.connect()
+                return client.close_session().error == 0
+        except (OSError, Closed):
+            return False
 
 
 class Ensemble(Bridge):

@@ -25,8 +25,8 @@ def client_of(member: Member) -> Client:
     return connect(f"{member.host.ip}:{ETCD_PORT}", timeout_s=CALL_S_MAX)
 
 
-async def _until_taken(ask: Callable[[], Awaitable[Result]]) -> Result:
-    """Asks again as long as the cluster isn't sure of all its members."""
+async def until_taken(ask: Callable[[], Awaitable[Result]]) -> Result:
+    """Asks again while it is refused: the cluster may lack a leader, or not be sure of all its members yet."""
     async with asyncio.timeout(HEALTHY_S_MAX):
         while True:
             try:
@@ -40,7 +40,7 @@ async def find_leader(cluster: Cluster) -> Member | None:
     for member in cluster.members:
         if member.has_etcd:
             async with client_of(member) as client:
-                status = await _until_taken(client.maintenance.status)
+                status = await until_taken(client.maintenance.status)
             if status.leader == status.header.member_id:
                 return member
         elif await asyncio.to_thread(member.says_it_leads):
@@ -51,7 +51,7 @@ async def find_leader(cluster: Cluster) -> Member | None:
 async def compact_and_defragment(member: Member) -> str:
     """Gives up old history, and writes the member's store anew."""
     async with client_of(member) as client:
-        status = await _until_taken(client.maintenance.status)
+        status = await until_taken(client.maintenance.status)
         revision = status.header.revision - KEPT_REVISIONS
         if revision <= 0:
             return ""
@@ -59,20 +59,20 @@ async def compact_and_defragment(member: Member) -> str:
             await client.compact(revision, physical=True)
         except EtcdError:
             return ""  # another member has been asked for more
-        await _until_taken(client.maintenance.defragment)
+        await until_taken(client.maintenance.defragment)
         return f"history up to revision {revision} is gone, {status.dbSize} bytes were written anew"
 
 
 async def move_leader(cluster: Cluster, member: Member) -> str:
     """The member takes the lead, if another has it."""
     async with client_of(member) as client:
-        status = await _until_taken(client.maintenance.status)
+        status = await until_taken(client.maintenance.status)
     own, leader = status.header.member_id, status.leader
     for other in cluster.members:
         if not other.has_etcd or other is member:
             continue
         async with client_of(other) as client:
-            if (await _until_taken(client.maintenance.status)).header.member_id == leader:
+            if (await until_taken(client.maintenance.status)).header.member_id == leader:
                 try:
                     await client.maintenance.move_leader(own)
                 except EtcdError:
@@ -88,7 +88,7 @@ async def replace(cluster: Cluster, member: Member) -> str:
     shutil.rmtree(member.disk.path / "data")
     url = f"http://{member.host.ip}:{ETCD_PEER_PORT}"
     async with client_of(other) as client:
-        members = (await _until_taken(client.members.list)).members
+        members = (await until_taken(client.members.list)).members
         (old_id,) = [one.ID for one in members if url in one.peerURLs]
 
         async def remove() -> None:
@@ -99,8 +99,8 @@ async def replace(cluster: Cluster, member: Member) -> str:
             if not any(url in one.peerURLs for one in (await client.members.list()).members):
                 await client.members.add([url])
 
-        await _until_taken(remove)
-        await _until_taken(add)
+        await until_taken(remove)
+        await until_taken(add)
     if "existing" not in member.child.command:
         member.child.command += ["--initial-cluster-state", "existing"]
     member.child.spawn()
