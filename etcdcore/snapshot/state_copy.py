@@ -2,8 +2,8 @@
 
 view -> pages, read on the loop as `pace` has them due -> blocks -> the end of the file, by a thread -> readers
 
-No thread reads the view. LMDB's binding gives up the interpreter's lock for each record, and beside a busy loop a
-thread gets it back so seldom that the copy never ends.
+No thread reads the view. LMDB's binding gives up the interpreter's lock for each record, so a thread would have to win
+it back from a busy loop each time.
 
 The file stands between the store and the receivers: so a slow one keeps no view open (the engine's file would grow by
 all that is written meanwhile), and a broken transfer goes on where it was.
@@ -16,7 +16,7 @@ Invariants:
 
 import asyncio
 from pathlib import Path
-from typing import Final, final
+from typing import Any, Final, TypeVar, final
 
 from etcdcore.errors import EngineError
 from etcdcore.mvcc.engine import TABLE_NAMES
@@ -39,6 +39,8 @@ WRITE_BYTES_BEHIND: Final = 4 << 20
 """The same for a copy that is behind its pace: each write takes some turns of the loop, in which nothing is copied."""
 ROOM_BYTES_MIN: Final = 64 << 20
 """A segment of the log."""
+
+Result = TypeVar("Result")
 
 
 @final
@@ -86,7 +88,7 @@ class StateCopy:
         self._is_complete = False
         self._failure = ""
         self._grown: Final = asyncio.Event()
-        self._work: Final[set[asyncio.Future[bytes]]] = set()
+        self._work: Final[set[asyncio.Future[Any]]] = set()
         self.reader_count = 0
         self.last_used_s = 0.0
 
@@ -156,13 +158,13 @@ class StateCopy:
         self._grown.set()
         self._grown.clear()
 
-    async def _wait(self, work: "asyncio.Future[bytes]") -> bytes:
+    async def _wait(self, work: "asyncio.Future[Result]") -> Result:
         """For a thread, whose work outlives the caller if he is cancelled."""
         self._work.add(work)
         work.add_done_callback(self._worked)
         return await asyncio.shield(work)
 
-    def _worked(self, work: "asyncio.Future[bytes]") -> None:
+    def _worked(self, work: "asyncio.Future[Result]") -> None:
         self._work.discard(work)
         work.exception()  # whoever waits for it hears of it; nobody does after a cancellation
 
@@ -184,8 +186,8 @@ class StateCopy:
         if self._table == len(TABLE_NAMES):
             self._blocks.append(self._writer.encode_end())
 
-    def _write_blocks(self) -> bytes:
-        """In a thread, while nothing is copied. Returns what it has written."""
+    def _write_blocks(self) -> None:
+        """In a thread, while nothing is copied."""
         if self._descriptor < 0:
             self._descriptor = self._ops.create(self._path)
         if self._ops.free_bytes(self._path.parent) < ROOM_BYTES_MIN:  # I3
@@ -194,4 +196,3 @@ class StateCopy:
         self._blocks.clear()
         self._ops.write(self._descriptor, data, self._size)
         self._size += len(data)
-        return data

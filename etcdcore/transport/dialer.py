@@ -3,8 +3,7 @@
 import asyncio
 import socket
 import ssl
-from collections.abc import Callable
-from typing import Final, TypeVar, cast, final
+from typing import Final, cast, final
 
 from etcdcore.config import ConfigError, TlsConfig, Url, parse_url
 from etcdcore.rpc.listener import CERTIFICATE_REFUSED
@@ -15,8 +14,6 @@ WRITE_BUFFER_BYTES: Final = 131_072
 """What waits in the loop before a link stops filling it; for the same reason."""
 DIAL_TIMEOUT_S: Final = 2.0
 
-AnyProtocol = TypeVar("AnyProtocol", bound=asyncio.BaseProtocol)
-
 
 @final
 class Dialer:
@@ -25,18 +22,17 @@ class Dialer:
     def __init__(self, tls: TlsConfig) -> None:
         self._tls: Final = tls
 
-    async def open(self, url: str, new_protocol: Callable[[], AnyProtocol]) -> tuple[asyncio.Transport, AnyProtocol]:
+    async def open(self, url: str, protocol: asyncio.BaseProtocol) -> asyncio.Transport:
         """Raises OSError, with the cause in its text."""
         try:
             parsed = parse_url(url)
             context = self._context() if parsed.is_secure else None
         except ConfigError as error:
             raise OSError(str(error)) from error
-        protocol = new_protocol()
         check = _NameCheck(self._tls, protocol)
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
-                opened, _ = await _connect(parsed, context, lambda: protocol if context is None else check)
+                opened = await _connect(parsed, context, protocol if context is None else check)
         except TimeoutError as error:
             raise OSError(f"no connection within {DIAL_TIMEOUT_S:g} s") from error
         except ssl.SSLError:
@@ -47,7 +43,7 @@ class Dialer:
         if check.refusal:
             raise OSError(check.refusal)
         tune(opened)
-        return opened, protocol
+        return opened
 
     def _context(self) -> ssl.SSLContext:
         """Made for each connection: files may have changed, and connections are few."""
@@ -79,16 +75,16 @@ class _NameCheck(asyncio.Protocol):
             self._protocol.connection_made(transport)
 
 
-async def _connect(
-    url: Url, context: ssl.SSLContext | None, new_protocol: Callable[[], AnyProtocol]
-) -> tuple[asyncio.Transport, AnyProtocol]:
+async def _connect(url: Url, context: ssl.SSLContext | None, protocol: asyncio.BaseProtocol) -> asyncio.Transport:
     loop = asyncio.get_running_loop()
     if url.is_unix:
         # The path of a URL such as unixs://localhost:2380 begins with the name that the certificate has.
         name = None if context is None else url.path.partition(":")[0]
-        return await loop.create_unix_connection(new_protocol, url.path, ssl=context, server_hostname=name)
+        opened, _ = await loop.create_unix_connection(lambda: protocol, url.path, ssl=context, server_hostname=name)
+        return opened
     name = None if context is None else url.host
-    return await loop.create_connection(new_protocol, url.host, url.port, ssl=context, server_hostname=name)
+    opened, _ = await loop.create_connection(lambda: protocol, url.host, url.port, ssl=context, server_hostname=name)
+    return opened
 
 
 def tune(transport: asyncio.Transport) -> None:

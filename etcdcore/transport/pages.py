@@ -34,7 +34,7 @@ async def get_page(
 async def _get(dialer: Dialer, url: str, path: str, posted: bytes) -> tuple[Message, bytes]:
     """HTTP/1.0 has the body end with the connection."""
     reader = asyncio.StreamReader()
-    transport, _ = await dialer.open(url, lambda: asyncio.StreamReaderProtocol(reader))
+    transport = await dialer.open(url, asyncio.StreamReaderProtocol(reader))
     try:
         request = f"POST {path} HTTP/1.0\r\nContent-Length: {len(posted)}" if posted else f"GET {path} HTTP/1.0"
         transport.write(f"{request}\r\n\r\n".encode() + posted)

@@ -192,7 +192,7 @@ class Peer(LinkOwner, LinkReceiver):
         hello = self.hello(self._link)
         link = OutgoingLink(self, hello, self._counts)
         try:
-            await dialer.open(url, lambda: cast(asyncio.Protocol, link))
+            await dialer.open(url, cast(asyncio.Protocol, link))
             async with asyncio.timeout(DIAL_TIMEOUT_S):
                 answer = await link.answer
         except asyncio.CancelledError:

@@ -90,7 +90,8 @@ class SnapshotTransfers:
 
     async def _dial(self, peer: Peer) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         reader = asyncio.StreamReader(PIECE_BYTES)
-        transport, protocol = await self._dialer.open(peer.url, lambda: asyncio.StreamReaderProtocol(reader))
+        protocol = asyncio.StreamReaderProtocol(reader)
+        transport = await self._dialer.open(peer.url, protocol)
         writer = asyncio.StreamWriter(transport, protocol, reader, asyncio.get_running_loop())
         _write(writer, encode_hello(peer.hello(0, FOR_SNAPSHOT)))
         async with asyncio.timeout(STALL_TIMEOUT_S):

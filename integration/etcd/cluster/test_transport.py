@@ -217,7 +217,7 @@ async def test_a_certificate_that_is_not_trusted_is_what_the_refusal_says(tmp_pa
     other = Endpoint(2, tls=self_signed(tmp_path / "other", ("127.0.0.1",), auto))
     async with other.served():
         with pytest.raises(OSError, match=r"^\[SSL: CERTIFICATE_VERIFY_FAILED\]"):
-            await Dialer(trusting).open(other.url, asyncio.Protocol)
+            await Dialer(trusting).open(other.url, asyncio.Protocol())
 
 
 STATE = bytes(range(256)) * 8192
