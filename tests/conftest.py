@@ -6,6 +6,7 @@ global to a process, so each test leaves it as it was.
 
 from __future__ import annotations
 
+import gc
 import os
 from collections.abc import Iterator
 
@@ -16,6 +17,12 @@ from hypothesis import HealthCheck, settings
 settings.register_profile("shared-cores", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.register_profile("search", parent=settings.get_profile("shared-cores"), max_examples=5000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "shared-cores"))
+
+
+def pytest_collection_finish() -> None:
+    """A garbage collection over all modules and tests stops this process for 0.2 s, and longer on busy cores."""
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture(autouse=True)

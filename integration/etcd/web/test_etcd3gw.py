@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from etcd3gw.client import Etcd3Client
 from etcd3gw.exceptions import ConnectionFailedError
 
 from integration.peers.etcd import EtcdServer
+from integration.peers.process import wait_until
 
 ANSWER_S = 60
 
@@ -67,10 +68,11 @@ def test_a_watch_tells_of_puts_and_deletes(client: Etcd3Client, etcd: EtcdServer
 
 def test_waiting_once_for_a_key(client: Etcd3Client, etcd: EtcdServer) -> None:
     writer = Etcd3Client("127.0.0.1", etcd.client_port, timeout=ANSWER_S)
-    timer = threading.Timer(0.5, writer.put, ("awaited", "now"))
-    timer.start()
-    assert client.watch_once("awaited", timeout=ANSWER_S)["kv"]["value"] == b"now"
-    timer.join()
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(client.watch_once, "awaited", timeout=ANSWER_S)
+        # The client does not tell when its watch stands.
+        wait_until(lambda: writer.put("awaited", "now") and waiting.done(), ANSWER_S, "the watch tells of a put")
+        assert waiting.result()["kv"]["value"] == b"now"
 
 
 def test_a_server_that_is_not_there_is_its_connection_error(client: Etcd3Client, etcd: EtcdServer) -> None:

@@ -10,7 +10,7 @@ from etcdcore.raft.messages import ConfState
 from etcdcore.snapshot.blocks import BlockReader
 from etcdcore.snapshot.pace import BYTES_PER_S_MAX, BYTES_PER_S_MIN, COPY_S, CopyPace
 from etcdcore.snapshot.ports import SnapshotBroken
-from etcdcore.snapshot.state_copy import PAUSE_S, StateCopy
+from etcdcore.snapshot.state_copy import PAUSE_S, WRITE_BYTES_MIN, StateCopy
 from etcdcore.snapshot.state_view import StateView
 from etcdcore.storage.file_ops import OsFileOps
 from etcdcore.storage.memory_engine import MemoryEngine
@@ -55,8 +55,9 @@ async def test_the_growth_of_the_log_alone_drives_a_copy_to_its_end(tmp_path: Pa
     async with asyncio.TaskGroup() as group:
         group.create_task(copy.make())
         leader.log_bytes += GROWTH_BYTES_MAX // 2
-        await asyncio.sleep(10 * PAUSE_S)
-        assert 0.5 <= len(await copy.read(0, STATE_BYTES)) / STATE_BYTES < 0.6
+        assert await copy.read(STATE_BYTES // 2 - WRITE_BYTES_MIN, 1)
+        await asyncio.sleep(10 * PAUSE_S)  # It would go further now if it did not keep its pace.
+        assert len(await copy.read(0, STATE_BYTES)) / STATE_BYTES < 0.6
         leader.log_bytes += GROWTH_BYTES_MAX // 2
     stream, reader = await copy.read(0, STATE_BYTES), BlockReader()
     assert [pair for _, pairs in reader.feed(stream) for pair in pairs] == PAIRS

@@ -135,6 +135,7 @@ def test_who_does_not_take_an_answer_in_time_is_cut() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         reader, writer = await connect()
         writer.write(b"GET /long HTTP/1.1\r\nHost: h\r\n\r\n")
+        await reader.read(1)  # The answer has begun, so its time runs.
         await asyncio.sleep(1)
         received = 0
         try:
