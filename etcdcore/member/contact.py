@@ -7,6 +7,7 @@ and they answer without their disks. Silence is counted in ticks, and a pause of
 from typing import Final, final
 
 from etcdcore.member.membership import Membership
+from etcdcore.member.ports import PeersPort
 from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Message
 from etcdcore.types import MemberId
 
@@ -18,11 +19,12 @@ PROBE_TICKS: Final = 3
 class MajorityContact:
     """Knows when each member was heard last. A leader stands for a majority, since it steps down without one."""
 
-    __slots__ = ("_heard", "_member_id", "_membership", "_reached_tick", "_tick")
+    __slots__ = ("_heard", "_member_id", "_membership", "_peers", "_reached_tick", "_tick")
 
-    def __init__(self, member_id: MemberId, membership: Membership) -> None:
+    def __init__(self, member_id: MemberId, membership: Membership, peers: PeersPort) -> None:
         self._member_id: Final = member_id
         self._membership: Final = membership
+        self._peers: Final = peers
         self._tick = 0
         self._reached_tick = 0
         self._heard: Final[dict[MemberId, int]] = {}
@@ -48,6 +50,15 @@ class MajorityContact:
         conf_state = self._membership.conf_state
         heard_tick = min(self._majority_tick(conf_state.voters), self._majority_tick(conf_state.voters_outgoing))
         return self._tick - max(self._reached_tick, heard_tick)
+
+    def relies_on_survivors(self) -> bool:
+        """Whether a voter's connection has ended, and those that stand still make a majority.
+
+        So it is when a process has died. A cut link ends no connection at first, or ends them all.
+        """
+        voters = self._membership.conf_state.voters
+        connected = [voter for voter in voters if voter == self._member_id or self._peers.connected_s(voter) >= 0]
+        return len(voters) // 2 < len(connected) < len(voters)
 
     def _majority_tick(self, voters: tuple[MemberId, ...]) -> int:
         if not voters:

@@ -165,7 +165,7 @@ class Member(MemberView, TimedWork):
         self.leader_calls: Final = LeaderCalls(self._driver, self._peers, config, rng.getrandbits(62))
         """What this member asks of the leader for its clients."""
         self._submissions = self._driver.submissions
-        self._contact = MajorityContact(parts.identity.member_id, self._driver.membership)
+        self._contact = MajorityContact(parts.identity.member_id, self._driver.membership, self._peers)
         self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._contact, self._life, self)
         """For the way to the peers."""
         self._checkpoints: Final = Checkpoints(config, parts, self._state, self._driver.log_writes.growth)

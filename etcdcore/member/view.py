@@ -89,6 +89,10 @@ class MemberFacts:
         """For how long this member has run without hearing a leader or a majority, in whole ticks."""
         return self._contact.silent_ticks() * self._config.tick_ms
 
+    def relies_on_survivors(self) -> bool:
+        """Whether a voter's connection has ended, and those that stand still make a majority."""
+        return self._contact.relies_on_survivors()
+
     @property
     def term(self) -> Term:
         return self._raft.term

@@ -390,6 +390,10 @@ class Ensemble(ABC):
         """For how long this member has heard neither a leader nor a majority. Its own pauses do not count."""
 
     @abstractmethod
+    def relies_on_survivors(self) -> bool:
+        """Whether a voter's connection has ended, and those that stand still make a majority."""
+
+    @abstractmethod
     def log_positions(self) -> tuple[int, int]:
         """Up to where the log is applied here, and up to where it is known to be committed, by whatever leader."""
 

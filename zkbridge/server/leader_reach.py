@@ -4,6 +4,10 @@
     no majority is heard                 within 1                 within 3          from the last message
     a majority is heard, nobody leads    after 1                  after 5           from when the leader is missed
 
+A member that hears no majority also refuses writes and syncs within one. It cuts the clients that wait for them, since
+nobody here knows whether they will take effect. Only beside a dead voter it waits the three: then a single busy peer
+silences the majority, and the death of a leader must cost no client of the others its connection.
+
 Clients are taken again when there is a leader, and all that it knew is applied here.
 
 A member that hears its leader and can't follow cuts clients after five too: its disk is stuck or full, or it awaits a
@@ -29,16 +33,20 @@ import asyncio
 from collections import deque
 from typing import Final, final
 
+import structlog
+
 from zkbridge.backend.interface import Backend, BarrierToken, Ensemble, RevisionSink
 from zkbridge.server.availability import Availability
 from zkbridge.server.connections import OpenConnections
 from zkbridge.server.ensemble import LeadershipWatcher
 from zkbridge.server.heard_sessions import HeardSessions
 
+_log = structlog.get_logger()
+
 PATIENCE_ELECTIONS: Final = 5
 """Election timeouts: room for a split vote and another election."""
 NEWCOMERS_ELECTIONS: Final = 1
-"""The same for connections without a session."""
+"""The same for connections without a session, and for writes if no majority is heard."""
 CUT_OFF_ELECTIONS: Final = 3
 """Election timeouts without a majority. When the leader dies, one busy peer looks like a cut link: it gets so long."""
 CONTACT_LOOKS: Final = 10
@@ -150,11 +158,23 @@ class LeaderReach(LeadershipWatcher):
             if elections < NEWCOMERS_ELECTIONS:
                 if self._availability.newcomers_reason == CUT_OFF:
                     self._availability.change_for_newcomers("")
-            elif not self._availability.newcomers_reason:
+                continue
+            if not self._availability.newcomers_reason:
                 self._send_on(CUT_OFF)
-            if elections >= CUT_OFF_ELECTIONS and not self._is_away:
+            if self._is_away:
+                continue
+            if elections >= CUT_OFF_ELECTIONS:
                 self._give_up(CUT_OFF)
                 self.ask()
+            elif not self._ensemble.relies_on_survivors():
+                self._refuse_writes()
+
+    def _refuse_writes(self) -> None:
+        waiting = [client for client in self._connections.clients if client.pipeline.waits_for_store]
+        if waiting:
+            _log.warning("waiting_clients_cut", count=len(waiting), reason=CUT_OFF)
+        for client in waiting:
+            client.abort()
 
     async def serve_lag(self) -> None:
         """Long-lived: sees that this member follows. It costs nobody a message."""

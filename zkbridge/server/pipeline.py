@@ -244,6 +244,11 @@ class Pipeline:
         self.held_bytes = 0
 
     @property
+    def waits_for_store(self) -> bool:
+        """Whether the next answer is that of a write or a sync which is not decided yet."""
+        return bool(self.entries) and self.entries[0].kind != READ and not self.entries[0].is_ready
+
+    @property
     def waits_to_close(self) -> bool:
         """Whether the client has asked for the end of its session, and that could not be planned yet."""
         if not self.entries:

@@ -52,6 +52,11 @@ class Links:
     def is_cut(self, sender: MemberId, target: MemberId) -> bool:
         return (sender, target) in self.cut
 
+    def is_away(self, member_id: MemberId) -> bool:
+        """Whether the member has no process."""
+        process = self.processes.get(member_id)
+        return process is None or process.loop.is_dead or process.outcome is not None
+
     def deliver(self, sender: MemberId, target: MemberId, act: Callable[[MemberProcess], None]) -> bool:
         """Some time later on the target's loop, if it is there then. False: it is lost."""
         rng = self.world.rng
@@ -131,9 +136,7 @@ class Streams:
 
     def _is_broken(self, sender: MemberId, target: MemberId) -> bool:
         links = self._links
-        process = links.processes.get(target)
-        is_away = process is None or process.loop.is_dead or process.outcome is not None
-        return is_away or links.is_cut(sender, target) or links.is_cut(target, sender)
+        return links.is_away(target) or links.is_cut(sender, target) or links.is_cut(target, sender)
 
     def _break(self, pair: frozenset[MemberId]) -> None:
         """Both sides hear of it before whatever comes later."""
@@ -171,6 +174,10 @@ class SimPeers(PeersPort):
                 process.loop.create_task(_send_snapshot(self._links, process, message), name="snapshot")
             elif not self._links.send(message) and self._links.world.rng.random() < 0.1:
                 process.loop.call_soon(process.inbox.peer_unreachable, message.target)
+
+    def connected_s(self, member_id: MemberId) -> float:
+        """The end of a process ends its connections. A link that is cut only falls silent."""
+        return -1.0 if self._links.is_away(member_id) else float("inf")
 
     def send_data(self, member_id: MemberId, data: bytes) -> bool:
         member = self._process.member

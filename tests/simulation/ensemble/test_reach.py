@@ -56,7 +56,7 @@ def test_a_server_that_is_cut_off_stops_reads() -> None:
     scenario = WatchedFollower(1, cut_off, LONG_S)
     scenario.run()
     assert scenario.connections == 2, "the reader was cut once"
-    assert ELECTION_S < scenario.oldest_read_s() < 3 * ELECTION_S
+    assert 2 * ELECTION_S < scenario.oldest_read_s() < 3 * ELECTION_S
 
 
 @pytest.mark.parametrize(
@@ -64,9 +64,7 @@ def test_a_server_that_is_cut_off_stops_reads() -> None:
     [(3, {0: 0}), (3, {1: 0}), (5, {1: 0, 2: 0}), (5, {0: 0, 1: 2})],
     ids=["the leader", "a follower", "two followers", "a follower with its leader"],
 )
-def test_a_minority_refuses_newcomers_within_one_timeout_and_cuts_clients_within_three(
-    members: int, delays: dict[int, int]
-) -> None:
+def test_a_minority_refuses_newcomers_and_writes_within_one_timeout(members: int, delays: dict[int, int]) -> None:
     """`delays` has the minority. A follower believes its leader, which steps down within two election timeouts."""
 
     def cut_off(servers: list[BridgedMachine]) -> None:
@@ -79,7 +77,30 @@ def test_a_minority_refuses_newcomers_within_one_timeout_and_cuts_clients_within
         assert scenario.cut.keys() == delays.keys()
         for place, delay in delays.items():
             assert scenario.refused[place] <= 1 + delay
-            assert 2.5 < scenario.cut[place] <= 3 + delay
+            assert 0.5 < scenario.cut[place] <= 1 + delay
+
+
+def test_the_last_server_of_three_refuses_writes_within_one_timeout() -> None:
+    def two_die(servers: list[BridgedMachine]) -> None:
+        _die(servers[0])
+        _die(servers[1])
+
+    for seed in SEEDS:
+        scenario = WatchedServers(seed, 3, two_die, 2)
+        scenario.run()
+        assert scenario.cut[2] <= 1 and not scenario.writing
+
+
+def test_a_server_that_is_cut_off_beside_a_dead_one_refuses_writes_within_three_timeouts() -> None:
+    """It can't tell this from a busy survivor."""
+
+    def befall(servers: list[BridgedMachine]) -> None:
+        _leader_dies(servers)
+        servers[1].links.isolate({servers[1].member_id}, False)
+
+    scenario = WatchedServers(1, 3, befall, 4)
+    scenario.run()
+    assert 2.5 < scenario.cut[1] <= 3 and not scenario.writing
 
 
 def _pause(server: BridgedMachine, timeouts: float) -> None:
@@ -88,9 +109,13 @@ def _pause(server: BridgedMachine, timeouts: float) -> None:
     server.world.after(timeouts * ELECTION_S, server.process.loop.resume)
 
 
+def _die(server: BridgedMachine) -> None:
+    server.judge.member_died(server.member_id)
+    server.end()
+
+
 def _leader_dies(servers: list[BridgedMachine]) -> None:
-    servers[0].judge.member_died(servers[0].member_id)
-    servers[0].end()
+    _die(servers[0])
 
 
 def _leader_dies_and_a_voter_is_paused(servers: list[BridgedMachine]) -> None:

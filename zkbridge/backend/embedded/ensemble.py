@@ -65,6 +65,9 @@ class EmbeddedEnsemble(Ensemble):
     def cut_off_ms(self) -> int:
         return self.member.cut_off_ms()
 
+    def relies_on_survivors(self) -> bool:
+        return self.member.relies_on_survivors()
+
     def log_positions(self) -> tuple[int, int]:
         return self.member.applied_index, self.member.known_commit_index
 
