@@ -50,11 +50,14 @@ OTHERS = (
     "test.SessionTest",
     "test.StatTest",
     "test.SyncCallTest",
-    "test.WatchEventWhenAutoResetTest",
     "test.WatcherTest",
     "test.ZooKeeperQuotaTest",
 )
-"""UnsupportedAddWatcherTest is not among them: it brings a stub of a server."""
+"""UnsupportedAddWatcherTest brings a stub of a server, and WatchEventWhenAutoResetTest a quorum: both are left out."""
+ALONE = ("AsyncOpsTest.testAsyncMultiSequential_NoSideEffect", "SessionTest.testSessionTimeoutAccess")
+"""These get a new server each: the first counts on the root's first sequence numbers, the second on its tickTime."""
+QUORUM = "starts a quorum of ZooKeeper's in its own process"
+SETTER = "changes a setting of the server in its own process while it runs"
 INSIDE = "asks the server in its own process which watches it has"
 REAPER = "runs the reaper of the server in its own process by hand, on a clock of its own"
 METRICS = "counts the refusal in the metrics of the server in its own process"
@@ -62,6 +65,8 @@ LEFT_OUT = {
     "ACLTest.testAcls": "counts the ACLs of the server in its own process",
     "ACLTest.testAuthWithIPV6Server": "wants its client's address seen, and the stage relays from 127.0.0.1",
     "ACLTest.testNettyIpAuthDefault": "starts ZooKeeper's Netty server in its own process",
+    "CheckTest.testCluster": QUORUM,
+    "CheckTest.testClusterDatabaseReloadAfterCheck": QUORUM,
     "ClientTest.testPathValidation": "flips a switch in the server in its own process that makes it refuse a create",
     "CreateContainerTest.testCascadingDeletion": REAPER,
     "CreateContainerTest.testFalseEmpty": REAPER,
@@ -85,6 +90,8 @@ LEFT_OUT = {
     "RemoveWatchesTest.testRemoveAllPersistentWatchesOnAPathPartially": INSIDE,
     "RemoveWatchesTest.testRemoveAllWatchesOnAPath": INSIDE,
     "RemoveWatchesTest.testRemovePersistentWatchesOnAPathPartially": INSIDE,
+    "SessionTest.testMaximumCnxnPerIP": SETTER,
+    "SessionTest.testMinMaxSessionTimeout": SETTER,
     "SessionTimeoutTest.testSessionExpirationWhenNoServerUp": "meets no server, and gives the client 3 s for 300 ms",
     "SessionTimeoutTest.testSessionRecoveredAfterMultipleFailedAttempts": "is luck, on ZooKeeper too: the client waits "
     "5 s at each of five addresses that never answer, in any order, and may give its session up before ours",
@@ -111,5 +118,8 @@ TIMEOUT_S = 3000
 def test_zookeepers_own_client_tests_pass(tmp_path: Path) -> None:
     classes = [f"{PACKAGE}.{name}" for name in (SHORT + OTHERS if is_whole() else SHORT)]
     with suite_servers(tmp_path / "servers", SETTINGS) as servers:
-        left_out = [f"-{name}" for name in LEFT_OUT]
+        left_out = [f"-{name}" for name in (*LEFT_OUT, *ALONE)]
         java_suites.run(servers, tmp_path / "java", [*classes, *left_out], TIMEOUT_S).check_all_pass(TESTS_MIN)
+        if is_whole():
+            chosen = [line for name in ALONE for line in (f"{PACKAGE}.test.{name.partition('.')[0]}", f"+{name}")]
+            java_suites.run(servers.without_stage(), tmp_path / "alone", chosen, TIMEOUT_S).check_all_pass(len(ALONE))

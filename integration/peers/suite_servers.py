@@ -11,7 +11,7 @@ import os
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -40,6 +40,10 @@ class SuiteServers:
     environment: Mapping[str, str]
     """What the script needs, by way of the suite."""
     stage: Stage
+
+    def without_stage(self) -> SuiteServers:
+        """The script starts a new standalone server for each test, with that test's settings."""
+        return replace(self, environment={zk_server.COMMAND: self.environment[zk_server.COMMAND]})
 
 
 def is_whole() -> bool:

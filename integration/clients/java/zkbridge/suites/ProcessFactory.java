@@ -30,7 +30,8 @@ public final class ProcessFactory extends ServerCnxnFactory {
         setZooKeeperServer(idle);
         Properties properties = new Properties();
         properties.put("clientPort", Integer.toString(getLocalPort()));
-        properties.put("dataDir", idle.getTxnLogFactory().getSnapDir().getParent());
+        // A folder of its own: zkbridge refuses one in which the idle server has its files.
+        properties.put("dataDir", idle.getTxnLogFactory().getSnapDir().getParent() + "/served");
         properties.put("tickTime", Integer.toString(idle.getTickTime()));
         properties.put("maxClientCnxns", Integer.toString(perHost));
         process = new ServerProcess(properties);
