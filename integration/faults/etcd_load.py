@@ -64,7 +64,7 @@ class EtcdLoad(Load):
     async def begin(self) -> None:
         started = asyncio.Event()
         self._watching = self._group.create_task(self._watch(started), name="watch")
-        await started.wait()
+        await until(started.is_set, "the watch has begun")
         for _ in range(CLIENTS):
             self._add_client()
 

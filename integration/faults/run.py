@@ -10,17 +10,23 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import contextlib
+import itertools
 import json
 import logging
+import multiprocessing
 import os
 import random
 import shutil
+import signal
 import sys
 import tempfile
+import threading
 import time
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from multiprocessing.connection import Connection
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
@@ -40,6 +46,8 @@ from tests.simulation.system.run import KINDS, simulate
 ROUND_INJECTIONS: Final = 12
 CANNOT_RUN: Final = 3
 """The exit status where something is missing on the machine."""
+STOPPED: Final = 130
+"""The exit status of a system's process that was interrupted."""
 LIFE_ROUNDS: Final = 10
 """So many rounds see one system from its first start to its end, when nobody says how many injections there are."""
 LIFE_SEEDS: Final = 40
@@ -201,6 +209,52 @@ def run_system(name: str, seed: int, wanted: int, count: Count, faults: Faults) 
     shutil.rmtree(folder)
 
 
+def _stop_with_parent() -> None:
+    """A parent that is killed can't pass that on, and the servers would run on for minutes."""
+    parent = multiprocessing.parent_process()
+    assert parent is not None
+    parent.join()
+    os.kill(os.getpid(), signal.SIGINT)
+
+
+def _run_child(name: str, seed: int, wanted: int, count: Count, faults: Faults, parent: Connection) -> None:
+    """Sends the count back however it ends."""
+    os.setpgid(0, 0)  # Ctrl-C comes through the parent alone: a second one would break off the cleaning up.
+    threading.Thread(target=_stop_with_parent, daemon=True).start()
+    logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it tells of each connection that a fault has ended
+    try:
+        run_system(name, seed, wanted, count, faults)
+    except KeyboardInterrupt:
+        sys.exit(STOPPED)
+    except pytest.skip.Exception as missing:
+        print(missing, file=sys.stderr)
+        sys.exit(CANNOT_RUN)
+    finally:
+        with contextlib.suppress(BrokenPipeError):  # The parent was killed.
+            parent.send(count)
+
+
+def run_in_process(name: str, seed: int, wanted: int, count: Count, faults: Faults) -> tuple[int, Count]:
+    """`run_system` in a new process; its exit status and the count after it.
+
+    grpcio's threads stay in the network namespace in which they were started, and would not reach the next system.
+    """
+    context = multiprocessing.get_context("spawn")
+    receiving, sending = context.Pipe(duplex=False)
+    child = context.Process(target=_run_child, args=(name, seed, wanted, count, faults, sending), name=name)
+    child.start()
+    sending.close()
+    try:
+        count = receiving.recv()
+    except KeyboardInterrupt:
+        assert child.pid is not None
+        os.kill(child.pid, signal.SIGINT)
+        count = receiving.recv()
+    child.join()
+    assert child.exitcode is not None
+    return child.exitcode, count
+
+
 def run_seeds(first: int, count: Count) -> None:
     """Lives of simulated servers, on all processors. Raises RuntimeError when one fails; its story is told by then."""
     if simulate(first, LIFE_SEEDS, os.cpu_count() or 1, list(KINDS)):
@@ -217,25 +271,23 @@ def main() -> int:
     parser.add_argument("--earlier", type=Path, help="a checkout with another build of ours: members go over and back")
     parser.add_argument("--seed", type=int, default=int(time.time()))
     options = parser.parse_args()
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # A shell starts its background jobs with it ignored.
     names = options.system or list(SYSTEMS)
     faults = Faults(options.only, earlier_python(options.earlier) if options.earlier else ())
     count = Count()
-    logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it tells of each connection that a fault has ended
-    seed = options.seed
+    wanted = options.injections or LIFE_ROUNDS * ROUND_INJECTIONS
+    seeds = [options.seed] if options.injections else itertools.count(options.seed)
     try:
-        while True:
-            for name in names:
-                run_system(name, seed, options.injections or LIFE_ROUNDS * ROUND_INJECTIONS, count, faults)
-                if not options.injections:
-                    run_seeds(options.seed + count.simulated, count)
-            seed += 1
-            if options.injections:
-                break
+        for seed, name in ((seed, name) for seed in seeds for name in names):
+            status, count = run_in_process(name, seed, wanted, count, faults)
+            if status == STOPPED:
+                raise KeyboardInterrupt
+            if status:
+                return status
+            if not options.injections:
+                run_seeds(options.seed + count.simulated, count)
     except KeyboardInterrupt:
         print("stopped")
-    except pytest.skip.Exception as missing:
-        print(missing, file=sys.stderr)
-        return CANNOT_RUN
     print(json.dumps(count.report()))
     return 0
 

@@ -6,22 +6,27 @@ Each run is a process of its own, since it goes into a network namespace and no 
 from __future__ import annotations
 
 import json
+import signal
 import subprocess
 import sys
 from typing import Any
 
+import psutil
 import pytest
 
 from integration.faults.run import CANNOT_RUN
+from integration.peers.process import has_ended, wait_until
 from integration.peers.requirements import refuse
 
 SEED = 7
+COMMAND = (sys.executable, "-m", "integration.faults.run", "--seed", str(SEED))
+END_S_MAX = 300
 
 
-def run(system: str, injections: int) -> dict[str, Any]:
+def run(system: str, injections: int, *flags: str) -> dict[str, Any]:
     """What the run came to; fails with all that it said if it found anything."""
-    command = [sys.executable, "-m", "integration.faults.run", "--system", system, "--seed", str(SEED)]
-    done = subprocess.run([*command, "--injections", str(injections)], capture_output=True, text=True, check=False)
+    command = [*COMMAND, "--system", system, "--injections", str(injections), *flags]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode == CANNOT_RUN:
         refuse(done.stderr.strip())
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
@@ -48,3 +53,28 @@ def test_several_servers_are_one_system_whichever_of_them_fails(system: str, inj
 @pytest.mark.parametrize("system", ["zookeeper", "etcd"])
 def test_the_harness_and_its_judges_find_nothing_in_three_real_servers(system: str) -> None:
     assert run(system, 4)["judged"] > 0
+
+
+@pytest.mark.timeout(1800)
+def test_one_run_goes_on_from_system_to_system_with_one_count() -> None:
+    """As `make torture` does. Each system has networks of its own, and etcd's clients have to reach them all."""
+    assert run("core", 1, "--system", "core", "--only", "pause")["injections"] == 2
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=lambda number: number.name)
+def test_a_run_that_is_stopped_leaves_no_server_behind(number: signal.Signals) -> None:
+    command = [*COMMAND, "--system", "bridge", "--only", "pause", "--injections", "100000"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as torture:
+        assert torture.stdout is not None
+        if not any("pause of" in line for line in torture.stdout):
+            _, said = torture.communicate()
+            assert torture.returncode == CANNOT_RUN, said
+            refuse(said.strip())
+        started = psutil.Process(torture.pid).children(recursive=True)
+        assert any("serve" in process.cmdline() for process in started)
+        torture.send_signal(number)
+        told, _ = torture.communicate(timeout=END_S_MAX)
+    wait_until(lambda: all(has_ended(process.pid) for process in started), END_S_MAX, "its processes have ended")
+    if number == signal.SIGINT:
+        assert torture.returncode == 0 and "injections" in json.loads(told.splitlines()[-1])

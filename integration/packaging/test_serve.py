@@ -11,7 +11,7 @@ from pathlib import Path
 import psutil
 
 from integration.packaging.wheels import ROOT
-from integration.peers.process import wait_until
+from integration.peers.process import has_ended, wait_until
 
 # A compiler that says who it is and works for ever.
 COMPILER = """
@@ -62,13 +62,6 @@ def start(folder: Path) -> tuple[subprocess.Popen[bytes], list[int]]:
     pids = folder / "pids"
     wait_until(lambda: pids.exists() and len(pids.read_text().split()) == 2, 60, "the compiler is at work")
     return run, [int(pid) for pid in pids.read_text().split()]
-
-
-def has_ended(pid: int) -> bool:
-    try:
-        return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
-    except psutil.NoSuchProcess:
-        return True
 
 
 def test_the_compiler_has_the_lowest_priority_and_ends_with_the_server(tmp_path: Path) -> None:

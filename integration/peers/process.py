@@ -17,6 +17,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+import psutil
+
 TERMINATE_TIMEOUT_S = 90.0
 SERVER_PORTS = (12000, 30000)
 PORT_LANES = 8
@@ -67,6 +69,14 @@ def wait_until(condition: Callable[[], bool], timeout_s: float, what: str) -> No
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {timeout_s:.0f} s: {what}")
         time.sleep(0.02)
+
+
+def has_ended(pid: int) -> bool:
+    """Also true of an orphan for which nobody waits."""
+    try:
+        return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
 
 
 def ask_four_letters(port: int, word: str, timeout_s: float = 30.0, host: str = "127.0.0.1") -> str:
