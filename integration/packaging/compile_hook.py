@@ -19,6 +19,9 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 HEADER = Path(__file__).with_name("trashcan.h")
+FLAGS = "-DNDEBUG -fwrapv -fno-plt"
+"""Setuptools drops the interpreter's own flags once CFLAGS is set. The first two are among them: without NDEBUG every
+macro of CPython checks its arguments. Python's `assert` stays. The third saves a jump for each call into CPython."""
 LIBRARY = "etcdcore/storage/unlocked_writes.lib"
 BEFORE_SETUP = """\
 import sys
@@ -50,7 +53,7 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # its configur
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """`version` is hatch's name of the kind of wheel."""
         flags = os.environ.get("CFLAGS", "")
-        os.environ["CFLAGS"] = f"{flags} -include {shlex.quote(str(HEADER))}".strip()
+        os.environ["CFLAGS"] = f"{FLAGS} {flags} -include {shlex.quote(str(HEADER))}"
         try:
             import hatch_mypyc.plugin as mypyc_hook
         except ImportError:

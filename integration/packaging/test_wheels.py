@@ -127,6 +127,12 @@ def test_the_compiled_wheel_imports_whole_and_is_compiled_where_it_should(compil
     assert {name for name, file in files.items() if file.suffix == ".so"} == compiled_by_configuration()
 
 
+def test_the_compiled_wheel_has_none_of_cpythons_debugging_checks(compiled: Installed) -> None:
+    """Setuptools drops -DNDEBUG when it is given CFLAGS."""
+    (unit,) = compiled.directory.glob("lib/*/site-packages/*__mypyc.*.so")
+    assert b"__assert_fail" not in unit.read_bytes()
+
+
 def test_both_wheels_hold_the_same_modules(pure: Installed, compiled: Installed) -> None:
     assert pure.module_files().keys() == compiled.module_files().keys()
 
