@@ -390,7 +390,7 @@ class Connection:
         if flags & FLAG_ACK:
             self.pong_count += 1
             return
-        self.output.put(encode_ping(payload, True))
+        self.output.put_ping_ack(encode_ping(payload, True))
         self._audience.ping_received()
 
     def _receive_rst_stream(self, stream_id: int, payload: bytes) -> None:

@@ -55,6 +55,7 @@ class Output:
         "_out",
         "_out_bytes",
         "_peer_stream_window",
+        "_ping_ack",
         "_ready",
         "_send_window",
         "_streams",
@@ -72,6 +73,8 @@ class Output:
         self._peer_stream_window = WINDOW_DEFAULT
         self._out: list[bytes] = []
         self._out_bytes = 0
+        self._ping_ack = b""
+        """The last one that was put."""
         self._is_held = False
         self.pending_bytes = 0
         """Data of all streams that waits for windows or for the socket."""
@@ -86,6 +89,16 @@ class Output:
     def put(self, frame: bytes) -> None:
         """A frame that waits for no window."""
         self._out.append(frame)
+
+    def put_ping_ack(self, frame: bytes) -> None:
+        """The answer to a ping."""
+        self._ping_ack = frame
+        self._out.append(frame)
+
+    @property
+    def has_only_ping_ack(self) -> bool:
+        """Whether the answer to one ping is all that `take_bytes` would give."""
+        return len(self._out) == 1 and self._out[0] is self._ping_ack
 
     def open(self, stream_id: int, content_length: int) -> Stream:
         """A new stream with the window that the client gives to new ones."""

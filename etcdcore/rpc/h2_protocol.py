@@ -8,6 +8,7 @@ Invariants:
    while OUTPUT_BACKLOG_BYTES_HIGH wait for windows.
 2. Of unfinished requests at most KEPT_BYTES_MAX are kept.
 3. Every open stream's user hears of the connection's end, once.
+4. A ping is answered within PING_ACK_DELAY_S.
 """
 
 import asyncio
@@ -47,6 +48,10 @@ FLUSH_ROUNDS_MAX: Final = 4
 
 UNFINISHED_MS_MAX: Final = 20_000
 """For a greeting, a frame or a header block from its first byte to its last."""
+
+PING_ACK_DELAY_S: Final = 0.01
+"""While calls are open, the answer to a ping waits so long for other output. Go's client pings behind every response,
+so a call that waits for the log or for a read index would cost both sides two writes instead of one."""
 
 LINGER_MS: Final = 1000
 """Between our last byte and the end of the socket: closed at once, what the client still sends could take our reason
@@ -94,6 +99,7 @@ class H2Protocol(CallHost):
         "_held",
         "_is_flush_due",
         "_is_full",
+        "_is_ping_ack_due",
         "_is_receiving",
         "_kept_bytes",
         "_last_received_ms",
@@ -124,6 +130,7 @@ class H2Protocol(CallHost):
         self._transport: asyncio.Transport | None = None
         self._is_receiving = False
         self._is_flush_due = False
+        self._is_ping_ack_due = False
         self._is_full = False
         self._kept_bytes = 0
         self._exchange_count = 0
@@ -149,9 +156,18 @@ class H2Protocol(CallHost):
         self._last_received_ms = now_ms
         self._ping_sent_ms = -1
         self._is_receiving = True
-        self.connection.receive_bytes(data, now_ms)
+        connection = self.connection
+        connection.receive_bytes(data, now_ms)
         self._is_receiving = False
-        self.flush()
+        if not (connection.streams and connection.output.has_only_ping_ack):
+            self.flush()
+        elif not self._is_ping_ack_due:
+            self._is_ping_ack_due = True
+            self.loop.call_later(PING_ACK_DELAY_S, self._flush_ping_ack)
+
+    def _flush_ping_ack(self) -> None:
+        self._is_ping_ack_due = False
+        self.flush()  # I4
 
     def eof_received(self) -> bool:
         return False

@@ -7,13 +7,14 @@ from typing import Final
 from hpack import Decoder
 
 from etcdcore.errors import INTERNAL, OK
-from etcdcore.http2.codes import DATA, FLAG_END_HEADERS, FLAG_END_STREAM, HEADERS, PREFACE
-from etcdcore.http2.frames import encode_frame, encode_settings
+from etcdcore.http2.codes import DATA, FLAG_END_HEADERS, FLAG_END_STREAM, HEADERS, PING, PREFACE, SETTINGS
+from etcdcore.http2.frames import encode_frame, encode_ping, encode_settings
 from etcdcore.rpc.calls import Call, MethodTable, UnaryMethod
 from etcdcore.rpc.grpc_messages import encode_message
 from etcdcore.rpc.h2_protocol import H2Protocol
 from etcdcore.rpc.limits import RpcLimits
 from tests.unit.etcdcore.http2.client import Client, parse_frames
+from tests.unit.etcdcore.member.fakes import on_loop
 from tests.unit.etcdcore.rpc.test_h2_protocol import Owner
 
 PATH: Final = "/a.B/C"
@@ -38,6 +39,37 @@ class Asked(UnaryMethod):
     def call(self, request: bytes, call: Call) -> None:
         self.requests.append(request)
         self.calls.append(call)
+
+
+class Socket(asyncio.WriteTransport):
+    """Keeps the kinds of the frames of each write."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.writes: list[list[int]] = []
+        self.written = asyncio.Event()
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        pass
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
+        self.writes.append([frame[0] for frame in parse_frames(bytes(data))])
+        self.written.set()
+
+
+def greeted(has_call: bool) -> tuple[H2Protocol, Asked, Socket]:
+    """A connection with a socket, and with a call that waits for its answer if one is wanted."""
+    table, method, socket = MethodTable(), Asked(), Socket()
+    table.add(method)
+    protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
+    protocol.connection_made(socket)
+    protocol.data_received(PREFACE + encode_settings([]))
+    if has_call:
+        protocol.data_received(encode_frame(HEADERS, FLAG_END_HEADERS, 1, Client(greets=False).block(REQUEST)))
+        protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, encode_message(b"request")))
+    socket.writes.clear()
+    socket.written.clear()
+    return protocol, method, socket
 
 
 def converse(talk: Callable[[H2Protocol, Asked], None]) -> MethodTable:
@@ -86,3 +118,36 @@ def test_a_unary_method_is_called_once_whatever_comes_behind_its_message() -> No
         assert status(protocol) == str(INTERNAL)
 
     assert converse(talk).handled == {(PATH, INTERNAL): 1}
+
+
+@on_loop
+async def test_the_answer_to_a_ping_leaves_with_the_response_that_is_waited_for() -> None:
+    protocol, method, socket = greeted(has_call=True)
+    protocol.data_received(encode_ping(bytes(8), False))
+    method.calls[0].reply(b"answer")
+    await socket.written.wait()
+    assert socket.writes == [[PING, HEADERS, DATA, HEADERS]]
+
+
+@on_loop
+async def test_pings_are_answered_though_the_open_call_never_is() -> None:
+    protocol, _, socket = greeted(has_call=True)
+    for _ in range(2):
+        protocol.data_received(encode_ping(bytes(8), False))
+        await socket.written.wait()
+        socket.written.clear()
+    assert socket.writes == [[PING], [PING]]
+
+
+@on_loop
+async def test_without_a_call_a_ping_is_answered_at_once() -> None:
+    protocol, _, socket = greeted(has_call=False)
+    protocol.data_received(encode_ping(bytes(8), False))
+    assert socket.writes == [[PING]]
+
+
+@on_loop
+async def test_nothing_else_waits_with_the_answer_to_a_ping() -> None:
+    protocol, _, socket = greeted(has_call=True)
+    protocol.data_received(encode_ping(bytes(8), False) + encode_settings([]))
+    assert socket.writes == [[PING, SETTINGS]]
