@@ -23,7 +23,7 @@ from etcdcore.member.log_writes import LogWrites
 from etcdcore.member.membership import Membership
 from etcdcore.member.ports import Clock, Host, LogPort, PeersPort
 from etcdcore.member.proposals import Proposal, RevisionListener
-from etcdcore.member.reads import LINGER_S, ReadBarriers
+from etcdcore.member.reads import ReadBarriers
 from etcdcore.member.stall import NO_ROOM, StallWatch
 from etcdcore.member.submissions import Submissions
 from etcdcore.member.write_state import WriteState
@@ -111,7 +111,6 @@ class Driver:
             host,
         )
         self._stall: Final = StallWatch(config.election_ticks)
-        self._is_read_turn_due = False
         self._held: Ready | None = None
         """A Ready with a snapshot: it is carried out, and the next one asked for, when the snapshot is installed."""
         self._held_token = 0
@@ -224,11 +223,7 @@ class Driver:
         submissions = self.submissions
         submissions.begin_flush()
         has_news = False
-        if self._reads.lingers(self.raft):
-            if not self._is_read_turn_due:
-                self._is_read_turn_due = True
-                self._host.want_read(LINGER_S)
-        elif self._reads.gathers():
+        if self._reads.gathers():
             submissions.flush_soon()
         elif self._reads.asked:
             self._reads.propose(self.raft)
@@ -241,12 +236,6 @@ class Driver:
             has_news = True
         if has_news:
             self.process_ready()
-
-    def read_turn(self) -> None:
-        """The turn that `Host.want_read` asked for: barriers linger no longer."""
-        self._is_read_turn_due = False
-        self._reads.propose(self.raft)
-        self.process_ready()
 
     def apply_turn(self) -> None:
         """The turn that `Host.want_apply` asked for."""

@@ -83,9 +83,6 @@ class MemberHost(Host):
     def want_flush(self) -> None:
         self._member.call_soon(self._member.flush_turn)
 
-    def want_read(self, delay_s: float) -> None:
-        asyncio.get_running_loop().call_later(delay_s, self._member.read_turn)
-
     def want_apply(self) -> None:
         self._member.call_soon(self._member.apply_turn)
 
@@ -355,10 +352,6 @@ class Member(MemberView, TimedWork):
     def flush_turn(self) -> None:
         """The driver's, guarded."""
         self._guard(self._driver.flush_turn)
-
-    def read_turn(self) -> None:
-        """The driver's, guarded."""
-        self._guard(self._driver.read_turn)
 
     def apply_turn(self) -> None:
         """The driver's, guarded."""

@@ -85,10 +85,6 @@ class Host(ABC):
         """`Driver.flush_turn` is to be called in the next turn."""
 
     @abstractmethod
-    def want_read(self, delay_s: float) -> None:
-        """`Driver.read_turn` is to be called after the delay."""
-
-    @abstractmethod
     def want_apply(self) -> None:
         """`Driver.apply_turn` is to be called in the next turn."""
 

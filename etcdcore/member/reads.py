@@ -2,9 +2,6 @@
 
 asked -> `propose` -> in a round -> `take_states` -> waiting for an index -> `answer`
 
-Where rounds were large of late, a smaller one lingers for LINGER_S at most: each round costs the leader a wake-up and a
-message, and the readers who were just answered are about to ask again (165).
-
 Raft's answer to a round can be lost, and with it its leader: the barriers are asked for again then. An index that is
 known later than it was asked for does no harm, so an answer serves every barrier that came before its round, however
 late it is. Only time ends a barrier without an answer, or the end of the member.
@@ -19,7 +16,7 @@ from typing import Final, final
 from etcdcore.errors import CoreError, RequestTimedOut
 from etcdcore.member.gathering import Gathering
 from etcdcore.member.proposals import Proposal
-from etcdcore.raft.messages import NO_INDEX, NO_MEMBER
+from etcdcore.raft.messages import NO_MEMBER
 from etcdcore.raft.raw_node import RawNode
 from etcdcore.raft.read_index import ReadState
 from etcdcore.statistics import MemberCounts
@@ -27,9 +24,6 @@ from etcdcore.types import LogIndex
 
 RETRY_TICKS: Final = 5
 """As etcd, which asks again after 500 ms."""
-LINGER_S: Final = 0.001
-LINGER_COUNT_MIN: Final = 8
-"""With fewer barriers in the last rounds nobody lingers."""
 
 _CONTEXT: Final = Struct(">QQ")
 
@@ -52,7 +46,6 @@ class ReadBarriers:
 
     __slots__ = (
         "_counts",
-        "_expected_count",
         "_gathering",
         "_groups",
         "_is_round_due",
@@ -73,8 +66,6 @@ class ReadBarriers:
         self._tick = 0
         self.asked: list[Proposal] = []
         self._gathering: Final = Gathering()
-        self._expected_count = 0
-        """The size of the largest round of late: it loses a quarter with each smaller one."""
         self._groups: Final[deque[_Group]] = deque()
         """Those without an index yet, the oldest first."""
         self._last_round = 0
@@ -86,11 +77,6 @@ class ReadBarriers:
         """Whether an index is waited for."""
         return len(self._waiting) > 0
 
-    def lingers(self, raft: RawNode) -> bool:
-        """Whether more barriers are worth a wait. The only voter asks nobody, so it would save nothing."""
-        expected = self._expected_count
-        return expected >= LINGER_COUNT_MIN and 0 < len(self.asked) < expected and raft.lone_read_index() == NO_INDEX
-
     def gathers(self) -> bool:
         """Whether the index is asked for only in a later turn."""
         return self._gathering.waits(len(self.asked))
@@ -99,7 +85,6 @@ class ReadBarriers:
         """Asks for the index, if there is a leader to be asked."""
         if self.asked:
             self._gathering.sent(len(self.asked))
-            self._expected_count = max(len(self.asked), self._expected_count * 3 // 4)
             self._groups.append(_Group(self.asked, self._tick, self._last_round + 1))
             self.asked = []
             self._is_round_due = True

@@ -69,7 +69,6 @@ class Member(PeersPort, Host, Clock):
         self.snapshots_installed = 0
         self._is_flush_due = False
         self._is_apply_due = False
-        self._is_read_due = False
         self._installing: Snapshot | None = None
         self._seen_index = LogIndex(0)
         self._checkpoint_index = LogIndex(0)
@@ -84,7 +83,7 @@ class Member(PeersPort, Host, Clock):
         life = Life()
         life.move(LifeState.SERVING)
         raft = RawNode(settings(applied=state.applied_index), log, rng)
-        self._is_flush_due = self._is_apply_due = self._is_read_due = False
+        self._is_flush_due = self._is_apply_due = False
         self._installing = None
         self._seen_index = self._checkpoint_index = state.applied_index
         self.driver = Driver(CONFIG, raft, log, state, life, self.disk, self, self, self, rng.getrandbits(64))
@@ -123,9 +122,6 @@ class Member(PeersPort, Host, Clock):
             elif self._is_apply_due:
                 self._is_apply_due = False
                 driver.apply_turn()
-            elif self._is_read_due:
-                self._is_read_due = False
-                driver.read_turn()
             else:
                 break
             self._look(driver)
@@ -200,9 +196,6 @@ class Member(PeersPort, Host, Clock):
 
     def want_flush(self) -> None:
         self._is_flush_due = True
-
-    def want_read(self, delay_s: float) -> None:
-        self._is_read_due = True
 
     def want_apply(self) -> None:
         self._is_apply_due = True

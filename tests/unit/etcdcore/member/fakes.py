@@ -99,9 +99,6 @@ class IdleHost(Host):
     def want_flush(self) -> None:
         return
 
-    def want_read(self, delay_s: float) -> None:
-        return
-
     def want_apply(self) -> None:
         return
 

@@ -67,15 +67,3 @@ async def test_every_member_answers_barriers_with_all_that_was_decided_before(tm
                 member.read_index(barrier)
                 revision = await barrier.future
                 assert isinstance(revision, int) and revision >= number + 2 and member.revision() >= revision
-
-
-@on_loop
-async def test_a_reader_who_stays_behind_a_crowd_is_answered_though_nobody_else_comes(tmp_path: Path) -> None:
-    async with ensemble(tmp_path, {}) as three:
-        await decide(await three.leader(), Put(b"k", b""))
-        for member in three.members.values():
-            for count in (100, 1, 1):
-                answers = [Answer() for _ in range(count)]
-                for answer in answers:
-                    member.read_index(answer)
-                assert [await answer.future for answer in answers] == [2] * count

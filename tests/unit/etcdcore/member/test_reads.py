@@ -4,7 +4,7 @@ from random import Random
 
 from etcdcore import CoreError, Outcome, Proposal
 from etcdcore.errors import RequestTimedOut, ServerStopped
-from etcdcore.member.reads import LINGER_COUNT_MIN, RETRY_TICKS, ReadBarriers
+from etcdcore.member.reads import RETRY_TICKS, ReadBarriers
 from etcdcore.raft.messages import ConfState
 from etcdcore.raft.raw_node import RawNode
 from etcdcore.raft.replicator import RaftConfig
@@ -119,21 +119,3 @@ def test_those_who_were_answered_together_ask_together_again() -> None:
     assert not barriers.gathers()
     barriers.propose(raft)
     assert len(raft.ready().read_states) == 2
-
-
-def _lingering(raft: RawNode, sizes: list[int]) -> list[bool]:
-    """For each round of such a size, whether it would wait for more."""
-    barriers, found = ReadBarriers(MemberCounts(), 70, 1), []
-    for size in sizes:
-        barriers.asked.extend(Note() for _ in range(size))
-        found.append(barriers.lingers(raft))
-        barriers.propose(raft)
-    return found
-
-
-def test_only_a_small_round_soon_after_a_large_one_lingers() -> None:
-    storage = MemoryStorage(ConfState(voters=(MemberId(1), MemberId(2))))
-    follower = RawNode(RaftConfig(MemberId(1)), storage, Random(1))
-    assert _lingering(follower, [12, 12, 0, 1, 1, 1]) == [False, False, False, True, True, False]
-    assert not any(_lingering(follower, [LINGER_COUNT_MIN - 1, 1]))
-    assert not any(_lingering(_leader(), [12, 1])), "the only voter asks nobody"
