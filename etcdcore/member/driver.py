@@ -225,6 +225,8 @@ class Driver:
         has_news = False
         if self._reads.gathers():
             submissions.flush_soon()
+            if submissions.is_idle:
+                return
         elif self._reads.asked:
             self._reads.propose(self.raft)
             has_news = True

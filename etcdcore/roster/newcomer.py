@@ -29,7 +29,7 @@ from etcdcore.roster.former_place import FILE_NAME, forget_former_place, read_fo
 from etcdcore.roster.founders import Founding
 from etcdcore.roster.questions import PLACE_PATH, Refused, ask
 from etcdcore.rpc.calls import MethodTable
-from etcdcore.rpc.listener import GuestProtocol, Listener
+from etcdcore.rpc.listener import Listener
 from etcdcore.storage.datadir import DataDir
 from etcdcore.storage.errors import DataDirUnusable
 from etcdcore.transport.dialer import Dialer
@@ -92,7 +92,7 @@ async def _listen_and_wait(config: ServerConfig, roster: Roster) -> MemberConfig
 
 
 @final
-class _NoRaft(GuestProtocol):
+class _NoRaft:
     """Hangs up on members that dial this address. They try again."""
 
     @property

@@ -13,10 +13,10 @@ import os
 import socket
 import ssl
 import stat
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Final, cast, final
+from typing import TYPE_CHECKING, Final, Protocol, cast, final
 
 import structlog
 
@@ -78,19 +78,16 @@ class Doorkeeper(HandshakeWitness):
         _log.warning(f"rejected connection on {self.endpoint} endpoint", **fields, error=reason)
 
 
-class GuestProtocol(ABC):
+class GuestProtocol(Protocol):
     """One more protocol on the port of a listener, told from HTTP by how a connection begins."""
 
     @property
-    @abstractmethod
     def preface(self) -> bytes:
         """What a connection begins with; the first SNIFF_BYTES are those of no method of HTTP."""
 
-    @abstractmethod
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
         """A connection that begins so, and what it has said so far, `preface` included, if that is whole already."""
 
-    @abstractmethod
     def turn_away(self, data: bytes) -> bytes:
         """The only answer to a connection whose certificate the doorkeeper has refused, and which began with `data`."""
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from abc import ABC, abstractmethod
-from typing import Final, final
+from typing import Final, Protocol, cast, final
 
 from etcdcore.errors import DecodeError
 from etcdcore.raft.encoding import decode_message
@@ -15,18 +15,15 @@ from etcdcore.transport.hello import FOR_SNAPSHOT, PREFACE, Answer, Hello, decod
 HELLO_TIMEOUT_S: Final = 10.0
 
 
-class Doorman(ABC):
+class Doorman(Protocol):
     """Decides who comes in, and is told what they bring."""
 
-    @abstractmethod
     def greet(self, hello: Hello, address: str) -> Answer:
         """Who is not refused is taken by one of the next two calls."""
 
-    @abstractmethod
     def take_link(self, link: "IncomingLink", hello: Hello) -> "LinkReceiver":
         """For messages."""
 
-    @abstractmethod
     def take_snapshot(self, transport: asyncio.Transport, hello: Hello, data: bytes) -> None:
         """The connection is the doorman's from here on."""
 
@@ -53,8 +50,9 @@ class LinkReceiver(ABC):
 
 
 @final
-class IncomingLink(asyncio.Protocol):
-    """Takes over a connection that began with PREFACE: see `begin`."""
+class IncomingLink:
+    """Takes over a connection that began with PREFACE: see `begin`. The loop takes it for an `asyncio.Protocol` by its
+    methods: the compiler allows no base of Python's own."""
 
     def __init__(self, doorman: Doorman) -> None:
         self._doorman: Final = doorman
@@ -69,7 +67,7 @@ class IncomingLink(asyncio.Protocol):
         """`data` is what came so far."""
         self._transport = transport
         self._timer = asyncio.get_running_loop().call_later(HELLO_TIMEOUT_S, self.abort)
-        transport.set_protocol(self)
+        transport.set_protocol(cast(asyncio.BaseProtocol, self))
         self.data_received(data)
 
     def data_received(self, data: bytes) -> None:
@@ -85,6 +83,15 @@ class IncomingLink(asyncio.Protocol):
             if receiver is not None:
                 receiver.counts.received_failures += 1
             self._refuse(Answer(0, str(error), "protocol"))
+
+    def eof_received(self) -> bool:
+        return False
+
+    def pause_writing(self) -> None:
+        """Only answers to pings are written here. A peer that takes none of them gives the connection up."""
+
+    def resume_writing(self) -> None:
+        pass
 
     def connection_lost(self, error: Exception | None) -> None:
         self._transport = None

@@ -5,7 +5,7 @@ from abc import ABC, abstractmethod
 from struct import Struct
 from typing import Final, cast, final
 
-from mypy_extensions import mypyc_attr
+from mypy_extensions import trait
 
 from etcdcore.errors import DecodeError
 from etcdcore.raft.messages import Message
@@ -23,7 +23,7 @@ LINK: Final = Struct(">Q")
 """Which of the receiver's links data is for: it stands before them."""
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
+@trait
 class LinkOwner(ABC):
     """Hears once of the end of a link that had been answered."""
 

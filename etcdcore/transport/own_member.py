@@ -3,6 +3,8 @@
 from abc import ABC, abstractmethod
 from collections.abc import Container, Sequence
 
+from mypy_extensions import mypyc_attr
+
 from etcdcore.apply.members import ClusterMember
 from etcdcore.raft.messages import Message
 from etcdcore.snapshot.ports import SnapshotPort
@@ -10,6 +12,7 @@ from etcdcore.transport.hello import Identity
 from etcdcore.types import MemberId
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class OwnMember(ABC):
     """None of these calls may raise or wait."""
 

@@ -28,7 +28,8 @@ from etcdcore.types import MemberId
 
 _log = structlog.get_logger()
 
-RETRY_S: Final = (0.05, 1.0)
+RETRY_S_MIN: Final = 0.05
+RETRY_S_MAX: Final = 1.0
 """Pause after the first failed attempt and the longest one; each is drawn between a half and all of it."""
 REFUSED_PAUSE_S: Final = 2.0
 """Until a peer that has refused this member is asked again: it may learn more meanwhile."""
@@ -37,7 +38,7 @@ EARLY_MAX: Final = 1024
 
 
 @final
-class Peer(LinkOwner, LinkReceiver):
+class Peer(LinkReceiver, LinkOwner):
     """`serve` keeps a connection to it; everything else may be called at any time on the loop."""
 
     def __init__(self, member_id: MemberId, urls: tuple[str, ...], identity: Identity, own: OwnMember) -> None:
@@ -164,7 +165,7 @@ class Peer(LinkOwner, LinkReceiver):
 
     async def serve(self, dialer: Dialer, rng: Random) -> None:
         """Long-lived: connects, and again whenever the connection is lost."""
-        pause_s = RETRY_S[0]
+        pause_s = RETRY_S_MIN
         attempt = 0
         while True:
             self._wanted.clear()
@@ -172,11 +173,11 @@ class Peer(LinkOwner, LinkReceiver):
             attempt += 1
             answer = await self._connect(dialer, url)
             if answer is None:
-                pause_s = min(pause_s * 2, RETRY_S[1])
+                pause_s = min(pause_s * 2, RETRY_S_MAX)
             elif answer.refusal:
                 pause_s = REFUSED_PAUSE_S
             else:
-                pause_s = RETRY_S[0]
+                pause_s = RETRY_S_MIN
                 while self._outgoing is not None:
                     await self._wanted.wait()
                     self._wanted.clear()

@@ -14,12 +14,11 @@ import structlog
 
 from etcdcore.member.ports import PeersPort
 from etcdcore.raft.messages import MSG_SNAPSHOT, Message
-from etcdcore.rpc.listener import GuestProtocol
 from etcdcore.transport.batches import Encoder
 from etcdcore.transport.counts import PeerCounts
 from etcdcore.transport.dialer import Dialer, tune
 from etcdcore.transport.hello import CLUSTER, PREFACE, REMOVED, Answer, Hello, Identity, answer_to, refuse_certificate
-from etcdcore.transport.incoming import Doorman, IncomingLink, LinkReceiver
+from etcdcore.transport.incoming import IncomingLink, LinkReceiver
 from etcdcore.transport.own_member import OwnMember
 from etcdcore.transport.peer import Peer
 from etcdcore.transport.snapshot_transfer import SnapshotTransfers
@@ -39,8 +38,11 @@ _REASONS: Final = {
 
 
 @final
-class PeerTransport(PeersPort, Doorman, GuestProtocol):
-    """`silence_s`: a connection on which nothing was heard for so long is given up, and made anew."""
+class PeerTransport(PeersPort):
+    """`silence_s`: a connection on which nothing was heard for so long is given up, and made anew.
+
+    It is also the peer port's `GuestProtocol` and the `Doorman` of incoming links, by its methods.
+    """
 
     def __init__(self, own: OwnMember, dialer: Dialer, silence_s: float, rng: Random, takes_peers: bool = True) -> None:
         """May be called while the member is still being made. `takes_peers`: there is a port for them."""
