@@ -64,7 +64,8 @@ FOLLOWERS_LINEARIZABLE = replace(
     LINEARIZABLE, name="range on followers, linearizable", ratio_min=1.0, is_on_followers=True
 )
 PARTS = ((LINEARIZABLE, SERIALIZABLE, 0.9), (FOLLOWERS_LINEARIZABLE, FOLLOWERS_SERIALIZABLE, 0.75))
-"""Linearizable ranges, and the part of the serializable one's rate that each must reach. A follower asks the leader."""
+"""Linearizable ranges, and the part of the serializable one's rate that each must reach: on a member that is alone,
+and on followers, which ask the leader."""
 GROUPS = (
     (Scenario("put", ("put", *VALUES, f"--key-space-size={KEYS}"), 1.0, 1.0),),
     (Scenario("txn-put", ("txn-put", *VALUES, f"--key-space-size={KEYS}"), 1.0, 1.0),),
@@ -157,7 +158,8 @@ def report_parts(samples: Samples, ours: Target, theirs: Target) -> list[str]:
     """Prints what linearizable ranges reach of the rate of serializable ones; returns the names of those that miss."""
     missed: list[str] = []
     for scenario, whole, part_min in PARTS:
-        if (scenario, ours.kind) in samples and (whole, ours.kind) in samples:
+        is_promised = scenario.is_on_followers == bool(ours.followers)
+        if is_promised and (scenario, ours.kind) in samples and (whole, ours.kind) in samples:
             parts = [rate(samples, scenario, server) / rate(samples, whole, server) for server in (ours, theirs)]
             text = f"{parts[0]:.2f}, promised {part_min}; etcd's {parts[1]:.2f}"
             print(f"\n{scenario.name} divided by serializable: {text}")
