@@ -187,11 +187,11 @@ class SessionKeeper(SessionApplicant):
     def be(self, server_id: int) -> None:
         """This bridge has a name among others; its sessions' ids begin with it."""
         self._owners.be(str(server_id))
-        self.begin_ids(server_id)
+        self._ids = SessionIds(server_id, wall_ms())
 
-    def begin_ids(self, first_byte: int) -> None:
-        """Sessions opened from now on have ids that begin with this byte."""
-        self._ids = SessionIds(first_byte, wall_ms())
+    def begin_ids(self, first_byte: int, start: int) -> None:
+        """Sessions opened from now on have ids that begin with this byte. `start`: see `SessionIds`."""
+        self._ids = SessionIds(first_byte, start)
 
     # What the replica says
 

@@ -3,7 +3,8 @@
 id: server id u8 | milliseconds at start, low 40 bits | counter u16, which runs over into the milliseconds
 
 Worked example: server 1 started at millisecond 0x1bc3d2 gives 0x1000000_1bc3d2_0000, ..0001, and so on. A run that
-gives out fewer than 65,536 ids a millisecond never reaches the ids of a run that starts after it.
+gives out fewer than 65,536 ids a millisecond never reaches the ids of a run that starts after it. Where server
+ids are not unique, 40 random bits stand in for the time.
 
 Source: ZooKeeper SessionTrackerImpl.initializeNextSessionId; docs/zookeeper-protocol.md#sessions.
 """
@@ -25,11 +26,11 @@ class SessionIds:
 
     __slots__ = ("_low", "_server_id")
 
-    def __init__(self, server_id: int, start_ms: int) -> None:
-        """`start_ms`: a stamp that grows from run to run of this server; wall clock milliseconds will do."""
+    def __init__(self, server_id: int, start: int) -> None:
+        """`start`: the wall clock's milliseconds, or a random number if another server may have the same id."""
         assert 0 <= server_id <= SERVER_ID_MAX, f"server id {server_id}, expected 0..{SERVER_ID_MAX}"
         self._server_id: Final = server_id
-        self._low = (start_ms << _COUNTER_BITS) & _LOW_MASK
+        self._low = (start << _COUNTER_BITS) & _LOW_MASK
 
     def next_id(self) -> int:
         """A fresh id, signed 64 bit. Never 0 nor the mark of containers."""

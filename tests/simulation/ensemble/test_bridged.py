@@ -75,6 +75,15 @@ def test_clients_of_other_servers_notice_nothing_of_a_lost_leader(
     assert scenario.longest_gap_s() <= gap_s
 
 
+def test_servers_whose_session_ids_begin_alike_never_give_out_the_same() -> None:
+    """In this run two such servers start in the same millisecond. The clients fail if they get an id twice."""
+    scenario = BridgedReplacing(230114)
+    scenario.run()
+    one_of_each = [life for life in scenario.history.sessions.values() if life.client.startswith("client of")]
+    first_bytes = {life.session_id >> 56 for life in one_of_each}
+    assert len(first_bytes) < len(one_of_each), "this seed has no such servers any more: look for another"
+
+
 def test_a_run_leaves_nothing_in_memory() -> None:
     """Thousands of seeds run in one process."""
     scenario = BridgedScenario(1)
