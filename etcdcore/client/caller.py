@@ -120,22 +120,23 @@ class Caller:
         has_new_token = False
         if self._user and not self._token:
             await self._get_first_token()
-        for attempt in range(ATTEMPTS_MAX):
+        attempt_count = 0
+        while True:
             try:
                 return await self._channel.unary(path, request, self._metadata(), timeout_s)
             except EtcdError as error:
                 if not has_new_token and await self.renew_token_for(error):
                     has_new_token = True
                     continue
+                attempt_count += 1
                 may_repeat = error.code == UNAVAILABLE and (is_repeatable or not error.was_sent)
                 attempts_max = ATTEMPTS_MAX
                 if error.is_(NotSupportedForLearner):
                     may_repeat, attempts_max = True, LEARNER_ATTEMPTS_MAX
-                if not may_repeat or attempt + 1 >= attempts_max:
+                if not may_repeat or attempt_count >= attempts_max:
                     raise
             self.try_another()
             await asyncio.sleep(RETRY_PAUSE_S)
-        raise AssertionError("the last attempt returns or raises")
 
     async def _get_first_token(self) -> None:
         """A user may be given although authentication is off."""

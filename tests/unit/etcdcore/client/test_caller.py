@@ -128,6 +128,13 @@ def test_a_token_that_is_no_longer_good_is_renewed_once_also_for_writes(
     assert caught.value.is_(kind)
 
 
+def test_a_token_is_renewed_at_the_last_attempt_too() -> None:
+    """A server that has restarted knows no token."""
+    away = [cut_off("gone") for _ in range(ATTEMPTS_MAX - 1)]
+    channel = ScriptedChannel([_token("one"), *away, _error(InvalidAuthToken), _token("two"), FOUND])
+    assert asyncio.run(_read(Caller(channel, "ann", "secret"))) == 1
+
+
 def test_a_user_may_be_given_although_authentication_is_off() -> None:
     channel = ScriptedChannel([_error(AuthNotEnabled), FOUND])
     assert asyncio.run(_read(Caller(channel, "ann", "secret"))) == 1
