@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from integration.peers.process import keep_given_ports
 from integration.peers.servers import RealZooKeeper, ZooKeeperServer
 from integration.peers.target import target_class
 
@@ -26,6 +27,11 @@ def pytest_configure() -> None:
     """A shell's background job ignores interrupts, and so would every program that its tests start and interrupt."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_collection_finish() -> None:
+    """Modules took ports at their import, and may use them long after a worker has been through all the others."""
+    keep_given_ports()
 
 
 @pytest.fixture

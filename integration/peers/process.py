@@ -24,6 +24,8 @@ SERVER_PORTS = (12000, 30000)
 PORT_LANES = 8
 """So many processes never choose the same port: pytest's workers, and one for whoever is none."""
 _alive: list[subprocess.Popen[bytes]] = []
+_given_ports: set[int] = set()
+_kept_ports: set[int] = set()
 
 
 def _end_all() -> None:
@@ -37,12 +39,12 @@ atexit.register(_end_all)
 
 @cache
 def _own_ports() -> Iterator[int]:
-    """Those of this process, in a random order, round and round."""
+    """Those of this process that are not kept, in a random order, round and round."""
     worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
     lane = int(worker) + 1 if worker else 0
     ports = list(range(SERVER_PORTS[0] + lane % PORT_LANES, SERVER_PORTS[1], PORT_LANES))
     random.SystemRandom().shuffle(ports)
-    return itertools.cycle(ports)
+    return (port for port in itertools.cycle(ports) if port not in _kept_ports)
 
 
 def free_port() -> int:
@@ -58,8 +60,14 @@ def free_port() -> int:
                 probe.bind(("127.0.0.1", port))
             except OSError:
                 continue
+            _given_ports.add(port)
             return port
     raise AssertionError(f"no free port among a hundred of {SERVER_PORTS}")
+
+
+def keep_given_ports() -> None:
+    """The ports that `free_port` has given so far are never given again."""
+    _kept_ports.update(_given_ports)
 
 
 def wait_until(condition: Callable[[], bool], timeout_s: float, what: str) -> None:

@@ -10,8 +10,10 @@ import sys
 from pathlib import Path
 
 from integration.peers import machine
-from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.process import PORT_LANES, SERVER_PORTS, ask_four_letters, free_port, wait_until
 from integration.peers.servers import RealZooKeeper, ZooKeeperServer
+
+PORT_OF_THE_MODULE = free_port()
 
 
 def test_real_zookeeper_starts_answers_and_keeps_its_port_over_a_restart(real_zookeeper: RealZooKeeper) -> None:
@@ -39,6 +41,12 @@ def test_a_port_is_given_once_for_a_long_time() -> None:
     root = Path(__file__).parents[2]
     others = subprocess.run([sys.executable, "-c", script], cwd=root, env=environment, capture_output=True, check=True)
     assert ports.isdisjoint(map(int, others.stdout.split()))
+
+
+def test_a_port_that_a_module_took_at_its_import_is_never_given_again() -> None:
+    """The module's tests may run an hour later, when this process has been through all its other ports."""
+    once_round = len(range(*SERVER_PORTS, PORT_LANES))
+    assert PORT_OF_THE_MODULE not in {free_port() for _ in range(once_round)}
 
 
 def test_make_installs_every_program_that_a_test_asks_for() -> None:
