@@ -129,9 +129,8 @@ class FencedSide(WriteSide):
         ensemble, link, forwarded = self._ensemble, self.link, self.forwarded
         if ensemble is None or link is None or forwarded is None:
             return FencedRole(self._committer, self._permit, duties)
-        if server_id == 0:
-            # Another member may have the same byte, and may have started at the same time.
-            keeper.begin_ids(ensemble.member_id % (SERVER_ID_MAX + 1), self._nonce)
+        # Another member may have the same first byte, and may have started at the same time.
+        keeper.begin_ids(server_id or ensemble.member_id % (SERVER_ID_MAX + 1), self._nonce)
         # What others were asked is planned before what waits here: it is older.
         duties = (self.heard, forwarded, link, *duties)
         role = FencedRole(self._committer, self._permit, duties, ensemble.member_id, self._nonce)

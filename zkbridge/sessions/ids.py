@@ -3,8 +3,8 @@
 id: server id u8 | milliseconds at start, low 40 bits | counter u16, which runs over into the milliseconds
 
 Worked example: server 1 started at millisecond 0x1bc3d2 gives 0x1000000_1bc3d2_0000, ..0001, and so on. A run that
-gives out fewer than 65,536 ids a millisecond never reaches the ids of a run that starts after it. Where server
-ids are not unique, 40 random bits stand in for the time.
+gives out fewer than 65,536 ids a millisecond never reaches the ids of a run that starts after it. In an ensemble
+nothing checks that server ids are unique, so 40 random bits stand in for the time.
 
 Source: ZooKeeper SessionTrackerImpl.initializeNextSessionId; docs/zookeeper-protocol.md#sessions.
 """

@@ -100,7 +100,7 @@ class BridgedMachine(MemberMachine):
         self.network: Final = network
         self.port: Final = port
         settings = EnsembleSettings(name, "", "new", "", (f"http://{name}:2380",), (), TICK_MS, ELECTION_MS)
-        self.config: Final = Config(
+        self.config = Config(
             self.data_dir,
             extended_types=True,
             container_check_interval_ms=REAPING_MS,

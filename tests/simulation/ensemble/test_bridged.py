@@ -6,6 +6,7 @@ from __future__ import annotations
 import gc
 import weakref
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 import pytest
 
@@ -82,6 +83,15 @@ def test_servers_whose_session_ids_begin_alike_never_give_out_the_same() -> None
     one_of_each = [life for life in scenario.history.sessions.values() if life.client.startswith("client of")]
     first_bytes = {life.session_id >> 56 for life in one_of_each}
     assert len(first_bytes) < len(one_of_each), "this seed has no such servers any more: look for another"
+
+
+def test_servers_that_were_given_the_same_server_id_never_give_out_the_same_session_id() -> None:
+    """One file of settings may serve all servers, and they start together. The clients fail if they get an id twice."""
+    scenario = BridgedScenario(1, faults_wanted=0)
+    for server in scenario.servers:
+        server.config = replace(server.config, server_id=7)
+    scenario.run()
+    assert {life.session_id >> 56 for life in scenario.history.sessions.values()} == {7}
 
 
 def test_a_run_leaves_nothing_in_memory() -> None:
