@@ -250,6 +250,8 @@ def run_in_process(name: str, seed: int, wanted: int, count: Count, faults: Faul
         assert child.pid is not None
         os.kill(child.pid, signal.SIGINT)
         count = receiving.recv()
+    except EOFError:
+        print(f"the process that ran {name} was killed; its servers may still run", file=sys.stderr)
     child.join()
     assert child.exitcode is not None
     return child.exitcode, count
@@ -281,7 +283,8 @@ def main() -> int:
         for seed, name in ((seed, name) for seed in seeds for name in names):
             status, count = run_in_process(name, seed, wanted, count, faults)
             if status == STOPPED:
-                raise KeyboardInterrupt
+                print("stopped")
+                break
             if status:
                 return status
             if not options.injections:
