@@ -121,7 +121,7 @@ class PeerPort:
             own_urls = ()  # a guess replaces no stored address
         try:
             async with asyncio.TaskGroup() as group:
-                watching = group.create_task(self._until_removed(), name="removal")
+                watching = group.create_task(self._until_removed(member), name="removal")
                 publishing = group.create_task(publish(member, own_urls), name="publish")
                 checking = group.create_task(CorruptionCheck(self._config, member).serve(), name="corruption checks")
                 try:
@@ -137,8 +137,9 @@ class PeerPort:
         except* (StorageError, EngineError) as errors:
             raise errors.exceptions[0] from None
 
-    async def _until_removed(self) -> None:
+    async def _until_removed(self, member: Member) -> None:
         await self._is_removed.wait()
+        await member.changes.wait_removal_answered()
         raise DataDirUnusable(
             "this member has been permanently removed from the cluster; its data directory is of no more use: start "
             "with an empty one, as a new member"

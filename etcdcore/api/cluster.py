@@ -63,7 +63,9 @@ class ClusterService:
         self._calls.require_admin(call)
         with _telling("remove"):
             await self._calls.admin.remove_member(wanted.ID)
-        return self._calls.answer(rpc_pb2.MemberRemoveResponse(members=self._members()), 0)
+        # A member that has removed itself may not have applied that.
+        left = [member for member in self._members() if member.ID != wanted.ID]
+        return self._calls.answer(rpc_pb2.MemberRemoveResponse(members=left), 0)
 
     async def update(self, request: bytes, call: Call) -> bytes:
         """As etcd, without looking at what the URLs are."""

@@ -9,6 +9,7 @@ Invariants:
 1. Every member remembers which changes its log has decided; a leader makes none of them again.
 2. A leader makes a change only once it has applied what leaders before it have logged.
 3. Changes that are asked for here are made one after the other.
+4. A member may never apply its own removal, since the others stop talking to it. Their refusal is its answer then.
 """
 
 import asyncio
@@ -55,7 +56,17 @@ _RAFT_KINDS: Final = {CHANGE_PROMOTE: CHANGE_ADD_VOTER, CHANGE_REMOVE: RAFT_REMO
 class MembershipChanges(MembershipDesk):
     """`changing` is held by whoever checks and makes one (I3)."""
 
-    __slots__ = ("_asked", "_calls", "_decided", "_driver", "_is_strict", "_timeout_s", "changing")
+    __slots__ = (
+        "_asked",
+        "_calls",
+        "_decided",
+        "_driver",
+        "_is_removed",
+        "_is_strict",
+        "_leaving",
+        "_timeout_s",
+        "changing",
+    )
 
     def __init__(self, driver: Driver, calls: LeaderCalls, is_strict: bool, timeout_s: float) -> None:
         self._driver: Final = driver
@@ -64,18 +75,38 @@ class MembershipChanges(MembershipDesk):
         self._timeout_s: Final = timeout_s
         self._asked: Final[dict[int, LeaderReply]] = {}
         self._decided: Final[dict[int, CoreError | None]] = {}
+        self._is_removed = False
+        self._leaving: asyncio.Timeout | None = None
+        """The time limit of this member's own removal, while somebody waits for that here."""
         self.changing: Final = asyncio.Lock()
 
     async def make(self, change: MemberChange) -> None:
         """Returns once it is applied here. Raises its refusal, or RequestTimedOut: then nobody knows."""
         numbered = change.numbered(self._calls.new_number())
+        is_own_removal = change.kind == CHANGE_REMOVE and change.member.member_id == self._driver.raft.member_id
         try:
-            async with asyncio.timeout(self._timeout_s):
+            async with asyncio.timeout(self._timeout_s) as limit:
+                self._leaving = limit if is_own_removal else None
                 while not await self._is_made(numbered):  # noqa: ASYNC110  # raft tells nobody of a leader
                     await asyncio.sleep(PAUSE_S)
         except TimeoutError as error:
+            if is_own_removal and self._is_removed:
+                return  # I4
             self._driver.state.counts.proposals_failed += 1
             raise RequestTimedOut from error
+        finally:
+            self._leaving = None
+
+    def note_removal(self) -> None:
+        """A peer says that this member was removed. Whoever has asked for that here waits no longer (I4)."""
+        self._is_removed = True
+        if self._leaving is not None and not self._leaving.expired():
+            self._leaving.reschedule(0)
+
+    async def wait_removal_answered(self) -> None:
+        """After `note_removal`: returns when it has reached whoever waited, which takes a few turns of the loop."""
+        while self._leaving is not None:  # noqa: ASYNC110  # once in a member's life
+            await asyncio.sleep(0)
 
     async def _is_made(self, change: MemberChange) -> bool:
         """False if the leader was lost meanwhile."""

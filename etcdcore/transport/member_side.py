@@ -61,4 +61,5 @@ class MemberSide(OwnMember):
         self._member.inbox.peer_lost(member_id)
 
     def was_removed(self) -> None:
+        self._member.changes.note_removal()
         self._removed()

@@ -10,7 +10,7 @@ from etcdcore.errors import MemberNotFound, RequestTimedOut, ServerStopped, TooM
 from etcdcore.member.administration import HEALTHY_S
 from etcdcore.member.leader_calls import LEASE_TIMES, RENEW, LeaderReply, pack_numbers, unpack_numbers
 from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE
-from tests.unit.etcdcore.member.ensemble import Ensemble, ensemble
+from tests.unit.etcdcore.member.ensemble import PATIENT, Ensemble, ensemble
 from tests.unit.etcdcore.member.fakes import decide, on_loop, until
 
 
@@ -98,6 +98,25 @@ async def test_a_change_outlives_the_leader_that_was_asked_for_it(asks_leader: b
         added = adding.result()
         assert added in (leader if asks_leader else follower).admin.members()
         await (await three.leader()).admin.remove_member(added.member_id)
+
+
+@on_loop
+async def test_a_member_that_never_applies_its_own_removal_answers_when_a_peer_tells_of_it(tmp_path: Path) -> None:
+    async with ensemble(tmp_path, PATIENT) as three:
+        name, follower = await _a_follower(three)
+        leader = await three.leader()
+        for member in three.members.values():
+            await member.admin.publish()
+        await until(lambda: len({member.applied_index for member in three.members.values()}) == 1)
+        async with asyncio.TaskGroup() as group:
+            removing = group.create_task(follower.admin.remove_member(follower.member_id))
+            await asyncio.sleep(0)  # The question is on its way now.
+            three.cut.add(name)
+            await until(lambda: len(leader.admin.members()) == 2)
+            follower.changes.note_removal()
+            await follower.changes.wait_removal_answered()
+            assert removing.done() and removing.exception() is None
+        assert len(follower.admin.members()) == 3
 
 
 @on_loop
