@@ -23,7 +23,7 @@ LONG = {
     "TestIntegration_SetWatchers": "2,000 writes while a client is away whose session lasts 15 s",
     "TestIntegration_DNSHostProviderReconnect": "starts three more members for what ClientClusterFailover shows",
     "TestIntegration_RecurringReAuthHang": "the same",
-    "TestIntegration_Reconfig": "the same; reconfig is tested by kazoo's suite and by zkCli",
+    "TestIntegration_Reconfig": "may remove its own server and go on there, but a removed server of ours ends",
 }
 """Left out of the short form, each with its reason."""
 TESTS_MIN = 30

@@ -27,7 +27,7 @@ from integration.faults.recipe_judge import QueueHistory, check_turns
 from integration.peers import kazoo_suite
 from integration.peers.process import free_port, wait_until
 from integration.peers.quorum import OurMember, Quorum, server_line
-from integration.peers.servers import Bridge
+from integration.peers.servers import Bridge, ZooKeeperServer
 from integration.zkcli.transcript import ZkCli
 
 SUITE_TIMEOUT_S = 1200
@@ -103,6 +103,21 @@ def test_a_server_joins_by_zkcli_and_another_leaves(tmp_path: Path) -> None:
             client.stop()
             client.close()
             joiner.kill()
+
+
+@pytest.mark.parametrize("mode", ["leader", "follower"])
+def test_a_server_answers_the_reconfig_that_removes_it_before_it_ends(mode: str, tmp_path: Path) -> None:
+    with Quorum(OurMember, tmp_path, settings={**SETTINGS, "skipACL": "yes"}) as quorum:
+        leaving = quorum.with_mode(mode)
+        client = KazooClient(leaving.address, timeout=20)
+        try:
+            client.start(timeout=60)
+            config, _ = client.reconfig(None, str(leaving.server_id), None)
+            assert config.decode().split("version=")[0].split() == lines_without(quorum, leaving.server_id)
+            wait_until(partial(has_ended, leaving), 60, "the server that was removed ends")
+        finally:
+            client.stop()
+            client.close()
 
 
 def test_the_last_of_three_goes_on_alone_and_others_join_it(tmp_path: Path) -> None:
@@ -262,7 +277,7 @@ def ask_members(address: str, ask: Callable[[Members], Awaitable[Answer]]) -> An
     return asyncio.run(until_answered())
 
 
-def has_ended(server: Bridge) -> bool:
+def has_ended(server: ZooKeeperServer) -> bool:
     """Whether its process has."""
     return not server.child.is_running()
 

@@ -140,6 +140,8 @@ class Reconfiguration(Reconfigurer):
         if not client.is_closing:
             request.owner.drain(client)
             client.flush()
+            if pending.kind != REFUSED:
+                client.close_refused()  # Its next request has to go to a server that can answer it.
 
     def _refuse(self, request: _Request, code: int, reason: str) -> None:
         _log.warning("reconfig_refused", peer=request.client.peer, code=code, reason=reason)
