@@ -33,3 +33,7 @@ QUOTA_EXCEEDED: Final = -125
 
 class ProtocolError(Exception):
     """A client's bytes break the protocol: its connection is closed, nobody else notices."""
+
+
+class ClientSentAway(ProtocolError):
+    """The client did nothing wrong, but has to try another server: its connection is closed without an answer."""

@@ -73,6 +73,15 @@ def test_a_session_is_found_by_its_id_from_its_opening_to_its_end(tmp_path: Path
         assert password.hex() not in bridge.child.log_text()
 
 
+def test_a_client_that_is_sent_to_another_server_is_not_blamed(tmp_path: Path) -> None:
+    with Bridge(tmp_path) as bridge:
+        client = RawClient(bridge.port)
+        client.send_bytes(connect_request(1 << 40, 10_000, 0, NO_PASSWORD))
+        client.expect_closed()
+        wait_until(lambda: bool(_lines(bridge, 0)), 60, "the refusal is told")
+        assert [line["event"] for line in _lines(bridge, 0)] == ["client_sent_away"]
+
+
 def test_many_sessions_at_once_are_summed_up(tmp_path: Path) -> None:
     """A crowd that comes together: a few lines, and the sums of the rest."""
     crowd = 150

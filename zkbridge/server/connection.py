@@ -19,7 +19,7 @@ from typing import Final, cast, final
 import structlog
 from mypy_extensions import mypyc_attr
 
-from zkbridge.errors import ProtocolError
+from zkbridge.errors import ClientSentAway, ProtocolError
 from zkbridge.plan.plan import PlanContext
 from zkbridge.protocol.connection import ClientStream
 from zkbridge.sasl.digest_md5 import DigestMd5Exchange
@@ -262,7 +262,8 @@ class Connection(Watcher, SessionHolder):
 
     def end_violated(self, error: ProtocolError) -> None:
         """Says why, and closes."""
-        _log.info("client_protocol_violated", peer=self.peer, session_id=hex_of(self.session_id), reason=str(error))
+        event = "client_sent_away" if isinstance(error, ClientSentAway) else "client_protocol_violated"
+        _log.info(event, peer=self.peer, session_id=hex_of(self.session_id), reason=str(error))
         self.close()
 
     # Output

@@ -15,7 +15,7 @@ from typing import Final, final
 import structlog
 
 from zkbridge.commit.committer import Committer
-from zkbridge.errors import ProtocolError
+from zkbridge.errors import ClientSentAway, ProtocolError
 from zkbridge.jute.records import ConnectRequest
 from zkbridge.jute.wire import JuteError
 from zkbridge.keyspace.keys import Keyspace
@@ -92,9 +92,9 @@ class SessionKeeper(SessionApplicant):
         is_read_only = self._availability.is_read_only and request.read_only is True
         reason = self._availability.reason or self._availability.newcomers_reason
         if reason and not is_read_only:
-            raise ProtocolError(f"clients are sent away: {reason}")
+            raise ClientSentAway(reason)
         if request.last_zxid_seen > self._replica.zxid:
-            raise ProtocolError(
+            raise ClientSentAway(
                 f"client has seen zxid {request.last_zxid_seen:#x}, this server is at {self._replica.zxid:#x}: "
                 "it must try another server"
             )
