@@ -8,6 +8,8 @@
 Source: ZooKeeper PrepRequestProcessor, multi; Op, MultiOperationRecord; docs/zookeeper-protocol.md#multi.
 """
 
+from typing import Final
+
 from zkbridge import opcodes
 from zkbridge.errors import MARSHALLING_ERROR, OK
 from zkbridge.jute.multi import MultiOperation, MultiRequest
@@ -23,15 +25,22 @@ from zkbridge.keyspace.records import encode_children
 from zkbridge.plan.plan import STALL, FailedMulti, Plan, PlanContext
 from zkbridge.plan.puts import encode_pending, lease_of
 from zkbridge.plan.steps import step_check, step_create, step_delete, step_set_data
+from zkbridge.tree.acl import OPEN_ACL, acl_bytes
 from zkbridge.tree.changes import Change, ZnodeChange
 from zkbridge.tree.overlay import Overlay, PendingZnode
+
+ACL_BYTES_MAX: Final = 32 * 1024 * 1024
+"""The ACLs that one multi may write. Each put holds its znode's ACL, which may be far longer than the operation."""
 
 _FLAG_CONTAINER = 4
 _FLAG_TTL = 5
 
 
 def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
-    """A plan; or how the operations failed; STALL; or MARSHALLING_ERROR for the whole request (a null path or ACL)."""
+    """A plan; or how the operations failed; STALL; or MARSHALLING_ERROR for the whole request (a null path or ACL).
+
+    Differs: a multi that passes ACL_BYTES_MAX is refused as a whole too.
+    """
     operations = request.operations
     for _, operation in operations:
         # Looked at before any operation is: the first one's refusal does not hide a later null.
@@ -43,6 +52,7 @@ def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) ->
     scratch = Overlay(overlay.replica, overlay)
     changes: list[Change] = []
     results: list[tuple[int, ZnodeChange | None]] = []
+    written_acl_bytes = 0
     for index, (type, operation) in enumerate(operations):
         step = _step(type, operation, scratch, context)
         if isinstance(step, int):
@@ -52,6 +62,11 @@ def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) ->
                 return FailedMulti(index, step, len(operations))
             results.append((opcodes.CHECK, None))
         else:
+            written = scratch.get(step.path)
+            if written is not None and written.exists and written.acl is not OPEN_ACL:
+                written_acl_bytes += acl_bytes(written.acl)
+                if written_acl_bytes > ACL_BYTES_MAX:
+                    return MARSHALLING_ERROR
             changes.append(step)
             results.append((_result_type(operation, type), step))
     touched = scratch.touched()

@@ -61,7 +61,18 @@ OPEN_ACL: Final[Acl] = tuple(_OPEN_ENTRIES)
 INTERNED_ACLS_MAX: Final = 10_000
 """Distinct ACLs kept for sharing; past it they start anew, since clients choose them. Sharing only saves memory."""
 
+EXPANDED_BYTES_MAX: Final = 1024 * 1024
+"""What the `auth` entries of one ACL may become. Twenty bytes of a request stand for all ids of its connection."""
+
+_ENTRY_BYTES: Final = 16
+"""About what an entry takes beside its id."""
+
 _interned: Final[dict[Acl, Acl]] = {}
+
+
+def acl_bytes(acl: Acl) -> int:
+    """About how much room it takes in a record."""
+    return sum([_ENTRY_BYTES + len(entry.id) for entry in acl])
 
 
 def intern_acl(acl: Acl) -> Acl:
@@ -146,7 +157,7 @@ def fixup_acl(
 
     `schemes`: those that have a provider on this server, beside `world` and `auth`. Duplicates go first, so that two
     `auth` entries may leave duplicates behind: as in ZooKeeper. Refuses INVALID_ACL; MARSHALLING_ERROR for a null id,
-    on which ZooKeeper trips.
+    on which ZooKeeper trips. Differs: `auth` entries that grow past EXPANDED_BYTES_MAX are invalid.
     """
     if not requested:
         return INVALID_ACL
@@ -155,6 +166,7 @@ def fixup_acl(
         if only.perms == ALL and only.id.id == "anyone" and only.id.scheme == "world":
             return OPEN_ACL
     fixed: list[AclEntry] = []
+    expanded_bytes = 0
     seen: set[tuple[int, str | None, str | None]] = set()
     for entry in requested:
         perms = entry.perms
@@ -167,7 +179,8 @@ def fixup_acl(
             return INVALID_ACL
         if scheme == "auth":
             expanded = [AclEntry(perms, id_scheme, id) for id_scheme, id in credentials.ids if _is_proof(id_scheme)]
-            if not expanded:
+            expanded_bytes += acl_bytes(tuple(expanded))
+            if not expanded or expanded_bytes > EXPANDED_BYTES_MAX:
                 return INVALID_ACL
             fixed.extend(expanded)
             continue

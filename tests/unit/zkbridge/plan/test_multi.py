@@ -9,6 +9,7 @@ from zkbridge.jute.records import (
     ACL,
     CheckVersionRequest,
     Create2Response,
+    CreateRequest,
     CreateResponse,
     CreateTTLRequest,
     DeleteRequest,
@@ -19,6 +20,7 @@ from zkbridge.jute.records import (
 )
 from zkbridge.keyspace.records import encode_children, encode_znode
 from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
+from zkbridge.tree.acl import Credentials
 
 
 def set_data(path: str | None, data: bytes = b"new", version: int = -1) -> tuple[int, MultiOperation]:
@@ -41,6 +43,15 @@ def keys_of(plan: object) -> tuple[dict[bytes, bytes], list[bytes]]:
 def answer_of(plan: object) -> MultiResponse:
     assert isinstance(plan, Plan)
     return MultiResponse.decode(encode_answer(plan))
+
+
+def test_a_small_multi_whose_acls_would_be_huge_is_refused_and_changes_nothing() -> None:
+    world = World(Credentials((("digest", "u" * 100_000 + ":h"),)))
+    creates = [(1, CreateRequest(f"/n{number}", b"", [ACL(31, Id("auth", ""))], 0)) for number in range(400)]
+    assert world.multi(*creates) == MARSHALLING_ERROR
+    assert isinstance(world.multi(*creates[:200]), Plan) and isinstance(world.multi(*creates[200:]), Plan)
+    assert world.multi(*[set_data(f"/n{number}") for number in range(400)]) == MARSHALLING_ERROR
+    assert isinstance(world.multi(*[delete(f"/n{number}") for number in range(400)]), Plan)
 
 
 def test_kafkas_broker_registration_is_one_put_with_both_results() -> None:

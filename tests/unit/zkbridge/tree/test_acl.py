@@ -80,6 +80,13 @@ def test_auth_becomes_an_entry_for_each_digest_id_after_duplicates_went() -> Non
     assert fixup_acl(requested, USER) == expanded + expanded
 
 
+def test_auth_entries_may_not_grow_without_bound() -> None:
+    wordy = NOBODY.with_id("digest", "u" * 100_000 + ":h")
+    requested = [ACL(perms, Id("auth", "")) for perms in range(11)]
+    assert fixup_acl(requested[:10], wordy) != INVALID_ACL
+    assert fixup_acl(requested, wordy) == INVALID_ACL
+
+
 def test_what_an_acl_lets_a_sasl_user_do_he_may_do_and_super_and_all_if_it_is_that_users_name() -> None:
     """Source: ZooKeeper SASLAuthenticationProvider.matches."""
     acl = (AclEntry(READ, "sasl", "bob"), AclEntry(WRITE, "sasl", "guests"), AclEntry(CREATE, "sasl", ""))
