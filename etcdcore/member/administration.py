@@ -204,8 +204,7 @@ class Administration:
         Refuses NotEnoughStartedMembers and UnhealthyCluster (the strict check), MemberExists, PeerUrlsExist,
         TooManyLearners.
         """
-        added = ClusterMember(derive_member_id(peer_urls, "", now_s), "", peer_urls, (), is_learner)
-        change = MemberChange(CHANGE_ADD, added, self._config.learners_max)
+        change = self._addition(peer_urls, is_learner, now_s)
         async with self._changes.changing:
             if self._config.strict_reconfig_check:
                 if not is_learner and not self.state.members.can_add_voter():
@@ -218,7 +217,18 @@ class Administration:
                     # Nobody could reach the second voter, and without it there would be no quorum any more.
                     raise self.state.check_change(change) or NoPeerPort
             await self._change(change)
-        return added
+        return change.member
+
+    async def add_observer(self, peer_urls: Sequence[str], now_s: int) -> ClusterMember:
+        """As `add_member` of a learner, without the strict check: ZooKeeper takes an observer while a voter is away."""
+        change = self._addition(peer_urls, True, now_s)
+        async with self._changes.changing:
+            await self._change(change)
+        return change.member
+
+    def _addition(self, peer_urls: Sequence[str], is_learner: bool, now_s: int) -> MemberChange:
+        added = ClusterMember(derive_member_id(peer_urls, "", now_s), "", peer_urls, (), is_learner)
+        return MemberChange(CHANGE_ADD, added, self._config.learners_max)
 
     async def remove_member(self, member_id: int) -> None:
         """Refuses MemberNotFound, NotEnoughStartedMembers, UnhealthyCluster."""

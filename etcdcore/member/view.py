@@ -198,6 +198,10 @@ class MemberView(MemberFacts):
         """To the listeners over there. False: there is no connection or too much waits, and nothing was sent."""
         return self._peers.send_data(member_id, data)
 
+    def is_connected(self, member_id: MemberId) -> bool:
+        """Whether this member has a connection to that one now, or is that one."""
+        return member_id == self.member_id or self._peers.connected_s(member_id) >= 0
+
     def overdue(self, age_s: float) -> list[Proposal | None]:
         """Those who have waited longer than that for what they proposed: see `Submissions.overdue`."""
         return self._submissions.overdue(age_s)

@@ -82,8 +82,10 @@ class Admission:
             await admin.remove_member(old.member_id)
             _log.warning("member_without_data_removed", name=old.name, member_id=f"{old.member_id:x}")
         new = next((one for one in admin.members() if one.peer_urls == place.peer_urls or one.name == name), None)
-        if new is None:
-            new = await admin.add_member(place.peer_urls, place.is_learner, int(time.time()))
+        if new is None and place.is_learner:
+            new = await admin.add_observer(place.peer_urls, int(time.time()))
+        elif new is None:
+            new = await admin.add_member(place.peer_urls, False, int(time.time()))
         # The others need the name to look the member up in their rosters. One of two voters can't decide it alone.
         if not new.name and (new.is_learner or len(admin.state.members.voters()) > 2):
             await admin.decide(member_attributes(new.member_id, name, ()))

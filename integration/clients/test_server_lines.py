@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+import pytest
 from kazoo.client import KazooClient
+from kazoo.exceptions import BadArgumentsError, NewConfigNoQuorumError
 
 from integration.peers.process import ask_four_letters, free_port, wait_until
-from integration.peers.quorum import OurMember, server_line
+from integration.peers.quorum import OurMember, Quorum, QuorumMember, server_line
 
 
 def test_servers_with_a_wildcard_in_their_own_lines_found_an_ensemble_and_an_erased_one_rejoins(tmp_path: Path) -> None:
@@ -48,6 +50,32 @@ def test_servers_with_a_wildcard_in_their_own_lines_found_an_ensemble_and_an_era
             wait_until(lambda: client.get("/zookeeper/config")[0].split()[:-1] == expected, 60, "the record is whole")
 
 
+def test_observers_come_back_erased_and_join_while_a_participant_is_away(tmp_path: Path) -> None:
+    with Quorum(OurMember, tmp_path, 4, 1, settings={"reconfigEnabled": "true", "skipACL": "yes"}) as quorum:
+        observer = quorum.with_mode("observer")
+        quorum.with_mode("follower").kill()
+        observer.kill()
+        shutil.rmtree(observer.folder / "data" / "member")
+        observer.start()
+        with client_of(observer) as client:
+            line = server_line(7, free_port(), is_observer=True)
+            assert line in client.reconfig(line, None, None)[0].decode()
+
+
+def test_a_reconfig_that_is_refused_changes_nothing_and_one_without_effect_says_so(tmp_path: Path) -> None:
+    with Quorum(OurMember, tmp_path, settings={"reconfigEnabled": "true", "skipACL": "yes"}) as quorum:
+        first = quorum.members[0]
+        with client_of(first) as client:
+            demoted = quorum.lines[2].replace("participant", "observer")
+            with pytest.raises(BadArgumentsError):
+                client.reconfig(f"{server_line(0, free_port(), is_observer=True)},{demoted}", None, None)
+            with pytest.raises(NewConfigNoQuorumError):
+                client.reconfig(",".join(server_line(number, free_port()) for number in (4, 5)), "2,3", None)
+            assert "member_added" not in first.child.log_text()
+            client.reconfig(f"{quorum.lines[1].rpartition(':')[0]}:{free_port()}", None, None)
+            assert "client_port_not_moved" in first.child.log_text()
+
+
 def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(tmp_path: Path) -> None:
     ports = [free_port() for _ in range(3)]
     lines = [server_line(number, port) for number, port in enumerate(ports, 1)]
@@ -83,7 +111,7 @@ def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(
 
 
 @contextmanager
-def client_of(server: OurMember) -> Iterator[KazooClient]:
+def client_of(server: QuorumMember) -> Iterator[KazooClient]:
     """Connects once the server serves."""
     server.wait_serving()
     client = KazooClient(server.address, timeout=30, command_retry={"max_tries": -1, "max_delay": 1, "deadline": 120})

@@ -10,8 +10,8 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 
-from integration.peers.process import ask_four_letters, wait_until
-from integration.peers.quorum import OurMember, Quorum, QuorumMember, RealMember
+from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.quorum import OurMember, Quorum, QuorumMember, RealMember, server_line
 
 LEADER_KEYS = {
     "server_state": "leader",
@@ -122,6 +122,7 @@ def members_are_changed(quorum: Quorum) -> None:
         version = int(last.removeprefix("version="), 16)
         assert stat.mzxid == version > 0
         new = "server.9=127.0.0.1:4001:4002:observer;4003"
+        not_running = ",".join(server_line(number, free_port()) for number in (7, 8))
         assert {
             "nobody may": outcome(lambda: anybody.reconfig(new, None, None)),
             "stale": outcome(lambda: anybody.reconfig(new, None, None, version + 1)),
@@ -130,6 +131,7 @@ def members_are_changed(quorum: Quorum) -> None:
             "one participant": outcome(lambda: operator.reconfig(None, "1,2", None)),
             "no members": outcome(lambda: operator.reconfig(None, None, "server.1=127.0.0.1")),
             "no number": outcome(lambda: operator.reconfig(None, "two", None)),
+            "no majority runs": outcome(lambda: operator.reconfig(not_running, "1,3", None)),
         } == {
             "nobody may": "NoAuthError",
             "stale": "BadVersionError",
@@ -138,6 +140,7 @@ def members_are_changed(quorum: Quorum) -> None:
             "one participant": "BadArgumentsError",
             "no members": "BadArgumentsError",
             "no number": "MarshallingError",
+            "no majority runs": "NewConfigNoQuorumError",
         }
         assert not heard
         data, stat = operator.reconfig(new, None, None, version)

@@ -394,6 +394,10 @@ class Ensemble(ABC):
         """Whether a voter's connection has ended, and those that stand still make a majority."""
 
     @abstractmethod
+    def is_connected(self, member_id: int) -> bool:
+        """Whether this member has a connection to that one now, or is that one."""
+
+    @abstractmethod
     def log_positions(self) -> tuple[int, int]:
         """Up to where the log is applied here, and up to where it is known to be committed, by whatever leader."""
 

@@ -7,13 +7,15 @@ A server that is itself to leave goes last, behind the record: once it is no mem
 
 The store's members are the truth; `membership_record` mends a record that says something else.
 
-Differs: the changes of one request come one after the other, where ZooKeeper makes one new configuration of them.
+Differs: the changes of one request come one after the other, where ZooKeeper makes one new configuration of them. So
+what can be known of the outcome is checked before the first: a refusal takes back no change that was made.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Final, TypeVar, final
 
 import structlog
@@ -45,6 +47,8 @@ there for less than 5 s."""
 HEAL_PAUSE_S: Final = 0.2
 LOOK_S: Final = 1.0
 """Between two looks at the record."""
+KNOCK_S: Final = 2.0
+"""A server that is to join counts as running if its quorum port takes a connection within this time."""
 LEAVE_PAUSE_S: Final = 0.01
 """Between two looks whether the record is written."""
 
@@ -104,6 +108,7 @@ class Reconfiguration(Reconfigurer):
             config = self._replica.znodes[CONFIG_PATH]
             wanted = judge_reconfig(asked, config, pending.credentials, self._voters_min)
             named = named_to_leave(asked, config)
+            shown = read_config(config.data).lines
             is_leaving = await _patiently(lambda: self._change_members(wanted, named))
         except JuteError as error:
             self._refuse(request, MARSHALLING_ERROR, str(error))
@@ -112,6 +117,7 @@ class Reconfiguration(Reconfigurer):
         except MembershipRefused as refused:
             self._refuse(request, NEW_CONFIG_NO_QUORUM if refused.may_heal else BAD_ARGUMENTS, str(refused))
         else:
+            _warn_of_client_ports(shown, wanted)
             if is_leaving:
                 pending.hold()
             client = request.client
@@ -152,14 +158,16 @@ class Reconfiguration(Reconfigurer):
             request.client.flush()
 
     async def _change_members(self, wanted: Sequence[ServerLine], named: Sequence[ServerLine] | None) -> bool:
-        """Who comes before who goes, so that there are never fewer than in the end. Raises MembershipRefused.
+        """Who comes before who goes, so that there are never fewer than in the end.
 
+        Raises ConfigRefused before the first change, MembershipRefused at any.
         `named`: who leaves; None: whoever is not wanted. True: this server is to leave, and has not. Others may be
         adding a member meanwhile, by a door of their own: it leaves only if somebody means it.
         """
         ensemble = self._ensemble
         members = ensemble.members()
         places = [(line, self._member_of(line, members)) for line in wanted]
+        await self._check_outcome(places)
         staying = {member.member_id for _, member in places if member is not None}
         leaving = [
             member
@@ -175,9 +183,30 @@ class Reconfiguration(Reconfigurer):
                 continue
             if member_of(line, members) is None:
                 await ensemble.update_member(member.member_id, urls)
-            await self._change_role(member, line)
+            if member.is_learner and not line.is_observer:
+                await ensemble.promote_member(member.member_id)
         await self._remove(others)
         return is_leaving
+
+    async def _check_outcome(self, places: Sequence[tuple[ServerLine, EnsembleMember | None]]) -> None:
+        """Raises ConfigRefused if a voter is to lose its vote, or no majority of the wanted voters runs."""
+        for line, member in places:
+            if line.is_observer and member is not None and not member.is_learner:
+                raise ConfigRefused(
+                    BAD_ARGUMENTS,
+                    f"server.{line.server_id} has a vote and can't become an observer: remove it, empty its data "
+                    "directory, and let it join as one",
+                )
+        voters = [(line, member) for line, member in places if not line.is_observer]
+        is_connected = self._ensemble.is_connected
+        absent = [line for line, member in voters if member is None or not is_connected(member.member_id)]
+        if 2 * len(absent) < len(voters):
+            return
+        # A server that waits to be added has no connection to the members yet.
+        missing = [line for line in absent if not await _is_listening(line)]
+        if 2 * len(missing) >= len(voters):
+            names = ", ".join(f"server.{line.server_id}" for line in missing)
+            raise ConfigRefused(NEW_CONFIG_NO_QUORUM, f"the new participants have no majority: start {names}")
 
     def _member_of(self, line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
         """Whom the line is about, who may have been elsewhere up to now."""
@@ -205,15 +234,24 @@ class Reconfiguration(Reconfigurer):
             gone = leaving.pop(0)
             _log.info("member_removed", name=gone.name, peer_urls=gone.peer_urls)
 
-    async def _change_role(self, member: EnsembleMember, line: ServerLine) -> None:
-        if member.is_learner and not line.is_observer:
-            await self._ensemble.promote_member(member.member_id)
-        elif line.is_observer and not member.is_learner:
-            raise MembershipRefused(
-                f"server.{line.server_id} has a vote and can't become an observer: remove it, empty its data "
-                "directory, and let it join as one",
-                may_heal=False,
-            )
+
+async def _is_listening(line: ServerLine) -> bool:
+    """Whether one of the server's quorum ports takes a connection."""
+    for host, port, _ in line.addresses:
+        with suppress(OSError, UnicodeError):  # a timeout is the first, and a host that is no name the second
+            async with asyncio.timeout(KNOCK_S):
+                _, writer = await asyncio.open_connection(host, port)
+            writer.close()
+            return True
+    return False
+
+
+def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLine]) -> None:
+    before = {line.server_id: line.client for line in shown}
+    for line in wanted:
+        if before.get(line.server_id) not in (None, line.client):
+            cure = "clients are told the new address; write it into that server's zoo.cfg, and restart the server"
+            _log.warning("client_port_not_moved", server=line.server_id, cure=cure)
 
 
 async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:

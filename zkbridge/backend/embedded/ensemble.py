@@ -68,6 +68,9 @@ class EmbeddedEnsemble(Ensemble):
     def relies_on_survivors(self) -> bool:
         return self.member.relies_on_survivors()
 
+    def is_connected(self, member_id: int) -> bool:
+        return self.member.is_connected(MemberId(member_id))
+
     def log_positions(self) -> tuple[int, int]:
         return self.member.applied_index, self.member.known_commit_index
 
@@ -82,7 +85,9 @@ class EmbeddedEnsemble(Ensemble):
 
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool) -> None:
         # Whoever asks has not found it among the members yet. It may have come by another server, and is found soon.
-        await _changed(self.member.admin.add_member(peer_urls, is_learner, int(time.time())), forever=())
+        admin, now_s = self.member.admin, int(time.time())
+        adding = admin.add_observer(peer_urls, now_s) if is_learner else admin.add_member(peer_urls, False, now_s)
+        await _changed(adding, forever=())
 
     async def remove_member(self, member_id: int) -> None:
         await _changed(self._remove(member_id))

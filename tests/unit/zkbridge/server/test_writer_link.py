@@ -29,6 +29,9 @@ class Way(Ensemble):
     def relies_on_survivors(self) -> bool:
         return False
 
+    def is_connected(self, member_id: int) -> bool:
+        return True
+
     def log_positions(self) -> tuple[int, int]:
         return 0, 0
 
