@@ -23,6 +23,8 @@ from kazoo.recipe.lock import Lock
 
 from etcdcore.client import EtcdError, connect
 from etcdcore.client.admin import Members
+from integration.conformance import wire
+from integration.conformance.raw_client import EPHEMERAL, RawClient
 from integration.faults.recipe_judge import QueueHistory, check_turns
 from integration.peers import kazoo_suite
 from integration.peers.process import free_port, wait_until
@@ -118,6 +120,21 @@ def test_a_server_answers_the_reconfig_that_removes_it_before_it_ends(mode: str,
         finally:
             client.stop()
             client.close()
+
+
+def test_a_session_ends_whose_client_asks_a_follower_for_that_and_does_not_wait(tmp_path: Path) -> None:
+    """As ZooKeeper's C client does. The close stands behind a sync when the connection ends."""
+    with Quorum(OurMember, tmp_path, settings={"maxSessionTimeout": "600000"}) as quorum:
+        port = quorum.with_mode("follower").port
+        watcher, leaving = RawClient(port), RawClient(port)
+        for client in (watcher, leaving):
+            client.connect(600_000)
+        leaving.create("/mine", flags=EPHEMERAL)
+        sync = wire.frame(wire.i32(5) + wire.i32(wire.SYNC) + wire.buffer(b"/"))
+        leaving.send_bytes(sync + wire.frame(wire.i32(6) + wire.i32(wire.CLOSE_SESSION)))
+        leaving.drop()
+        wait_until(lambda: not watcher.exists("/mine"), 60, "its ephemeral goes long before its timeout")
+        watcher.drop()
 
 
 def test_the_last_of_three_goes_on_alone_and_others_join_it(tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from zkbridge.backend.interface import Ensemble
 from zkbridge.commit.bridge_messages import AttachSession, OpenSession, encode_message, encode_write
 from zkbridge.commit.committer import Committer
 from zkbridge.commit.decisions import Answer
+from zkbridge.jute.records import RequestHeader
 from zkbridge.plan.plan import Plan, encode_answer
 from zkbridge.server.client_writes import ClientWaiter, PipelineOwner, be_submitted
 from zkbridge.server.clock import monotonic_ms
@@ -26,6 +27,7 @@ from zkbridge.server.writer import WritePermit
 from zkbridge.server.writer_link import ForwardedRequest, WriterLink
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
 
 _log = structlog.get_logger()
@@ -189,6 +191,42 @@ class EnsembleSessionDesk(SessionDesk):
         else:
             # Behind what the writer was asked for: the client shall see what its last connection wanted.
             self._link.ask(_ForwardedAttaching(self, returning, timeout_ms))
+
+    def forward_close(self, session_id: int) -> None:
+        if not self._permit.may_write and self._table.closing(session_id) is not None:
+            self._link.ask(_ForwardedClose(self._table, session_id))
+
+
+@final
+class _ForwardedClose(ForwardedRequest):
+    """The end of a session whose client has not waited for it. If it comes to nothing, the session expires."""
+
+    __slots__ = ("_session_id", "_table")
+
+    def __init__(self, table: SessionTable, session_id: int) -> None:
+        self._table: Final = table
+        self._session_id: Final = session_id
+
+    @property
+    def is_wanted(self) -> bool:
+        return True
+
+    def encode(self, nonce: int, number: int) -> bytes:
+        header = RequestHeader(0, opcodes.CLOSE_SESSION).encode()
+        return encode_write(nonce, number, self._session_id, opcodes.CLOSE_SESSION, Credentials(), header)
+
+    def decided(self, outcome: Plan | Answer) -> None:
+        if isinstance(outcome, Answer):
+            self.lost()  # It is another bridge's by now.
+
+    def returned(self) -> None:
+        self.lost()
+
+    def place_again(self) -> None:
+        pass
+
+    def lost(self) -> None:
+        self._table.reopened(self._session_id, monotonic_ms())
 
 
 @final

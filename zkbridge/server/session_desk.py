@@ -57,6 +57,9 @@ class SessionDesk(ABC):
     def fetch(self, returning: ReturningClient) -> None:
         """`attach_here` follows once the replica shows that the session is this bridge's, or that it is none."""
 
+    def forward_close(self, session_id: int) -> None:  # noqa: B027  # only an ensemble has a writer elsewhere
+        """Its client has asked for the end and left before that was placed. Tells the writer, if that is another."""
+
 
 @final
 class PlanningSessionDesk(SessionDesk):

@@ -279,6 +279,7 @@ class SessionKeeper(SessionApplicant):
             self.log.disconnected(session_id, client.peer)
             if client.has_left:
                 self._closer.client_left(session_id)
+                self._desk.forward_close(session_id)
 
     # The fate of an opening
 
