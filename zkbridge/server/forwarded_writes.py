@@ -30,11 +30,12 @@ from zkbridge.plan.plan import (
     server_context,
 )
 from zkbridge.plan.session import plan_attach_session, plan_open_session
-from zkbridge.server.clock import wall_ms
+from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.session_desk import LEASE_SLACK_MS, lease_ttl_s
 from zkbridge.server.write_requests import WriteRequests
 from zkbridge.server.writer import WriterDuty
 from zkbridge.sessions.owners import bridge_name
+from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
 
@@ -98,6 +99,7 @@ class ForwardedWrites(WriterDuty):
         committer: Committer,
         writes: WriteRequests,
         overlay: Overlay,
+        table: SessionTable,
         keyspace: Keyspace,
         rules: PlanRules,
     ) -> None:
@@ -105,6 +107,7 @@ class ForwardedWrites(WriterDuty):
         self._committer: Final = committer
         self._writes: Final = writes
         self._overlay: Final = overlay
+        self._table: Final = table
         self._keyspace: Final = keyspace
         self._rules: Final = rules
         self._is_writer = False
@@ -192,6 +195,8 @@ class ForwardedWrites(WriterDuty):
             outcome = plan_attach_session(
                 message.session_id, message.password, message.timeout_ms, self._overlay, context, bridge.name
             )
+            if isinstance(outcome, Plan):
+                self._table.moving(message.session_id, monotonic_ms())
         origin = Origin(bridge.member_id, message.nonce, message.number)
         if isinstance(outcome, Plan):
             plan = outcome

@@ -102,10 +102,10 @@ class SessionKeeper(SessionApplicant):
             client.be_read_only()
             self._serve_read_only(client, request)
         elif self._heard.silence_ms() >= self._table.negotiate(request.time_out):
-            raise ProtocolError("the leader has not heard of this server's clients for a session's whole timeout")
+            raise ClientSentAway("the leader has not heard of this server's clients for a session's whole timeout")
         elif request.session_id == 0:
             if not (can_write and self._desk.can_open):
-                raise ProtocolError("no session can be opened while the store takes no writes")
+                raise ClientSentAway("no session can be opened while the store takes no writes")
             self._open(client, request)
         else:
             self._desk.fetch(ReturningClient(self, client, request))

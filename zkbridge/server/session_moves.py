@@ -23,7 +23,7 @@ from zkbridge.jute.records import ConnectRequest
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import PendingWrite, Plan, server_context
 from zkbridge.plan.session import plan_change_session
-from zkbridge.server.clock import wall_ms
+from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.connection import Connection
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
@@ -104,6 +104,7 @@ class SessionMoves:
         context = server_context(self._keyspace, wall_ms())
         plan = plan_change_session(request.session_id, timeout_ms, self._overlay, context, self._owners.own)
         if isinstance(plan, Plan):
+            self._table.moving(request.session_id, monotonic_ms())
             self._committer.submit(plan, _Move(self, returning))
         else:
             client.abort()  # A plan in flight ends the session. When the client comes again, that is decided.

@@ -112,7 +112,7 @@ class FencedSide(WriteSide):
         if self._ensemble is None or self.link is None:
             return planning
         self.forwarded = ForwardedWrites(
-            self._backend, self.committer, writes, self.overlay, self._keyspace, self._rules
+            self._backend, self.committer, writes, self.overlay, self._table, self._keyspace, self._rules
         )
         return EnsembleWriteDesk(
             self._ensemble,

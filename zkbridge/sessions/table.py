@@ -138,6 +138,12 @@ class SessionTable:
             return
         self._queue.touch(session, now_ms)
 
+    def moving(self, session_id: int, now_ms: int) -> None:
+        """Its client has shown the password at another server. That counts now, since the move may be written late."""
+        session = self._sessions.get(session_id)
+        if session is not None:
+            self.touch(session, now_ms)
+
     def listen_anew(self, session_ids: Iterable[int]) -> None:
         """The next word of these clients is worth a `touch` again, though it may leave the deadline here as it is:
         somebody else, with ticks of his own, counts their silence too."""

@@ -12,6 +12,7 @@ import pytest
 
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
 from tests.simulation.ensemble.far_behind import BridgedFarBehind
+from tests.simulation.ensemble.late_move import LateMove
 from tests.simulation.ensemble.lost_leader import LostLeader
 from tests.simulation.ensemble.planted import PLANTED_IN_BRIDGES
 from tests.simulation.ensemble.replaced import BridgedReplacing
@@ -74,6 +75,13 @@ def test_clients_of_other_servers_notice_nothing_of_a_lost_leader(
     assert {delete.code for delete in refused} == {NO_NODE}
     assert any(delete.called_s <= scenario.at_s < delete.returned_s for delete in refused), "some were on their way"
     assert scenario.longest_gap_s() <= gap_s
+
+
+@pytest.mark.parametrize("goes_to_leader", [False, True])
+def test_a_session_whose_client_is_back_in_time_does_not_expire_while_that_is_written(goes_to_leader: bool) -> None:
+    scenario = LateMove(1, goes_to_leader)
+    scenario.run()
+    assert scenario.has_kept_session
 
 
 def test_servers_whose_session_ids_begin_alike_never_give_out_the_same() -> None:

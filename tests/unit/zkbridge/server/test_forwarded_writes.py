@@ -11,6 +11,7 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import NOBODY, Plan
 from zkbridge.server.forwarded_writes import IN_FLIGHT_MAX, ForwardedWrites, PlanRules
 from zkbridge.server.write_requests import WriteRequests
+from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.acl import Credentials
 
 ASKING = 2
@@ -20,8 +21,9 @@ RULES = PlanRules(True, False, frozenset())
 def forwarded_writes(world: World) -> ForwardedWrites:
     """Those of the writer, beside the bridge's own."""
     overlay = world.bridge._side.overlay
+    table = SessionTable(100, 200, 2000, 0)
     writes = ForwardedWrites(
-        world.backend, world.bridge.committer, WriteRequests(overlay, False), overlay, Keyspace(), RULES
+        world.backend, world.bridge.committer, WriteRequests(overlay, False), overlay, table, Keyspace(), RULES
     )
     writes.writer_began()
     return writes
