@@ -41,7 +41,7 @@ from integration.peers.servers import Bridge
 from zkbridge.flags import FLAGS as BRIDGE_FLAGS
 
 # One file, so one worker builds, once (--dist loadfile); a busy machine compiles for minutes.
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = pytest.mark.timeout(3600)
 
 # Needs pytest, which is there whenever pytest loads it as a plugin.
 NOT_FOR_SERVERS = frozenset({"zkbridge.testing"})
