@@ -32,12 +32,15 @@ class Checkpoints:
         self._config: Final = config
         self._parts: Final = parts
         self._state: Final = state
-        self._interval = Interval(config.checkpoint_interval_s, 0.0)
+        self._interval: Interval | None = None
+        """It begins at the first look: a member is opened before there is a loop to tell the time."""
         self._growth: Final = growth
         self._syncing: asyncio.Future[bool] | None = None
         self.synced_index: LogIndex = LogIndex(parts.log.first_index() - 1)
 
     def is_due(self, now_s: float) -> bool:
+        if self._interval is None:
+            self._interval = Interval(self._config.checkpoint_interval_s, now_s)
         is_time = self._interval.is_due(now_s)
         if self._config.in_memory or self._syncing is not None or self._state.is_full or self._state.is_paused:
             return False

@@ -395,6 +395,15 @@ async def test_checkpoints_cut_the_log_in_memory_and_on_disk(tmp_path: Path) -> 
 
 
 @on_loop
+async def test_the_first_checkpoint_does_not_depend_on_how_long_the_machine_has_run(tmp_path: Path) -> None:
+    async with running(quick_config(tmp_path, checkpoint_interval_s=3600)) as (member, _):
+        await decide(member, Put(b"k", b"v"))
+        now_s = asyncio.get_running_loop().time()
+        assert not member._checkpoints.is_due(now_s + 3000)
+        assert member._checkpoints.is_due(now_s + 7000)
+
+
+@on_loop
 async def test_history_past_the_bound_is_compacted_and_the_present_is_kept(tmp_path: Path) -> None:
     config = quick_config(tmp_path, compaction_revisions_max=100, compaction_retention_s=0)
     async with running(config) as (member, _):
