@@ -36,6 +36,8 @@ DIGEST_ALGORITHMS: Final[dict[str, str]] = {
     "MD5": "md5",
 }
 """Java's names for `DigestAuthenticationProvider.digestAlg`, and Python's."""
+IDS_LENGTH_MAX: Final = 16 * 1024
+"""The characters of all ids of one connection: some 400 digests. They travel with each write that is forwarded."""
 
 
 @final
@@ -105,14 +107,18 @@ def sasl_credentials(credentials: Credentials, user: str, rules: AuthRules) -> C
 def authenticate(
     credentials: Credentials, scheme: str | None, auth: bytes | None, peer_host: str, rules: AuthRules
 ) -> Credentials | None:
-    """The credentials after an auth packet, or None when it fails: answer AUTH_FAILED (zxid 0) and close."""
+    """The credentials after an auth packet, or None when it fails: answer AUTH_FAILED (zxid 0) and close.
+
+    Differs: a digest that takes the ids past IDS_LENGTH_MAX fails. ZooKeeper has no bound.
+    """
     if scheme == "digest" and rules.is_digest_enabled:
         if auth is None:
             return None
         digest = digest_id(auth.decode("utf-8", "replace"), rules.digest_algorithm)
         if rules.super_digest and digest == rules.super_digest:
             credentials = credentials.with_id("super", "")
-        return credentials.with_id("digest", digest)
+        credentials = credentials.with_id("digest", digest)
+        return credentials if sum([len(id) for _, id in credentials.added]) <= IDS_LENGTH_MAX else None
     if scheme == "ip":
         return credentials.with_id("ip", peer_host)
     if scheme == "x509" and "x509" in [id_scheme for id_scheme, _ in credentials.ids]:

@@ -122,6 +122,17 @@ def test_authentication_leaves_the_credentials_of_earlier_requests_alone() -> No
     assert before.ids == (("ip", HOST),)
 
 
+def test_the_ids_of_one_connection_have_a_bound() -> None:
+    rules = AuthRules()
+    credentials = initial_credentials(HOST, rules)
+    for number in range(15):
+        more = authenticate(credentials, "digest", b"%1000d:secret" % number, HOST, rules)
+        assert more is not None
+        credentials = more
+    assert authenticate(credentials, "digest", b"%1000d:secret" % 15, HOST, rules) is None
+    assert authenticate(credentials, "digest", b"%1000d:secret" % 0, HOST, rules) is credentials
+
+
 def test_who_am_i_names_users_without_their_hashes() -> None:
     rules = AuthRules(super_digest=SUPER_ADMIN)
     credentials = proven("digest", b"super:admin", rules)
