@@ -196,7 +196,7 @@ class ForwardedWrites(WriterDuty):
                 message.session_id, message.password, message.timeout_ms, self._overlay, context, bridge.name
             )
             if isinstance(outcome, Plan):
-                self._table.moving(message.session_id, monotonic_ms())
+                self._table.heard_elsewhere(message.session_id, monotonic_ms())
         origin = Origin(bridge.member_id, message.nonce, message.number)
         if isinstance(outcome, Plan):
             plan = outcome

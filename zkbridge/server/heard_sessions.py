@@ -113,8 +113,6 @@ class HeardSessions(WriterDuty):
             return
         now_ms = monotonic_ms()
         for session_id in report.session_ids:
-            session = self._table.get(session_id)
-            if session is not None:
-                self._table.touch(session, now_ms)
+            self._table.heard_elsewhere(session_id, now_ms)
         self._backend.renew_leases(report.session_ids)
         self._ensemble.send(member_id, encode_message(HeardNoted(report.stamp)))

@@ -138,8 +138,8 @@ class SessionTable:
             return
         self._queue.touch(session, now_ms)
 
-    def moving(self, session_id: int, now_ms: int) -> None:
-        """Its client has shown the password at another server. That counts now, since the move may be written late."""
+    def heard_elsewhere(self, session_id: int, now_ms: int) -> None:
+        """Its client has spoken to another server. A move counts at once, since it may be written late."""
         session = self._sessions.get(session_id)
         if session is not None:
             self.touch(session, now_ms)
