@@ -100,7 +100,7 @@ class PeerPort:
     async def start(self, group: asyncio.TaskGroup, member: Member) -> None:
         """Binds, and begins to look for the peers. Raises StartError; `stop` is due all the same."""
         config, transport, roster = self._config, self.transport, self._roster
-        admission = None if roster is None else Admission(member, roster, transport, Dialer(peer_tls_of(config)))
+        admission = None if roster is None else Admission(member, roster, Dialer(peer_tls_of(config)))
         listener = Listener(group, MethodTable(), _PeerPages(member, admission), limits_of(config), transport)
         try:
             tls = port_tls(config, config.peer_tls, config.listen_peer_urls, "peer")

@@ -219,8 +219,10 @@ class Administration:
             await self._change(change)
         return change.member
 
-    async def add_observer(self, peer_urls: Sequence[str], now_s: int) -> ClusterMember:
-        """As `add_member` of a learner, without the strict check: ZooKeeper takes an observer while a voter is away."""
+    async def add_server(self, peer_urls: Sequence[str], is_learner: bool, now_s: int) -> ClusterMember:
+        """As `add_member`, but without the strict check for a learner: ZooKeeper takes one while a voter is away."""
+        if not is_learner:
+            return await self.add_member(peer_urls, False, now_s)
         change = self._addition(peer_urls, True, now_s)
         async with self._changes.changing:
             await self._change(change)
@@ -233,18 +235,21 @@ class Administration:
     async def remove_member(self, member_id: int) -> None:
         """Refuses MemberNotFound, NotEnoughStartedMembers, UnhealthyCluster."""
         async with self._changes.changing:
-            if self._config.strict_reconfig_check:
-                own_id = self._driver.raft.member_id
-                member = self.state.members.members.get(member_id)
-                if member is None or not member.is_learner:
-                    if not self.state.members.can_remove(member_id):
-                        raise NotEnoughStartedMembers
-                    voters = len(self.state.members.voters())
-                    # Who is away is no part of the quorum that there is.
-                    is_there = member_id == own_id or self._peers.connected_s(MemberId(member_id)) >= 0
-                    if is_there and self._connected_count() - 1 < 1 + (voters - 1) // 2:
-                        raise UnhealthyCluster
+            self.check_removal(member_id)
             await self._change(MemberChange(CHANGE_REMOVE, _named(member_id)))
+
+    def check_removal(self, member_id: int) -> None:
+        """The strict check of `remove_member`, where it is on. Refuses NotEnoughStartedMembers, UnhealthyCluster."""
+        member = self.state.members.members.get(member_id)
+        if not self._config.strict_reconfig_check or (member is not None and member.is_learner):
+            return
+        if not self.state.members.can_remove(member_id):
+            raise NotEnoughStartedMembers
+        voters = len(self.state.members.voters())
+        # Who is away is no part of the quorum that there is.
+        is_there = member_id == self._driver.raft.member_id or self._peers.is_connected(MemberId(member_id))
+        if is_there and self._connected_count() - 1 < 1 + (voters - 1) // 2:
+            raise UnhealthyCluster
 
     async def update_member(self, member_id: int, peer_urls: Sequence[str]) -> None:
         """Other URLs for its peers. Refuses MemberNotFound, PeerUrlsExist."""

@@ -57,7 +57,7 @@ class MajorityContact:
         So it is when a process has died. A cut link ends no connection at first, or ends them all.
         """
         voters = self._membership.conf_state.voters
-        connected = [voter for voter in voters if voter == self._member_id or self._peers.connected_s(voter) >= 0]
+        connected = [voter for voter in voters if voter == self._member_id or self._peers.is_connected(voter)]
         return len(voters) // 2 < len(connected) < len(voters)
 
     def _majority_tick(self, voters: tuple[MemberId, ...]) -> int:

@@ -54,6 +54,10 @@ class PeersPort(ABC):
         """For how long there has been a way to a peer, without a break; below 0: there is none."""
         return float("inf")
 
+    def is_connected(self, member_id: MemberId) -> bool:
+        """Whether there is a way to a peer now."""
+        return self.connected_s(member_id) >= 0
+
     def members_changed(self) -> None:
         """A membership change or a snapshot was applied."""
         return

@@ -200,7 +200,7 @@ class MemberView(MemberFacts):
 
     def is_connected(self, member_id: MemberId) -> bool:
         """Whether this member has a connection to that one now, or is that one."""
-        return member_id == self.member_id or self._peers.connected_s(member_id) >= 0
+        return member_id == self.member_id or self._peers.is_connected(member_id)
 
     def overdue(self, age_s: float) -> list[Proposal | None]:
         """Those who have waited longer than that for what they proposed: see `Submissions.overdue`."""

@@ -20,7 +20,6 @@ from etcdcore.apply.admin_commands import member_attributes
 from etcdcore.errors import CoreError
 from etcdcore.founding import KnownMember, Roster
 from etcdcore.member.member import Member
-from etcdcore.member.ports import PeersPort
 from etcdcore.roster.questions import NEWCOMER_PATH, Fields, Refused, ask, decode_place
 from etcdcore.transport.dialer import Dialer
 from etcdcore.types import MemberId
@@ -32,10 +31,9 @@ _log = structlog.get_logger()
 class Admission:
     """Answers PLACE_PATH for a member that has a roster."""
 
-    def __init__(self, member: Member, roster: Roster, peers: PeersPort, dialer: Dialer) -> None:
+    def __init__(self, member: Member, roster: Roster, dialer: Dialer) -> None:
         self._member: Final = member
         self._roster: Final = roster
-        self._peers: Final = peers
         self._dialer: Final = dialer
         self._replacing: Final = asyncio.Lock()
 
@@ -77,15 +75,13 @@ class Admission:
         if not await self._answers_at(urls, nonce):  # I1
             raise Refused(f"the server that asks does not answer at {','.join(urls)}, where {place.name} is expected")
         if old is not None:
-            if old.member_id == self._member.member_id or self._peers.connected_s(MemberId(old.member_id)) >= 0:
+            if self._member.is_connected(MemberId(old.member_id)):
                 raise Refused(f"{old.name} is still connected as member {old.member_id:x}")
             await admin.remove_member(old.member_id)
             _log.warning("member_without_data_removed", name=old.name, member_id=f"{old.member_id:x}")
         new = next((one for one in admin.members() if one.peer_urls == place.peer_urls or one.name == name), None)
-        if new is None and place.is_learner:
-            new = await admin.add_observer(place.peer_urls, int(time.time()))
-        elif new is None:
-            new = await admin.add_member(place.peer_urls, False, int(time.time()))
+        if new is None:
+            new = await admin.add_server(place.peer_urls, place.is_learner, int(time.time()))
         # The others need the name to look the member up in their rosters. One of two voters can't decide it alone.
         if not new.name and (new.is_learner or len(admin.state.members.voters()) > 2):
             await admin.decide(member_attributes(new.member_id, name, ()))

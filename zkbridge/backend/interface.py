@@ -411,7 +411,11 @@ class Ensemble(ABC):
 
     @abstractmethod
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool) -> None:
-        """It may come from now on. Raises MembershipRefused, as do the next three."""
+        """It may come from now on. Raises MembershipRefused, as do the next four."""
+
+    @abstractmethod
+    def check_removal(self, member_id: int) -> None:
+        """Whether the others could do without it now. It changes nothing."""
 
     @abstractmethod
     async def remove_member(self, member_id: int) -> None:

@@ -54,6 +54,11 @@ class MembershipRecord:
         self._last_lines: Final = {line.server_id: line for line in first_lines}
         """The last line of each number. A member that is replaced is missing for a while, and gets its line back."""
 
+    def is_true(self) -> bool:
+        """Whether the record shows the members as they are, with their roles and quorum ports."""
+        shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
+        return lines_of(self._ensemble.members(), shown) == shown
+
     def look(self) -> None:
         """To be called now and then. Where the writer is, writes the members down if the record differs from them."""
         config = self._replica.znodes[CONFIG_PATH]

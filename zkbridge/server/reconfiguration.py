@@ -5,7 +5,8 @@
 
 A server that is itself to leave goes last, behind the record: once it is no member it hears of no write any more.
 
-The store's members are the truth; `membership_record` mends a record that says something else.
+The store's members are the truth; `membership_record` mends a record that says something else. A request waits for
+that, since its lines are added to the record's: it would bring back a member that has just left.
 
 Differs: the changes of one request come one after the other, where ZooKeeper makes one new configuration of them. So
 what can be known of the outcome is checked before the first: a refusal takes back no change that was made.
@@ -105,6 +106,7 @@ class Reconfiguration(Reconfigurer):
         pending = request.pending
         try:
             asked = ReconfigRequest.decode(pending.frame, _BODY)
+            await self._wait_for_true_record()
             config = self._replica.znodes[CONFIG_PATH]
             wanted = judge_reconfig(asked, config, pending.credentials, self._voters_min)
             named = named_to_leave(asked, config)
@@ -128,6 +130,15 @@ class Reconfiguration(Reconfigurer):
                 client.flush()
             if is_leaving:
                 await self._leave(request)
+
+    async def _wait_for_true_record(self) -> None:
+        """Raises ConfigRefused if no writer mends it in time."""
+        deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
+        while not self._record.is_true():
+            if monotonic_ms() > deadline_ms:
+                raise ConfigRefused(RECONFIG_IN_PROGRESS, f"{CONFIG_PATH} does not show the last change yet; ask again")
+            await asyncio.sleep(LOOK_S)
+            self._record.look()
 
     async def _leave(self, request: _Request) -> None:
         """This server goes, and the client whose wish it was hears of it, once the record is written without it."""
@@ -186,6 +197,9 @@ class Reconfiguration(Reconfigurer):
             if member.is_learner and not line.is_observer:
                 await ensemble.promote_member(member.member_id)
         await self._remove(others)
+        if is_leaving:
+            # Any wait has to come before the record is written, or the writer would write this server back.
+            ensemble.check_removal(ensemble.member_id)
         return is_leaving
 
     async def _check_outcome(self, places: Sequence[tuple[ServerLine, EnsembleMember | None]]) -> None:

@@ -85,9 +85,13 @@ class EmbeddedEnsemble(Ensemble):
 
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool) -> None:
         # Whoever asks has not found it among the members yet. It may have come by another server, and is found soon.
-        admin, now_s = self.member.admin, int(time.time())
-        adding = admin.add_observer(peer_urls, now_s) if is_learner else admin.add_member(peer_urls, False, now_s)
-        await _changed(adding, forever=())
+        await _changed(self.member.admin.add_server(peer_urls, is_learner, int(time.time())), forever=())
+
+    def check_removal(self, member_id: int) -> None:
+        try:
+            self.member.admin.check_removal(member_id)
+        except CoreError as error:
+            raise MembershipRefused(error.text, True) from error
 
     async def remove_member(self, member_id: int) -> None:
         await _changed(self._remove(member_id))

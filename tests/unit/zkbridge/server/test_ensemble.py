@@ -1,16 +1,22 @@
 """Bridges beside three members: one writes, the others ask it, and each answers its own clients from its own member."""
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 
+import pytest
+
 from etcdcore import DeleteRange, Put
+from tests.unit.etcdcore.member.ensemble import PATIENT
 from tests.unit.etcdcore.member.fakes import on_loop, submit, until
 from tests.unit.zkbridge.server.ensemble import TICK_MS, Bridges, Client, three_bridges
 from zkbridge import opcodes
-from zkbridge.errors import BAD_VERSION, NO_NODE, NODE_EXISTS, NOT_READ_ONLY
+from zkbridge.errors import BAD_VERSION, NEW_CONFIG_NO_QUORUM, NO_NODE, NODE_EXISTS, NOT_READ_ONLY
 from zkbridge.jute.records import ACL, DeleteRequest, GetDataResponse, Id, ReconfigRequest, SetACLRequest
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.four_letter import monitor_values
+from zkbridge.server import reconfiguration
 from zkbridge.server.app import Bridge
 from zkbridge.server.membership_record import LOOKS
 
@@ -478,6 +484,54 @@ async def test_one_request_puts_a_new_server_in_the_place_of_a_dead_one(tmp_path
             quorum.record.look()
         await until(lambda: b"moved" in (config.data or b""))
         assert b"server.7=moved:4005:4002:participant;0.0.0.0:4003\n" in (config.data or b"")
+
+
+@asynccontextmanager
+async def _reconfiguring(three: Bridges, name: str) -> AsyncIterator[tuple[Client, dict[str, int]]]:
+    """A client of that server, and the number of each server's line. All three are in the record."""
+    async with asyncio.TaskGroup() as group:
+        rooms = [bridge._quorum for bridge in three.bridges.values() if bridge._quorum is not None]
+        serving = [group.create_task(one.reconfiguration.serve()) for one in rooms]
+        config = three.bridges[name].replica.znodes["/zookeeper/config"]
+        await until(lambda: len(read_config(config.data).lines) == 3)
+        client = Client(three.bridges[name])
+        await client.open()
+        yield client, {line.addresses[0][0]: line.server_id for line in read_config(config.data).lines}
+        for task in serving:
+            task.cancel()
+
+
+@on_loop
+async def test_a_request_brings_back_no_member_that_has_just_left_by_another_door(tmp_path: Path) -> None:
+    async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
+        asked, (kept, gone) = three.leader(), three.others()
+        admin = three.members.members[asked].admin
+        async with _reconfiguring(three, asked) as (client, _):
+            await admin.remove_member(three.members.members[gone].member_id)
+            new = "server.7=new:4001:4002:observer;4003"
+            client.send(opcodes.RECONFIG, ReconfigRequest(new, None, None, -1).encode())
+            (reply,) = await client.answers(1)
+        assert reply.code == 0
+        shown = read_config(GetDataResponse.decode(reply.body, 0).data).lines
+        assert {line.addresses[0][0] for line in shown} == {asked, kept, "new"}
+        assert len(admin.members()) == 3
+
+
+@on_loop
+async def test_a_server_that_may_not_leave_yet_stays_in_the_record(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Else the writer would write it back meanwhile, and the record would show it after its client's answer."""
+    monkeypatch.setattr(reconfiguration, "HEAL_S", 0.3)
+    async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
+        asked = three.others()[0]
+        config = three.bridges[asked].replica.znodes["/zookeeper/config"]
+        async with _reconfiguring(three, asked) as (client, numbers):
+            before = config.data
+            three.members.connected_s.update({one.member_id: 0.0 for one in three.members.members.values()})
+            client.send(opcodes.RECONFIG, ReconfigRequest(None, str(numbers[asked]), None, -1).encode())
+            (reply,) = await client.answers(1)
+        assert (reply.code, config.data) == (NEW_CONFIG_NO_QUORUM, before)
 
 
 @on_loop
