@@ -128,7 +128,7 @@ class Bridge:
             backend,
             self.replica,
             ReadRequests(self.replica, self.watches, statistics.reads),
-            side.desk(WriteRequests(overlay, config.reconfig_enabled, quorum is None), self.closer),
+            side.desk(WriteRequests(overlay, self.closer.large, config.reconfig_enabled, quorum is None), self.closer),
             self.keeper,
             auth_rules,
             SaslDesk(config.sasl, auth_rules),

@@ -27,6 +27,7 @@ from zkbridge.errors import (
     MARSHALLING_ERROR,
     NOT_READ_ONLY,
     SESSION_CLOSED_REQUIRE_AUTH,
+    SESSION_EXPIRED,
     SYSTEM_ERROR,
     UNIMPLEMENTED,
     ProtocolError,
@@ -367,6 +368,11 @@ class Dispatcher(PipelineOwner, WriterDuty):
         if pending.code == UNIMPLEMENTED and pending.opcode not in PLANNERS:
             client.send(encode_error(pending.xid, _UNKNOWN_OPCODE_ZXID, UNIMPLEMENTED))
             client.close_refused()
+        elif pending.opcode == opcodes.CLOSE_SESSION and client.is_leaving:
+            # A session that has ended in another way meanwhile is over, as its client wanted.
+            code = 0 if pending.code == SESSION_EXPIRED else pending.code
+            client.send(encode_error(pending.xid, self._replica.zxid, code))
+            client.close()
         elif pending.code:
             client.send(encode_error(pending.xid, self._replica.zxid, pending.code))
         else:

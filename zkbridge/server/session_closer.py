@@ -1,10 +1,10 @@
 """The end of sessions that nobody asked for, and what it leaves to be written down: a duty of the writer.
 
 A session that was silent for too long is closed by one planned write: all its ephemerals, their parents' children keys
-and its key in one revision.
+and its key in one revision. `large_sessions` has the exception.
 
 Invariants:
-1. A lease is revoked after the transaction that closed its session.
+1. The lease of a session whose close is planned is revoked after that transaction.
 2. A close that was not written is tried again, until the replica shows that the session is over, another bridge is the
    writer, or another one ends the session: its client has come back there.
 3. A write that had to wait for another one, or lost a race, is planned anew when its turn comes, as clients' are. With
@@ -25,6 +25,7 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import STALL, PendingWrite, Plan, server_context
 from zkbridge.plan.session import plan_close_session, plan_settle_parents
 from zkbridge.server.clock import monotonic_ms, wall_ms
+from zkbridge.server.large_sessions import LargeSessions
 from zkbridge.server.writer import WriterDuty
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
@@ -62,6 +63,7 @@ class SessionCloser(WriterDuty):
         self._unwritten: Final[dict[int, None]] = {}
         self._unsettled: Final[dict[str, None]] = {}
         self._settlement: Final = _Settlement(self)
+        self.large: Final = LargeSessions(backend, committer, overlay)
         self.expired_count = 0
 
     # The role
@@ -75,6 +77,7 @@ class SessionCloser(WriterDuty):
         for session_id in list(self._unwritten):
             self._table.reopened(session_id, monotonic_ms())
         self._unwritten.clear()
+        self.large.writer_ended()
 
     async def serve(self) -> None:
         """Polls the expiry queue twice a tick, as it asks for."""
@@ -90,6 +93,7 @@ class SessionCloser(WriterDuty):
     def session_closed(self, session_id: int) -> None:
         """The replica shows that it is over."""
         self._unwritten.pop(session_id, None)
+        self.large.session_closed(session_id)
         if self._is_writer:
             self._backend.revoke_lease(session_id)  # I1
 
@@ -122,6 +126,8 @@ class SessionCloser(WriterDuty):
         if not self._ends(session_id):  # I2
             del self._unwritten[session_id]
             self._table.reopened(session_id, monotonic_ms())
+            return
+        if self.large.revoke_if_large(session_id):
             return
         plan = plan_close_session(session_id, self._overlay, server_context(self._keyspace, wall_ms()))
         if isinstance(plan, Plan):

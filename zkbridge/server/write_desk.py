@@ -11,6 +11,7 @@ from typing import Final, final
 
 from mypy_extensions import mypyc_attr
 
+from zkbridge import opcodes
 from zkbridge.commit.committer import Committer
 from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
 from zkbridge.server.client_writes import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, be_submitted
@@ -74,6 +75,8 @@ class PlanningDesk(WriteDesk):
         elif isinstance(outcome, FailedMulti):
             self._answer_view(owner, client, pending, 0, outcome.encode())
         elif outcome == STALL:
+            if pending.opcode == opcodes.CLOSE_SESSION:
+                client.leave()  # It is answered also if its session ends by its lease.
             client.pipeline.plan_later(pending)
             if committer.in_flight_count:
                 if pending.begin_wait():

@@ -20,12 +20,13 @@ from zkbridge.jute.wire import JuteError
 from zkbridge.plan.create import plan_create
 from zkbridge.plan.delete import plan_delete
 from zkbridge.plan.multi import plan_multi
-from zkbridge.plan.plan import FailedMulti, Plan, PlanContext
+from zkbridge.plan.plan import STALL, FailedMulti, Plan, PlanContext
 from zkbridge.plan.reconfig import plan_reconfig
 from zkbridge.plan.session import plan_close_session
 from zkbridge.plan.set_acl import plan_set_acl
 from zkbridge.plan.set_data import plan_set_data
 from zkbridge.server.clock import wall_ms
+from zkbridge.server.large_sessions import LargeSessions
 from zkbridge.tree.overlay import Overlay
 
 _BODY: Final = 8
@@ -85,8 +86,11 @@ PLANNERS: Final[dict[int, Planner]] = {
 class WriteRequests:
     """Plans on the overlay."""
 
-    def __init__(self, overlay: Overlay, is_reconfig_enabled: bool, is_standalone: bool = True) -> None:
+    def __init__(
+        self, overlay: Overlay, large: LargeSessions, is_reconfig_enabled: bool, is_standalone: bool = True
+    ) -> None:
         self._overlay: Final = overlay
+        self._large: Final = large
         self._is_reconfig_enabled: Final = is_reconfig_enabled
         self._is_standalone: Final = is_standalone
         self._received_ms = -1
@@ -103,6 +107,8 @@ class WriteRequests:
         planner = PLANNERS.get(opcode)
         if planner is None:
             return MARSHALLING_ERROR
+        if opcode == opcodes.CLOSE_SESSION and self._large.revoke_if_large(context.session_id):
+            return STALL
         try:
             if opcode == opcodes.RECONFIG and (self._is_standalone or not self._is_reconfig_enabled):
                 ReconfigRequest.decode(frame, _BODY)

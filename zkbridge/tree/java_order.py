@@ -81,6 +81,10 @@ class JavaHashSet:
         """Harmless if it is not there. The table keeps its size."""
         self._items.pop(item, None)
 
+    def total_length(self) -> int:
+        """The characters of all items together."""
+        return sum([len(item) for item in self._items])
+
     def ordered(self) -> list[str]:
         """All items, in the order of Java's iteration."""
         items = list(self._items)

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 
 from etcdcore import DeleteRange, Put
 from tests.unit.etcdcore.member.ensemble import PATIENT
@@ -16,7 +17,7 @@ from zkbridge.errors import BAD_VERSION, NEW_CONFIG_NO_QUORUM, NO_NODE, NODE_EXI
 from zkbridge.jute.records import ACL, DeleteRequest, GetDataResponse, Id, ReconfigRequest, SetACLRequest
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.four_letter import monitor_values
-from zkbridge.server import reconfiguration
+from zkbridge.server import large_sessions, reconfiguration
 from zkbridge.server.app import Bridge
 from zkbridge.server.membership_record import LOOKS
 
@@ -243,6 +244,43 @@ async def test_a_silent_session_of_any_bridge_is_ended_by_the_writer(tmp_path: P
             assert silent.transport.is_closed and not speaking.transport.is_closed
             for task in tasks:
                 task.cancel()
+
+
+@pytest.mark.parametrize("limit", ["PLANNED_EPHEMERALS_MAX", "PLANNED_PATHS_LENGTH_MAX"])
+@pytest.mark.parametrize("end", ["by the closer", "closes at the writer", "closes at a follower"])
+@on_loop
+async def test_a_large_session_ends_by_its_lease(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, end: str, limit: str
+) -> None:
+    """The write behind it makes one of its znodes anew: it must not be planned on a view that lacks the revocation."""
+    monkeypatch.setattr(large_sessions, limit, 2)
+    async with three_bridges(tmp_path, PATIENT) as three:
+        writer = three.bridges[three.leader()]
+        owner = Client(writer if end == "closes at the writer" else three.bridges[three.others()[0]])
+        other = Client(writer)
+        await owner.open()
+        await other.open()
+        owner.create("/p")
+        for number in range(3):
+            owner.create(f"/p/{number}", 1)
+        assert [reply.code for reply in await owner.answers(4)] == [0] * 4
+        await until(lambda: "/p/2" in writer.replica.znodes)
+        with capture_logs() as logged:
+            if end == "by the closer":
+                writer.closer.client_left(owner.session_id)
+            else:
+                owner.send(opcodes.CLOSE_SESSION)
+            while not any(line["event"] == "session_ends_by_lease" for line in logged):  # noqa: ASYNC110  # no pause
+                await asyncio.sleep(0)
+        other.create("/p/0")
+        (reply,) = await other.answers(1)
+        assert reply.code == 0
+        await until(lambda: owner.client.is_closing)
+        assert [answer.code for answer in owner.take()] == ([] if end == "by the closer" else [0])
+        await until(lambda: all(bridge.replica.zxid >= reply.zxid for bridge in three.bridges.values()))
+        for bridge in three.bridges.values():
+            assert owner.session_id not in bridge.replica.sessions
+            assert [path for path in bridge.replica.znodes if path.startswith("/p/")] == ["/p/0"]
 
 
 @on_loop

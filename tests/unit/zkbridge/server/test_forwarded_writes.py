@@ -22,9 +22,8 @@ def forwarded_writes(world: World) -> ForwardedWrites:
     """Those of the writer, beside the bridge's own."""
     overlay = world.bridge._side.overlay
     table = SessionTable(100, 200, 2000, 0)
-    writes = ForwardedWrites(
-        world.backend, world.bridge.committer, WriteRequests(overlay, False), overlay, table, Keyspace(), RULES
-    )
+    requests = WriteRequests(overlay, world.bridge.closer.large, False)
+    writes = ForwardedWrites(world.backend, world.bridge.committer, requests, overlay, table, Keyspace(), RULES)
     writes.writer_began()
     return writes
 
