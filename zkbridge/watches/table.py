@@ -97,6 +97,7 @@ class WatchTable:
     __slots__ = (
         "_child",
         "_data",
+        "_deleted_acls",
         "_persistent",
         "_recursive",
         "_watched",
@@ -115,6 +116,8 @@ class WatchTable:
         self._persistent: Final[dict[str, _Watchers]] = {}
         self._recursive: Final[dict[str, _Watchers]] = {}
         self._watched: Final[dict[Watcher, _Watched]] = {}
+        self._deleted_acls: Final[dict[str, Acl]] = {}
+        """Those of the znodes that the revision in `fire` deletes, once one was asked for."""
         # How many watches each event that had any told, for mntr.
         self.created: Final = Summary()
         self.deleted: Final = Summary()
@@ -200,7 +203,7 @@ class WatchTable:
                 recipients = self._take_data_watchers(path)
                 if recipients is not None:
                     self.changed.note(len(recipients))
-                    acl = _acl_of(path, changes, replica)
+                    acl = self._acl_of(path, changes, replica)
                     self.event_bytes += _notify(recipients, encode_event(NODE_DATA_CHANGED, path, zxid), acl)
             elif isinstance(change, ZnodeCreated):
                 path = change.path
@@ -212,6 +215,24 @@ class WatchTable:
             elif isinstance(change, ZnodeDeleted):
                 self._fire_deleted(change, zxid)
                 self._fire_parent(change.parent, changes, replica, zxid)
+        if self._deleted_acls:
+            self._deleted_acls.clear()
+
+    def _acl_of(self, path: str, changes: Sequence[Change], replica: Replica) -> Acl:
+        """The ACL for an event about a znode that this change did not create or delete.
+
+        A later change of the same revision may have deleted it; then its last ACL stands there. Differs in one corner:
+        when a multi changes the ACL after the event's change, ours is the later one.
+        """
+        znode = replica.znodes.get(path)
+        if znode is not None:
+            return znode.acl
+        acls = self._deleted_acls
+        if not acls:
+            for change in changes:
+                if isinstance(change, ZnodeDeleted):
+                    acls.setdefault(change.path, change.acl)
+        return acls.get(path, OPEN_ACL)  # If this replica has never seen it: ZooKeeper's check passes without an ACL.
 
     def _fire_deleted(self, change: ZnodeDeleted, zxid: int) -> None:
         path = change.path
@@ -240,7 +261,7 @@ class WatchTable:
                 recipients = _union(recipients, persistent)
         if recipients is not None:
             self.children_changed.note(len(recipients))
-            acl = _acl_of(parent, changes, replica)
+            acl = self._acl_of(parent, changes, replica)
             self.event_bytes += _notify(recipients, encode_event(NODE_CHILDREN_CHANGED, parent, zxid), acl)
 
     def _take_data_watchers(self, path: str) -> _Watchers | None:
@@ -276,6 +297,14 @@ class WatchTable:
                 if path not in watched.child:
                     count += 1
         return count
+
+    def waiting_watchers(self) -> list[Watcher]:
+        """All that have a watch of any kind now."""
+        return [
+            watcher
+            for watcher, watched in self._watched.items()
+            if watched.data or watched.child or watched.persistent or watched.recursive
+        ]
 
     def data_summary(self) -> tuple[int, int, int]:
         """(connections, paths, watches) of the data table."""
@@ -424,18 +453,3 @@ def _notify(recipients: _Watchers, frame: bytes, acl: Acl) -> int:
         told_count += 1
         watcher.send(frame)
     return (len(frame) - LENGTH_BYTES) * told_count
-
-
-def _acl_of(path: str, changes: Sequence[Change], replica: Replica) -> Acl:
-    """The ACL for an event about a znode that this change did not create or delete.
-
-    A later change of the same revision may have deleted it; then its last ACL stands there. Differs in one corner: when
-    a multi changes the ACL after the event's change, ours is the later one.
-    """
-    znode = replica.znodes.get(path)
-    if znode is not None:
-        return znode.acl
-    for change in changes:
-        if isinstance(change, ZnodeDeleted) and change.path == path:
-            return change.acl
-    return OPEN_ACL  # Never seen by this replica: ZooKeeper's check passes without an ACL too.

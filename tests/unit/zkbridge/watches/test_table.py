@@ -1,7 +1,7 @@
 """Watch tables: ZooKeeper 3.9's rules of who is told of what (docs/zookeeper-protocol.md)."""
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import pytest
 
@@ -381,3 +381,26 @@ def test_watchers_are_told_in_the_order_in_which_they_registered(bench: Bench) -
         bench.table.add_data("/a", watcher)
     bench.run(data_set("/a"))
     assert order == list(range(50))
+
+
+def test_the_acl_of_a_deleted_parent_is_not_searched_for_each_of_its_children(bench: Bench) -> None:
+    """A multi that deleted 20,000 children and their watched parent cost a server 20 s."""
+
+    class CountedChanges(list[Change]):
+        passes = 0
+
+        def __iter__(self) -> Iterator[Change]:
+            self.passes += 1
+            return super().__iter__()
+
+    paths = [f"/p/{number}" for number in range(10)]
+    bench.run(created("/p", JOES_ACL))
+    bench.tree(*paths)
+    joe, stranger = RecordingWatcher(Credentials((JOE,))), RecordingWatcher()
+    for watcher in (joe, stranger):
+        bench.table.add_persistent("/p", watcher, False)
+    changes = CountedChanges(ZnodeDeleted(path) for path in [*paths, "/p"])
+    bench.replica.apply(bench.replica.zxid + 1, changes[:])
+    bench.table.fire(changes, bench.replica, bench.replica.zxid)
+    assert changes.passes <= 2
+    assert (len(joe.take()), stranger.take()) == (11, [])
