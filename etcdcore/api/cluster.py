@@ -68,10 +68,11 @@ class ClusterService:
         return self._calls.answer(rpc_pb2.MemberRemoveResponse(members=left), 0)
 
     async def update(self, request: bytes, call: Call) -> bytes:
-        """As etcd, without looking at what the URLs are."""
+        """As etcd, without looking at what the URLs are. A member keeps one at least: etcd panics without any."""
         wanted = parse(rpc_pb2.MemberUpdateRequest, request)
         self._calls.require_admin(call)
-        if len(wanted.peerURLs) > PEER_URLS_MAX:
+        is_member = any(member.member_id == wanted.ID for member in self._calls.admin.members())
+        if len(wanted.peerURLs) > PEER_URLS_MAX or (is_member and not wanted.peerURLs):
             raise InvalidMemberUrls
         await self._calls.admin.update_member(wanted.ID, list(wanted.peerURLs))
         return self._calls.answer(rpc_pb2.MemberUpdateResponse(members=self._members()), 0)

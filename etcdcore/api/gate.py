@@ -146,6 +146,13 @@ class Gate:
         found = self._member.authentication.identify(token.removeprefix("Bearer "))
         return found if isinstance(found, CoreError) else Identity(found[0], found[1])
 
+    def identify_again(self, call: Call, identity: Identity) -> Identity:
+        """Who is calling, after a read index. A simple token does not age by what was applied meanwhile."""
+        if identity.auth_revision in (0, self._member.admin_state.auth.revision):
+            return identity
+        found = self.identify(call)
+        return found if isinstance(found, Identity) else identity
+
     def check_range(self, identity: Identity, wanted: Range) -> CoreError | None:
         """Whether he may read the interval. Refuses UserNameEmpty, PermissionDenied, AuthRevisionOld."""
         return self.check_watch(identity, wanted.key, wanted.range_end)
@@ -222,7 +229,8 @@ class Gate:
             error = self.check_admin(identity)
         elif isinstance(command, LeaseGrant | LeaseRevoke):
             error = self.check_user(identity)
-        if error is None and is_alarmed:
+        # A follower may not have applied the alarm's end yet, so it leaves the refusal to the log.
+        if error is None and is_alarmed and member.is_leader:
             error = state.alarms.refusal(cost_of(command) > 0)
         return AsUser(identity.user, identity.auth_revision, command) if error is None else error
 

@@ -75,7 +75,7 @@ class KvService:
         """The last step of a range."""
         if call.is_done:
             return
-        error = self.gate.check_range(identity, wanted)
+        error = self.gate.check_range(self.gate.identify_again(call, identity), wanted)
         if error is not None:
             call.refuse(error)
             return
@@ -105,7 +105,7 @@ class KvService:
         """The last step of a transaction that only reads."""
         if call.is_done:
             return
-        error = self.gate.check_read_txn(identity, txn)
+        error = self.gate.check_read_txn(self.gate.identify_again(call, identity), txn)
         if error is not None:
             call.refuse(error)
             return

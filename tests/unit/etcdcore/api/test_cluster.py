@@ -58,14 +58,15 @@ async def test_urls_that_lead_nowhere_are_refused(tmp_path: Path, urls: tuple[st
 
 
 @on_loop
-async def test_a_member_has_not_too_many_urls(tmp_path: Path) -> None:
+async def test_a_member_has_one_url_at_least_and_not_too_many(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         urls = [f"http://a:{port}" for port in range(1, PEER_URLS_MAX + 2)]
         with pytest.raises(Refused, match="given member URLs are invalid"):
             await add(client, *urls)
-        update = pb.MemberUpdateRequest(ID=client.services.member.member_id, peerURLs=urls)
-        with pytest.raises(Refused, match="given member URLs are invalid"):
-            await client.call(PREFIX + "MemberUpdate", update, pb.MemberUpdateResponse)
+        for wrong in (urls, []):
+            update = pb.MemberUpdateRequest(ID=client.services.member.member_id, peerURLs=wrong)
+            with pytest.raises(Refused, match="given member URLs are invalid"):
+                await client.call(PREFIX + "MemberUpdate", update, pb.MemberUpdateResponse)
 
 
 @on_loop

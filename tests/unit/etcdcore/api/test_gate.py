@@ -1,5 +1,6 @@
 """etcdcore.api.gate: who may call what (docs/etcd-api.md#users)."""
 
+import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -31,7 +32,8 @@ from etcdcore.errors import (
 from etcdcore.pb import health_pb2, v3election_pb2, v3lock_pb2
 from etcdcore.pb import rpc_pb2 as pb
 from etcdcore.rpc.calls import Call
-from tests.unit.etcdcore.api.harness import Client, FakeCall, Refused, serving
+from tests.unit.etcdcore.api.harness import Client, FakeCall, Refused, client_of, serving
+from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
 from tests.unit.etcdcore.member.fakes import on_loop, quick_config, running, until
 
 UNAUTHENTICATED = 16
@@ -133,6 +135,35 @@ async def test_alarms_refuse_before_the_log(tmp_path: Path) -> None:
         assert isinstance(gate.in_name_of(nobody, DeleteRange(b"a")), AsUser)
         await member.admin.activate_alarm(member.member_id, ALARM_CORRUPT)
         assert gate.in_name_of(nobody, DeleteRange(b"a")) == ClusterCorrupt()
+
+
+@on_loop
+async def test_a_follower_refuses_no_put_for_an_alarm_that_is_over(tmp_path: Path) -> None:
+    async with ensemble(tmp_path, PATIENT) as three:
+        leader = await three.leader()
+        follower = next(member for member in three.members.values() if member is not leader)
+        await follower.admin.activate_alarm(follower.member_id, ALARM_NOSPACE)
+        async with client_of(follower) as client:
+            with pytest.raises(Refused, match="space exceeded"):
+                await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
+            three.cut.add(follower.config.name)
+            await leader.admin.decide(commands.alarm_deactivate(follower.member_id, ALARM_NOSPACE))
+            asyncio.get_running_loop().call_soon(three.cut.clear)
+            await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
+
+
+@on_loop
+async def test_a_follower_serves_a_read_behind_a_change_of_permissions(tmp_path: Path) -> None:
+    async with ensemble(tmp_path, PATIENT) as three:
+        leader = await three.leader()
+        follower = next(member for member in three.members.values() if member is not leader)
+        await enable(follower)
+        token = {"token": token_of(follower, "u")}
+        async with client_of(follower) as client:
+            three.cut.add(follower.config.name)
+            await leader.admin.decide(commands.role_grant_permission("r", Permission(READ_WRITE, b"c", b"d")))
+            asyncio.get_running_loop().call_soon(three.cut.clear)
+            await client.call(kv.RANGE, pb.RangeRequest(key=b"c"), pb.RangeResponse, token)
 
 
 @on_loop
