@@ -108,7 +108,7 @@ def plan_config(lines: Sequence[ServerLine], overlay: Overlay, context: PlanCont
     """These lines are shown from now on."""
     znode = overlay.get(CONFIG_PATH)
     assert znode is not None, "the system's znodes are always there"
-    znode.data = "".join([f"server.{line.server_id}={line.text()}\n" for line in lines]).encode()
+    znode.data = encode_lines(lines)
     znode.version = CONFIG_VERSION
     znode.mtime = context.now_ms
     znode.mzxid = IN_FLIGHT
@@ -117,6 +117,11 @@ def plan_config(lines: Sequence[ServerLine], overlay: Overlay, context: PlanCont
     key = context.keyspace.znode_key(CONFIG_PATH)
     puts = [(key, encode_pending(znode), 0)]
     return Plan(opcodes.RECONFIG, context.session_id, context.session_key, [change], puts, [], [znode])
+
+
+def encode_lines(lines: Sequence[ServerLine]) -> bytes:
+    """The record without its version."""
+    return "".join([f"server.{line.server_id}={line.text()}\n" for line in lines]).encode()
 
 
 def _without(request: ReconfigRequest, shown: Sequence[ServerLine]) -> list[ServerLine]:
@@ -139,7 +144,7 @@ def _joining_line(text: str) -> ServerLine:
 
 
 def _places(line: ServerLine) -> set[tuple[str, int]]:
-    return {(host, port) for host, quorum, election in line.addresses for port in (quorum, election)}
+    return {(host.lower(), port) for host, quorum, election in line.addresses for port in (quorum, election)}
 
 
 def _parts(text: str | None, separator: str) -> list[str]:

@@ -28,8 +28,8 @@ def lines_of(
     lines: dict[int, ServerLine] = {}
     strangers: list[EnsembleMember] = []
     for member in members:
-        line = line_of(member, known)
-        if line is None or line.server_id in lines:
+        line = line_of(member, [one for one in known if one.server_id not in lines])
+        if line is None:
             strangers.append(member)
         else:
             lines[line.server_id] = replace(line, is_observer=member.is_learner)
@@ -45,8 +45,13 @@ def lines_of(
 
 def line_of(member: EnsembleMember, lines: Sequence[ServerLine]) -> ServerLine | None:
     """The member's line, if it has one."""
-    places = {(host, port) for host, port, _ in _places(member)}
-    return next((line for line in lines if places & {(host, port) for host, port, _ in line.addresses}), None)
+    places = {(host.lower(), port) for host, port, _ in _places(member)}
+    return next((line for line in lines if places & quorum_places(line)), None)
+
+
+def quorum_places(line: ServerLine) -> set[tuple[str, int]]:
+    """Its hosts and quorum ports. The case of a host's name means nothing."""
+    return {(host.lower(), port) for host, port, _ in line.addresses}
 
 
 def member_of(line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:

@@ -14,7 +14,7 @@ from zkbridge.commit.committer import Committer
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.membership import ServerLine
 from zkbridge.plan.plan import NOBODY, server_context
-from zkbridge.plan.reconfig import plan_config, read_config
+from zkbridge.plan.reconfig import encode_lines, plan_config, read_config
 from zkbridge.server.clock import wall_ms
 from zkbridge.server.member_lines import line_of, lines_of
 from zkbridge.tree.overlay import Overlay
@@ -73,6 +73,8 @@ class MembershipRecord:
         if lines == shown.lines and is_made:
             self._wrong_looks = 0
             return
+        if not shown.lines and (config.data or b"").startswith(encode_lines(lines)):
+            return  # A member has a URL that no line can hold; to write it again would not help.
         self._wrong_looks += 1
         if self._wrong_looks >= LOOKS or not is_made:
             self._wrong_looks = 0

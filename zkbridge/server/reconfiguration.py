@@ -32,7 +32,7 @@ from zkbridge.quorum import peer_url
 from zkbridge.server.client_writes import PipelineOwner, Reconfigurer
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection import Connection
-from zkbridge.server.member_lines import line_of, member_of
+from zkbridge.server.member_lines import line_of, member_of, quorum_places
 from zkbridge.server.membership_record import MembershipRecord
 from zkbridge.server.pipeline import REFUSED, Pending
 from zkbridge.tree.paths import CONFIG_PATH
@@ -136,7 +136,7 @@ class Reconfiguration(Reconfigurer):
         deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
         while not self._record.is_true():
             if monotonic_ms() > deadline_ms:
-                raise ConfigRefused(RECONFIG_IN_PROGRESS, f"{CONFIG_PATH} does not show the last change yet; ask again")
+                raise ConfigRefused(RECONFIG_IN_PROGRESS, f"{CONFIG_PATH} is not as `etcdctl member list` has it yet")
             await asyncio.sleep(LOOK_S)
             self._record.look()
 
@@ -192,7 +192,7 @@ class Reconfiguration(Reconfigurer):
             if member is None:
                 await self._add(line, urls, others)
                 continue
-            if member_of(line, members) is None:
+            if member_of(line, members) is None or self._has_other_places(line):
                 await ensemble.update_member(member.member_id, urls)
             if member.is_learner and not line.is_observer:
                 await ensemble.promote_member(member.member_id)
@@ -227,9 +227,17 @@ class Reconfiguration(Reconfigurer):
         member = member_of(line, members)
         if member is not None:
             return member
-        shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
-        before = next((one for one in shown if one.server_id == line.server_id), None)
+        before = self._shown_line(line.server_id)
         return None if before is None else member_of(before, members)
+
+    def _has_other_places(self, line: ServerLine) -> bool:
+        """Whether the request gives the server other hosts or quorum ports than the record does."""
+        before = self._shown_line(line.server_id)
+        return before is not None and quorum_places(before) != quorum_places(line)
+
+    def _shown_line(self, server_id: int) -> ServerLine | None:
+        shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
+        return next((one for one in shown if one.server_id == server_id), None)
 
     async def _add(self, line: ServerLine, urls: list[str], leaving: list[EnsembleMember]) -> None:
         try:
