@@ -2,7 +2,7 @@
 
 The plan of a close names each ephemeral. If making and sending it takes an election timeout, the leader is replaced,
 and the next one fares no better. A lease's revocation is a small log entry that deletes the same keys in one revision.
-Its work comes after its commit, so no change of leader undoes it.
+Its work comes after its commit, so no change of leader undoes it. The parents' pzxid is written down right behind it.
 
 Invariants:
 1. Nothing is planned until the replica shows the revocation: the overlay does not know of it.
@@ -17,6 +17,7 @@ import structlog
 
 from zkbridge.backend.interface import Backend, as_fenced
 from zkbridge.commit.committer import Committer
+from zkbridge.plan.plan import PendingWrite
 from zkbridge.tree.overlay import Overlay
 from zkbridge.types import hex_of
 
@@ -30,14 +31,15 @@ PLANNED_PATHS_LENGTH_MAX: Final = 4 * 1024 * 1024
 
 @final
 class LargeSessions:
-    """Asked by the writer before it plans a close."""
+    """Asked by the writer before it plans a close. `settlement` hears when the replica shows a revocation."""
 
-    def __init__(self, backend: Backend, committer: Committer, overlay: Overlay) -> None:
+    def __init__(self, backend: Backend, committer: Committer, overlay: Overlay, settlement: PendingWrite) -> None:
         fenced = as_fenced(backend)
         self._backend: Final = backend
         self._ensemble: Final = None if fenced is None else fenced.ensemble()
         self._committer: Final = committer
         self._overlay: Final = overlay
+        self._settlement: Final = settlement
         self._revoked: Final[set[int]] = set()
 
     def revoke_if_large(self, session_id: int) -> bool:
@@ -53,6 +55,8 @@ class LargeSessions:
         self._revoked.add(session_id)
         self._backend.revoke_lease(session_id)
         self._committer.foreign_write_ordered()  # I1
+        if self._committer.in_flight_count:
+            self._committer.follow(self._settlement)
         return True
 
     def session_closed(self, session_id: int) -> None:

@@ -20,6 +20,7 @@ from typing import Final, final
 
 from zkbridge import opcodes
 from zkbridge.backend.interface import Backend
+from zkbridge.backend.shared import as_shared
 from zkbridge.commit.committer import Committer
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import STALL, PendingWrite, Plan, server_context
@@ -36,6 +37,10 @@ SETTLED_AT_ONCE: Final = 5
 """Parents in one write, each of which may cost three compares, where the least that an etcd takes is 16."""
 SETTLEMENTS_MAX: Final = 10
 """Such writes at a time."""
+BULK_PARENTS_MAX: Final = 5_000
+"""Parents in one write to a store of our own. The next write follows when it is applied."""
+BULK_LENGTH_MAX: Final = 1024 * 1024
+"""The characters of their paths, past which no other is added."""
 
 
 @final
@@ -63,7 +68,8 @@ class SessionCloser(WriterDuty):
         self._unwritten: Final[dict[int, None]] = {}
         self._unsettled: Final[dict[str, None]] = {}
         self._settlement: Final = _Settlement(self)
-        self.large: Final = LargeSessions(backend, committer, overlay)
+        self.large: Final = LargeSessions(backend, committer, overlay, self._settlement)
+        self._is_store_shared: Final = as_shared(backend) is not None
         self.expired_count = 0
 
     # The role
@@ -170,10 +176,10 @@ class SessionCloser(WriterDuty):
 
     def settle(self) -> None:
         """Writes down what `settle_later` was told, once no plan in flight concerns it."""
-        for _ in range(SETTLEMENTS_MAX):
+        for _ in range(SETTLEMENTS_MAX if self._is_store_shared else 1):
             if not self._unsettled or not self._committer.can_submit:
                 break
-            paths = list(islice(self._unsettled, SETTLED_AT_ONCE))
+            paths = list(islice(self._unsettled, SETTLED_AT_ONCE)) if self._is_store_shared else self._next_bulk()
             plan = plan_settle_parents(paths, self._overlay, server_context(self._keyspace, wall_ms()))
             if plan == STALL:
                 break
@@ -183,6 +189,23 @@ class SessionCloser(WriterDuty):
                 self._committer.submit(plan, self._settlement)
             else:
                 self._committer.forget_view()
+
+    def _next_bulk(self) -> list[str]:
+        """A parent that a plan in flight concerns is left for later, so that it does not hold up the others."""
+        paths: list[str] = []
+        length = 0
+        for path in self._unsettled:
+            if len(paths) == BULK_PARENTS_MAX or length > BULK_LENGTH_MAX:
+                break
+            if not self._overlay.is_pending(path):
+                paths.append(path)
+                length += len(path)
+        return paths
+
+    def settle_next(self) -> None:
+        """A write of parents was applied. On a store of our own the next one does not wait for a tick."""
+        if not self._is_store_shared:
+            self.settle()
 
     def settle_again(self, plan: Plan) -> None:
         """Whoever was in its way has written one of the parents, and the others wait still."""
@@ -234,7 +257,7 @@ class _Settlement(PendingWrite):
         self._closer: Final = closer
 
     def applied(self, plan: Plan) -> None:
-        pass
+        self._closer.settle_next()
 
     def refused(self, plan: Plan) -> None:
         self._closer.settle_again(plan)
