@@ -26,6 +26,7 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.replacement import Replacement
 from zkbridge.plan.plan import Plan
 from zkbridge.server.availability import Availability
+from zkbridge.server.connection import Connection
 from zkbridge.server.connections import OpenConnections
 from zkbridge.server.dispatcher import Dispatcher
 from zkbridge.server.session_closer import SessionCloser
@@ -194,7 +195,11 @@ class RevisionFeed(RevisionSink):
         self._replacement.add(pairs)
 
     def state_replaced(self, revision: int) -> None:
-        """Watches fire for the difference; what became nothing meanwhile is not told."""
+        """Watches fire for the difference; what became nothing meanwhile is not told.
+
+        So a member of an ensemble then closes the connections that still have watches, as ZooKeeper does when it has to
+        catch up. Their clients come back, set them again, and know that they may have missed events.
+        """
         if self._held is not None:
             self._held.append(partial(self.state_replaced, revision))
             return
@@ -204,6 +209,9 @@ class RevisionFeed(RevisionSink):
         _log.warning("tree_read_anew", keys_changed=len(events), revision=revision, zxid=hex(self._replica.zxid))
         self._apply_events(revision, events, True)
         if self._link is not None:
+            for watcher in self._watches.waiting_watchers():
+                if isinstance(watcher, Connection):
+                    watcher.close_refused()
             self._link.lose_all()
             # The writer may be another one by now, and puts its fence only once.
             self._fence_seen(replacement.fence_value)

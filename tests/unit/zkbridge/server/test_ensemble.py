@@ -14,7 +14,7 @@ from tests.unit.etcdcore.member.fakes import on_loop, submit, until
 from tests.unit.zkbridge.server.ensemble import TICK_MS, Bridges, Client, three_bridges
 from zkbridge import opcodes
 from zkbridge.errors import BAD_VERSION, NEW_CONFIG_NO_QUORUM, NO_NODE, NODE_EXISTS, NOT_READ_ONLY
-from zkbridge.jute.records import ACL, DeleteRequest, GetDataResponse, Id, ReconfigRequest, SetACLRequest
+from zkbridge.jute.records import ACL, DeleteRequest, ExistsRequest, GetDataResponse, Id, ReconfigRequest, SetACLRequest
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.four_letter import monitor_values
 from zkbridge.server import large_sessions, reconfiguration
@@ -284,6 +284,33 @@ async def test_a_large_session_ends_by_its_lease(
 
 
 @on_loop
+async def test_the_parents_of_a_large_session_are_written_down_without_waiting_for_ticks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Until then a server that starts loads their old pzxid, and setWatches fires no child watch there."""
+    monkeypatch.setattr(large_sessions, "PLANNED_EPHEMERALS_MAX", 2)
+    async with three_bridges(tmp_path, PATIENT) as three:
+        writer = three.bridges[three.leader()]
+        owner = Client(writer)
+        await owner.open()
+        for number in range(100):
+            owner.create(f"/{number}")
+            owner.create(f"/{number}/e", 1)
+        await owner.answers(200)
+        owner.send(opcodes.CLOSE_SESSION)
+        await owner.answers(1)
+        await until(lambda: not writer.committer.in_flight_count)
+        restarted = three.others()[0]
+        await until(lambda: three.bridges[restarted].replica.zxid == writer.replica.zxid)
+        await three.members.stop(restarted)
+        await three.members.start(restarted)
+        loaded = await three.start(restarted)
+        await until(lambda: loaded.replica.zxid == writer.replica.zxid)
+        for number in range(100):
+            assert loaded.replica.znodes[f"/{number}"].pzxid == writer.replica.znodes[f"/{number}"].pzxid
+
+
+@on_loop
 async def test_the_writer_hears_of_a_client_that_has_spoken_since_the_last_report(tmp_path: Path) -> None:
     """However often in a tick: the writer's ticks are others, and it would end the session a tick too early."""
     async with three_bridges(tmp_path) as three:
@@ -313,13 +340,14 @@ async def test_a_new_timeout_is_written_down_though_the_client_came_back_to_the_
 
 @on_loop
 async def test_a_snapshot_under_a_running_bridge_is_told_as_the_difference(tmp_path: Path) -> None:
-    """Watches fire for it, and clients go on; a write whose decision was skipped ends its connection."""
+    """Watches fire for it, and clients go on; a write whose decision was skipped ends its connection, and so does a
+    watch that may have missed something."""
     settings: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
     async with three_bridges(tmp_path, settings) as three:
         away = three.others()[0]
         writer = Client(three.bridges[three.leader()])
-        watcher, asking = Client(three.bridges[away]), Client(three.bridges[away])
-        for client in (writer, watcher, asking):
+        watcher, asking, waiting = (Client(three.bridges[away]) for _ in range(3))
+        for client in (writer, watcher, asking, waiting):
             await client.open()
         writer.create("/seen")
         writer.create("/gone")
@@ -328,7 +356,12 @@ async def test_a_snapshot_under_a_running_bridge_is_told_as_the_difference(tmp_p
         watcher.get_data("/seen", True)
         watcher.get_data("/gone", True)
         await watcher.answers(2)
+        waiting.send(opcodes.EXISTS, ExistsRequest("/brief", True).encode())
+        await waiting.answers(1)
         three.members.cut.add(away)
+        writer.create("/brief")
+        writer.send(opcodes.DELETE, DeleteRequest("/brief", -1).encode())
+        await writer.answers(2)
         asking.create("/asked")
         writer.set_data("/seen", b"anew")
         writer.send(opcodes.DELETE, DeleteRequest("/gone", -1).encode())
@@ -340,6 +373,7 @@ async def test_a_snapshot_under_a_running_bridge_is_told_as_the_difference(tmp_p
         await until(lambda: bool(three.members.witnesses[away].replaced))
         events = await watcher.answers(2)
         assert [event.xid for event in events] == [-1, -1]
+        assert (watcher.client.is_closing, waiting.client.is_closing) == (False, True)
         assert asking.transport.is_closed or [reply.code for reply in await asking.answers(1)] == [0]
         await until(lambda: three.bridges[away].replica.zxid == three.bridges[three.leader()].replica.zxid)
         three.bridges[away].replica.check_invariants()
@@ -553,6 +587,31 @@ async def test_a_request_brings_back_no_member_that_has_just_left_by_another_doo
         shown = read_config(GetDataResponse.decode(reply.body, 0).data).lines
         assert {line.addresses[0][0] for line in shown} == {asked, kept, "new"}
         assert len(admin.members()) == 3
+
+
+@on_loop
+async def test_a_second_address_in_a_line_reaches_the_members(tmp_path: Path) -> None:
+    async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
+        asked, changed = three.leader(), three.others()[0]
+        async with _reconfiguring(three, asked) as (client, numbers):
+            line = f"server.{numbers[changed]}={changed}:2380:3380|second:2380:3380;2181"
+            client.send(opcodes.RECONFIG, ReconfigRequest(line, None, None, -1).encode())
+            assert [reply.code for reply in await client.answers(1)] == [0]
+        urls = [tuple(one.peer_urls) for one in three.members.members[asked].admin.members()]
+        assert (f"http://{changed}:2380", "http://second:2380") in urls
+
+
+@on_loop
+async def test_a_record_that_cannot_be_read_is_not_written_again_and_again(tmp_path: Path) -> None:
+    async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
+        writer = three.bridges[three.leader()]
+        assert writer._quorum is not None
+        await three.members.members[three.leader()].admin.add_member(["http://a;b:7"], True, 1)
+        writer._quorum.record.look()
+        await until(lambda: not writer.committer.in_flight_count)
+        for _ in range(LOOKS):
+            writer._quorum.record.look()
+        assert not writer.committer.in_flight_count
 
 
 @on_loop
