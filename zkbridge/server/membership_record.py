@@ -73,7 +73,7 @@ class MembershipRecord:
         if lines == shown.lines and is_made:
             self._wrong_looks = 0
             return
-        if not shown.lines and (config.data or b"").startswith(encode_lines(lines)):
+        if not shown.lines and (config.data or b"").startswith(encode_lines(lines) + b"version="):
             return  # A member has a URL that no line can hold; to write it again would not help.
         self._wrong_looks += 1
         if self._wrong_looks >= LOOKS or not is_made:

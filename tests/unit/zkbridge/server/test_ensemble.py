@@ -9,6 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from etcdcore import DeleteRange, Put
+from etcdcore.apply.admin_commands import member_attributes
 from tests.unit.etcdcore.member.ensemble import PATIENT
 from tests.unit.etcdcore.member.fakes import on_loop, submit, until
 from tests.unit.zkbridge.server.ensemble import TICK_MS, Bridges, Client, three_bridges
@@ -606,12 +607,18 @@ async def test_a_record_that_cannot_be_read_is_not_written_again_and_again(tmp_p
     async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
         writer = three.bridges[three.leader()]
         assert writer._quorum is not None
-        await three.members.members[three.leader()].admin.add_member(["http://a;b:7"], True, 1)
+        admin = three.members.members[three.leader()].admin
+        odd = await admin.add_member(["http://z;b:7"], True, 1)
+        await admin.decide(member_attributes(odd.member_id, "z", ()))  # Its line is the last one.
         writer._quorum.record.look()
         await until(lambda: not writer.committer.in_flight_count)
         for _ in range(LOOKS):
             writer._quorum.record.look()
         assert not writer.committer.in_flight_count
+        await admin.remove_member(odd.member_id)
+        writer._quorum.record.look()
+        await until(lambda: not writer.committer.in_flight_count)
+        assert writer._quorum.record.is_true()
 
 
 @on_loop
