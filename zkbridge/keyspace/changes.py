@@ -205,7 +205,7 @@ class ForeignPut:
 class ForeignRevision:
     """The events of one foreign revision, sorted by what they are about, and the keys that no tree could have."""
 
-    __slots__ = ("_keyspace", "_replica", "counts", "deleted", "put", "sessions", "strange")
+    __slots__ = ("_is_open", "_keyspace", "_replica", "counts", "deleted", "put", "sessions", "strange")
 
     def __init__(self, replica: Replica, keyspace: Keyspace) -> None:
         self._replica: Final = replica
@@ -214,6 +214,8 @@ class ForeignRevision:
         self.put: Final[list[ForeignPut]] = []
         self.counts: Final[list[CreatedCountSet]] = []
         self.sessions: Final[list[Change]] = []
+        self._is_open: Final[dict[int, bool]] = {}
+        """The sessions that this revision opens or closes."""
         self.strange: Final[list[str]] = []
         """What was passed over, a sentence for each key."""
 
@@ -239,7 +241,10 @@ class ForeignRevision:
                 self.counts.append(CreatedCountSet(path, 0, OF_CZXID))
         elif kind == KIND_SESSION:
             session_id = _session_id_of(key[kind_offset + 1 :])
-            self.sessions.append(_session_change(session_id, event, self._replica))
+            change = _session_change(session_id, event, self._replica)
+            self.sessions.append(change)
+            if isinstance(change, (SessionOpened, SessionClosed)):
+                self._is_open.setdefault(session_id, isinstance(change, SessionOpened))
 
     def drop_impossible(self) -> None:
         """Takes out deletes that would leave children behind, and puts that no tree can have."""
@@ -292,12 +297,7 @@ class ForeignRevision:
         return ""
 
     def _has_session(self, session_id: int) -> bool:
-        for change in self.sessions:
-            if isinstance(change, SessionOpened) and change.session_id == session_id:
-                return True
-            if isinstance(change, SessionClosed) and change.session_id == session_id:
-                return False
-        return session_id in self._replica.sessions
+        return self._is_open.get(session_id, session_id in self._replica.sessions)
 
 
 def changes_from_events(

@@ -58,6 +58,11 @@ _OPEN_ENTRIES: Final = [AclEntry(ALL, "world", "anyone")]
 OPEN_ACL: Final[Acl] = tuple(_OPEN_ENTRIES)
 """world:anyone with every permission: one shared object, tested by identity on the hot path."""
 
+IP_MATCHES_MAX: Final = 10_000
+IP_MATCH_LENGTH_MAX: Final = 64
+_ip_matches: Final[dict[tuple[str, str], bool]] = {}
+"""Verdicts by address and expression, since parsing them is dear and a multi asks for each of its operations. So many
+are kept, and no expression longer than that: clients choose them."""
 INTERNED_ACLS_MAX: Final = 10_000
 """Distinct ACLs kept for sharing; past it they start anew, since clients choose them. Sharing only saves memory."""
 
@@ -243,6 +248,18 @@ def is_ip_expression(expression: str) -> bool:
 
 def is_ip_match(address: str, expression: str) -> bool:
     """Whether the address is in the expression's net; families never mix."""
+    key = (address, expression)
+    verdict = _ip_matches.get(key)
+    if verdict is None:
+        verdict = _is_in_net(address, expression)
+        if len(expression) <= IP_MATCH_LENGTH_MAX:
+            if len(_ip_matches) >= IP_MATCHES_MAX:
+                _ip_matches.clear()
+            _ip_matches[key] = verdict
+    return verdict
+
+
+def _is_in_net(address: str, expression: str) -> bool:
     net, slash, bits = expression.partition("/")
     raw_net = _address_bytes(net)
     raw = _address_bytes(address)
