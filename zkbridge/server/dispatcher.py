@@ -60,6 +60,8 @@ _log = structlog.get_logger()
 READS_UNTIMED_MAX: Final = 16
 BYTES_UNTIMED_MAX: Final = 32 * 1024
 """Reads that come together, up to so many and so much, take less than a millisecond."""
+LONG_READ_BYTES: Final = OUTPUT_STEP_BYTES // 16
+"""What a long read counts as beside its answer, so that a turn has sixteen of them at most."""
 
 _BODY: Final = 8
 _UNKNOWN_OPCODE_ZXID: Final = -1
@@ -166,6 +168,8 @@ class Dispatcher(PipelineOwner, WriterDuty):
             else:
                 output.append(self._reply_encoder.encode(frame, replica.zxid, answer))
                 step_bytes += len(answer)
+                if opcode >= opcodes.MULTI_READ and _is_long_read(opcode):
+                    step_bytes += LONG_READ_BYTES
                 if step_bytes > OUTPUT_STEP_BYTES:  # I4
                     client.end_turn()
                     step_bytes = 0
@@ -300,6 +304,8 @@ class Dispatcher(PipelineOwner, WriterDuty):
             if kind == READ:
                 pipeline.popleft()
                 step_bytes += self._answer_read(client, head)
+                if _is_long_read(head.opcode):
+                    step_bytes += LONG_READ_BYTES
                 if step_bytes > OUTPUT_STEP_BYTES:
                     client.end_turn()
                     step_bytes = 0

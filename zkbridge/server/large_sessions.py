@@ -25,7 +25,7 @@ _log = structlog.get_logger()
 
 PLANNED_EPHEMERALS_MAX: Final = 20_000
 """A fifth of what the plain build could not plan and send within the default election timeout."""
-PLANNED_PATHS_LENGTH_MAX: Final = 4 * 1024 * 1024
+PLANNED_PATHS_LENGTH_MAX: Final = 1024 * 1024
 """The characters of their paths together."""
 
 
@@ -42,16 +42,20 @@ class LargeSessions:
         self._settlement: Final = settlement
         self._revoked: Final[set[int]] = set()
 
+    def share_of(self, session_id: int) -> float:
+        """How much of what one turn may plan its close takes; above 1 it is large. 0 where there is no election."""
+        paths = self._overlay.replica.ephemerals.get(session_id)
+        if paths is None or self._ensemble is None or self._ensemble.is_alone:
+            return 0.0
+        return max(len(paths) / PLANNED_EPHEMERALS_MAX, paths.total_length() / PLANNED_PATHS_LENGTH_MAX)
+
     def revoke_if_large(self, session_id: int) -> bool:
         """True: its lease is being revoked, and the caller asks again when the committer takes plans."""
-        if self._ensemble is None or self._ensemble.is_alone or session_id in self._revoked:  # I2
+        if self.share_of(session_id) <= 1 or not self._overlay.is_session_open(session_id):
             return False
-        paths = self._overlay.replica.ephemerals.get(session_id)
-        if paths is None or not self._overlay.is_session_open(session_id):
+        if session_id in self._revoked:  # I2
             return False
-        if len(paths) <= PLANNED_EPHEMERALS_MAX and paths.total_length() <= PLANNED_PATHS_LENGTH_MAX:
-            return False
-        _log.info("session_ends_by_lease", session_id=hex_of(session_id), ephemerals=len(paths))
+        _log.info("session_ends_by_lease", session_id=hex_of(session_id))
         self._revoked.add(session_id)
         self._backend.revoke_lease(session_id)
         self._committer.foreign_write_ordered()  # I1

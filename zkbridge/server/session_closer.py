@@ -109,15 +109,19 @@ class SessionCloser(WriterDuty):
         return [lease_id for lease_id in lease_ids if self._table.get(lease_id) is not None]
 
     def expire(self, now_ms: int) -> None:
-        """Closes the sessions that were silent for too long."""
+        """Closes the sessions that were silent for too long. What is too much for one turn waits for the next look."""
         for session in self._table.expired(now_ms):
             if self._ends(session.session_id):
                 self.expired_count += 1
                 self._unwritten[session.session_id] = None
             else:
                 self._table.reopened(session.session_id, now_ms)
+        planned_share = 0.0
         for session_id in list(self._unwritten):
-            self.write_close(session_id)
+            share = min(self.large.share_of(session_id), 1.0)
+            if planned_share + share <= 1:
+                planned_share += share
+                self.write_close(session_id)
 
     def _ends(self, session_id: int) -> bool:
         """Whether that is for this bridge to do."""

@@ -15,7 +15,17 @@ from tests.unit.etcdcore.member.fakes import on_loop, submit, until
 from tests.unit.zkbridge.server.ensemble import TICK_MS, Bridges, Client, three_bridges
 from zkbridge import opcodes
 from zkbridge.errors import BAD_VERSION, NEW_CONFIG_NO_QUORUM, NO_NODE, NODE_EXISTS, NOT_READ_ONLY
-from zkbridge.jute.records import ACL, DeleteRequest, ExistsRequest, GetDataResponse, Id, ReconfigRequest, SetACLRequest
+from zkbridge.jute.records import (
+    ACL,
+    DeleteRequest,
+    ExistsRequest,
+    GetAllChildrenNumberRequest,
+    GetDataResponse,
+    Id,
+    ReconfigRequest,
+    RequestHeader,
+    SetACLRequest,
+)
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.four_letter import monitor_values
 from zkbridge.server import large_sessions, reconfiguration
@@ -282,6 +292,43 @@ async def test_a_large_session_ends_by_its_lease(
         for bridge in three.bridges.values():
             assert owner.session_id not in bridge.replica.sessions
             assert [path for path in bridge.replica.znodes if path.startswith("/p/")] == ["/p/0"]
+
+
+@on_loop
+async def test_sessions_that_are_large_together_end_one_look_after_the_other(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(large_sessions, "PLANNED_EPHEMERALS_MAX", 3)
+    async with three_bridges(tmp_path, PATIENT) as three:
+        writer = three.bridges[three.leader()]
+        for number in range(3):
+            owner = Client(writer)
+            await owner.open()
+            owner.create(f"/a{number}", 1)
+            owner.create(f"/b{number}", 1)
+            await owner.answers(2)
+        for session_id in writer.replica.sessions:
+            writer.keeper._table.closing(session_id)
+            writer.closer._unwritten[session_id] = None
+        for left in (2, 1, 0):
+            writer.closer.expire(0)
+            await until(lambda: not writer.committer.in_flight_count)
+            assert len(writer.replica.sessions) == left
+
+
+@on_loop
+async def test_long_reads_with_short_answers_let_others_have_their_turn(tmp_path: Path) -> None:
+    async with three_bridges(tmp_path, PATIENT) as three:
+        client = Client(three.bridges[three.leader()])
+        await client.open()
+        request = RequestHeader(1, opcodes.GET_ALL_CHILDREN_NUMBER).encode()
+        request += GetAllChildrenNumberRequest("/zookeeper").encode()
+        client.client.data_received((len(request).to_bytes(4, "big") + request) * 100)
+        assert len(client.take()) == 16
+        await asyncio.sleep(0)
+        first = client.take()
+        assert len(first) <= 16
+        await client.answers(84 - len(first))
 
 
 @on_loop
