@@ -183,12 +183,13 @@ class BridgedScenario(Scenario):
         )
         for server in self.servers:
             self._write_at(server)
-        wanted = {client.session.session_id for client in self.roaming if client.session is not None}
-        world.run_until(
-            lambda: all(set(server.bridge().replica.sessions) == wanted for server in self.servers),
-            SETTLE_LIMIT_S,
-            "sessions without clients expire, on all alike",
-        )
+
+        def only_live_sessions() -> bool:
+            # A client may still hear that its session has expired, and open another.
+            wanted = {client.session.session_id for client in self.roaming if client.session is not None}
+            return all(set(server.bridge().replica.sessions) == wanted for server in self.servers)
+
+        world.run_until(only_live_sessions, SETTLE_LIMIT_S, "sessions without clients expire, on all alike")
         world.run_until(
             lambda: len({server.bridge().replica.zxid for server in self.servers}) == 1,
             SETTLE_LIMIT_S,
