@@ -238,6 +238,7 @@ class TlsConfig:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscoveryConfig:
     """The etcd cluster through which a new cluster is put together; without endpoints there is none."""
+
     token: str = ""
     endpoints: tuple[str, ...] = ()
     dial_timeout_s: float = 2.0

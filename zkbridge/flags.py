@@ -79,9 +79,7 @@ FLAGS: Final = (
     Flag("skip-acl", "", "Check no ACL.", "no", ("skipACL",), is_switch=True),
     Flag("enforce-quota", "", "Refuse writes above a hard quota.", "no", ("enforceQuota",), is_switch=True),
     Flag("admin-addr", "HOST:PORT", "Serve ZooKeeper's admin commands over HTTP.", "nowhere", ("admin.serverPort",)),
-    Flag(
-        "metrics-addr", "HOST:PORT", "Serve Prometheus metrics there.", "nowhere", ("metricsProvider.httpPort",)
-    ),
+    Flag("metrics-addr", "HOST:PORT", "Serve Prometheus metrics there.", "nowhere", ("metricsProvider.httpPort",)),
     Flag("etcd-endpoints", "LIST", "Keep the tree in this etcd cluster: HOST:PORT,...", "a store in this process"),
     Flag("etcd-user", "NAME", "Who the bridge is to that cluster.", ""),
     Flag("etcd-password", "TEXT", "Its password; better given by the variable.", ""),

@@ -223,9 +223,7 @@ _ENSEMBLE_KEYS: Final = (
     *_without_effect(_RAFT, "syncEnabled multiAddress.reachabilityCheckEnabled portUnification", kind=Kind.BOOL),
     ZooKey("electionAlg", Outcome.NO_EFFECT, _ELECTION_PORT, Kind.CHOICE, choices=("3",)),
     *_without_effect(_ELECTION_PORT, "electionPortBindRetry"),
-    ZooKey(
-        "peerType", Outcome.NO_EFFECT, "the server.N line says it", Kind.WORD, choices=("participant", "observer")
-    ),
+    ZooKey("peerType", Outcome.NO_EFFECT, "the server.N line says it", Kind.WORD, choices=("participant", "observer")),
     _works("sslQuorum", "`true` in an ensemble needs the --peer- flags, which take PEM files.", Kind.BOOL, "false"),
     _works("quorum.auth.enableSasl", "`true` is refused in an ensemble: use certificates.", Kind.BOOL, "false"),
     *_without_effect(
@@ -324,9 +322,7 @@ _PROCESS_KEYS: Final = (
     *_without_effect("ACLs are checked when a request is decided", "enableEagerACLCheck"),
     *_without_effect("nobody is known by a proxy's header", "IPAuthenticationProvider.usexforwardedfor"),
     *_without_effect("without an audit log nothing is loaded for it", "audit.impl.class"),
-    *_without_effect(
-        _NO_KERBEROS, "kerberos.* security.auth_to_local requireKerberosConfig server.realm"
-    ),
+    *_without_effect(_NO_KERBEROS, "kerberos.* security.auth_to_local requireKerberosConfig server.realm"),
 )
 
 _REFUSED_KEYS: Final = (

@@ -77,9 +77,7 @@ class Gate:
         self._admin: Final = member.admin
         self._settings: Final = settings
 
-    def admit(
-        self, call: Call, fault: CoreError | None = None, is_for_learners: bool = False
-    ) -> Identity | CoreError:
+    def admit(self, call: Call, fault: CoreError | None = None, is_for_learners: bool = False) -> Identity | CoreError:
         """Who is calling, if the call is let in. `fault` is what is wrong with its request, whoever sends it."""
         error = self.check_call(call, is_for_learners)
         if error is not None:

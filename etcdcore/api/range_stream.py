@@ -104,9 +104,7 @@ class FiltersUnsupported(CoreError):
 
 
 def _order_fault(wanted: Range) -> CoreError | None:
-    if wanted.sort_order != SORT_NONE and not (
-        wanted.sort_target == SORT_BY_KEY and wanted.sort_order == SORT_ASCEND
-    ):
+    if wanted.sort_order != SORT_NONE and not (wanted.sort_target == SORT_BY_KEY and wanted.sort_order == SORT_ASCEND):
         return OrderUnsupported()
     bounds = (wanted.min_mod_revision, wanted.max_mod_revision, wanted.min_create_revision, wanted.max_create_revision)
     return FiltersUnsupported() if any(bounds) else None

@@ -163,18 +163,14 @@ def execute_put(store: Store, lessor: Lessor, put: Put, events: list[KeyEvent] |
     return PutResult(store.current_revision + 1, former if put.prev_kv else None)
 
 
-def put_pair(
-    store: Store, lessor: Lessor, key: bytes, value: bytes, lease: int, events: list[KeyEvent] | None
-) -> None:
+def put_pair(store: Store, lessor: Lessor, key: bytes, value: bytes, lease: int, events: list[KeyEvent] | None) -> None:
     """Sets a key and moves it to its lease."""
     former_lease = store.put(key, value, lease, events)
     if former_lease != lease:
         lessor.move(key, former_lease, lease)
 
 
-def execute_delete(
-    store: Store, lessor: Lessor, op: DeleteRange, events: list[KeyEvent] | None
-) -> DeleteRangeResult:
+def execute_delete(store: Store, lessor: Lessor, op: DeleteRange, events: list[KeyEvent] | None) -> DeleteRangeResult:
     store.counts.delete_count += 1
     keys = store.live_keys_between(op.key, op.range_end)
     former: list[KeyValue] = []

@@ -96,9 +96,7 @@ class H2Channel(Channel):
         for link in self._links:
             link.abort("the client is closed")
 
-    async def open(
-        self, path: str, metadata: Mapping[str, str], timeout_s: float | None, is_unary: bool
-    ) -> ClientCall:
+    async def open(self, path: str, metadata: Mapping[str, str], timeout_s: float | None, is_unary: bool) -> ClientCall:
         """A call on the connection to the current server, which is made if there is none. Raises EtcdError (I2)."""
         endpoint = self._endpoints[self._current]
         if self._certificates.have_changed():

@@ -309,8 +309,7 @@ class Output:
             self._is_held = True
 
     def _ended(self, stream: Stream) -> None:
-        """Our END_STREAM is out. A client that still sends is told to stop (RFC 9113 §8.1); a server has yet to answer.
-        """
+        """Records that END_STREAM was sent. A server then asks a client that still sends to stop (RFC 9113 §8.1)."""
         self._credit.earn()
         stream.has_sent_end = True
         if stream.is_request_ended:

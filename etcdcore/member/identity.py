@@ -66,9 +66,7 @@ def new_identity(config: MemberConfig) -> Identity:
     if not config.founders:
         founder = _founder(config.name, config.peer_urls, config)
         return Identity(founder.member_id, derive_cluster_id([founder.member_id]), (founder,))
-    founders = [
-        _founder(founder.name, founder.peer_urls, config, founder.is_learner) for founder in config.founders
-    ]
+    founders = [_founder(founder.name, founder.peer_urls, config, founder.is_learner) for founder in config.founders]
     member_ids = {founder.member_id: founder.name for founder in founders}
     if len(member_ids) < len(founders):
         raise ConfigError("two members of the initial cluster have the same peer URLs; each needs its own")

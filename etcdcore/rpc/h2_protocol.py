@@ -368,4 +368,3 @@ class H2Protocol(CallHost):
         self._exchange_count -= 1
         self._kept_bytes -= kept_bytes
         self.flush_soon()
-

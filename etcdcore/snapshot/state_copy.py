@@ -134,9 +134,7 @@ class StateCopy:
         length = min(bytes_max, self._size - offset)
         loop = asyncio.get_running_loop()
         try:
-            return await self._wait(
-                loop.run_in_executor(None, self._ops.read_at, self._descriptor, length, offset)
-            )
+            return await self._wait(loop.run_in_executor(None, self._ops.read_at, self._descriptor, length, offset))
         except OSError as error:
             self._failure = str(error)
             raise SnapshotBroken(f"the copy of the state cannot be read: {error}") from error

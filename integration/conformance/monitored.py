@@ -70,9 +70,7 @@ class Monitored:
         return ask(self.metrics_port, path, method)
 
 
-def ask(
-    port: int, path: str, method: str = "GET", headers: dict[str, str] | None = None, body: str = ""
-) -> Answer:
+def ask(port: int, path: str, method: str = "GET", headers: dict[str, str] | None = None, body: str = "") -> Answer:
     """One request on a connection of its own."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     try:

@@ -17,7 +17,8 @@ from zkbridge.config import ALL_WORDS, ConfigError, load_config
 
 UNIMPLEMENTED, NO_AUTH = -6, -102
 BASE = (
-    "dataDir={data}\ntickTime=500\ninitLimit=5\nsyncLimit=2\nadmin.enableServer=false\n4lw.commands.whitelist=conf,ruok\n"
+    "dataDir={data}\ntickTime=500\ninitLimit=5\nsyncLimit=2\n"
+    "admin.enableServer=false\n4lw.commands.whitelist=conf,ruok\n"
 )
 LINE = "server.1=localhost:{quorum}:{election};{port}\n"
 BARE_LINE = "server.1=localhost:{quorum}:{election}\n"

@@ -36,9 +36,7 @@ def _gone(client: RawClient) -> list[str]:
 
 
 @pytest.mark.parametrize("end", ["close", "expiry"])
-def test_the_end_of_a_session_deletes_in_the_order_of_a_hash_set(
-    connect: Connect, client: RawClient, end: str
-) -> None:
+def test_the_end_of_a_session_deletes_in_the_order_of_a_hash_set(connect: Connect, client: RawClient, end: str) -> None:
     owner = connect(timeout_ms=4_000)
     client.create("/co")
     for name in NAMES:

@@ -21,7 +21,7 @@ _TYPES = (
 _ASCII = ("2.5.4.6", "2.5.4.5", "0.9.2342.19200300.100.1.25", "1.2.840.113549.1.9.1")
 """Country, serial number, domain component and address have no other letters."""
 _LETTERS = 'ab ,=+<>#;"\\\r\n\t\0é中😀*/'
-_PIECES = ("CN", "o", "1.2.3", "OID.1.2", "foo", *"==,+;\" aé", "a#", "#0c0161", "\\,", "\\41")
+_PIECES = ("CN", "o", "1.2.3", "OID.1.2", "foo", *'==,+;" aé', "a#", "#0c0161", "\\,", "\\41")
 """Without a lone backslash, which Java reads in ways of its own before a separator, and bytes that are DER."""
 
 

@@ -17,9 +17,7 @@ CLIENTV3 = Path(__file__).parent / "clientv3"
 KUBERNETES = Path(__file__).parent / "kubernetes"
 APISERVER = "k8s.io/apiserver"
 APISERVER_SUITES = ("etcd3", "cacher")
-REPLACED = {
-    APISERVER: {"pkg/storage/etcd3/testserver/test_server.go": KUBERNETES / "testserver" / "server.go.overlay"}
-}
+REPLACED = {APISERVER: {"pkg/storage/etcd3/testserver/test_server.go": KUBERNETES / "testserver" / "server.go.overlay"}}
 _ENDING = re.compile(r"^--- (PASS|FAIL|SKIP): (\S+)", re.MULTILINE)
 
 

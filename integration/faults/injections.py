@@ -40,9 +40,7 @@ def _in_flight(loads: Loads, member: Member) -> int:
 class Injections:
     """Does one after the other, and counts by kind."""
 
-    def __init__(
-        self, cluster: Cluster, rng: Random, only: str | None = None, other_build: Sequence[str] = ()
-    ) -> None:
+    def __init__(self, cluster: Cluster, rng: Random, only: str | None = None, other_build: Sequence[str] = ()) -> None:
         """`other_build`: the first words for another build of ours, to which members go over, and back."""
         self._cluster: Final = cluster
         self._network: Final = cluster.network

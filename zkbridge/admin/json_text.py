@@ -1,5 +1,7 @@
 """JSON as Jackson's pretty printer writes it, in pieces, from values that may come one by one.
 
+For example:
+
     {
       "connections" : [ {
         "session_id" : 7

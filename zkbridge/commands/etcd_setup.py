@@ -37,9 +37,7 @@ def COMMAND(
 
     admin = (etcd_user, etcd_password)
     try:
-        done = asyncio.run(
-            set_up_user(endpoints, admin, settings.certificates, prefix, bridge_user, bridge_password)
-        )
+        done = asyncio.run(set_up_user(endpoints, admin, settings.certificates, prefix, bridge_user, bridge_password))
     except (BackendError, OSError) as error:
         raise click.ClickException(str(error)) from error
     for line in done:

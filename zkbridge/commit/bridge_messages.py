@@ -106,9 +106,7 @@ class SessionMessage(NumberedMessage):
 
     __slots__ = ("password", "timeout_ms")
 
-    def __init__(
-        self, nonce: int, number: int, session_id: int, timeout_ms: int, password: bytes
-    ) -> None:
+    def __init__(self, nonce: int, number: int, session_id: int, timeout_ms: int, password: bytes) -> None:
         super().__init__(nonce, number, session_id)
         self.timeout_ms: Final = timeout_ms
         self.password: Final = password
@@ -187,9 +185,7 @@ def encode_write(
     if ids is None:
         ids = _encode_ids(added)
     length = _WRITE_BYTES - _LENGTH_BYTES + len(ids) + len(frame)
-    head = _WRITE.pack(
-        length, _WRITE_REQUEST, nonce, number, session_id, opcode, credentials.is_super, len(added)
-    )
+    head = _WRITE.pack(length, _WRITE_REQUEST, nonce, number, session_id, opcode, credentials.is_super, len(added))
     return head + ids + frame
 
 

@@ -272,7 +272,7 @@ class ForeignRevision:
                 self.counts.remove(change)
 
     def _why_impossible(self, put: ForeignPut, owners: dict[str, int], going: set[str]) -> str:
-        """"" for a put that a tree can have. `owners`: those of the znodes put so far."""
+        """ "" for a put that a tree can have. `owners`: those of the znodes put so far."""
         path = put.path
         znodes = self._replica.znodes
         present = path in znodes and path not in going

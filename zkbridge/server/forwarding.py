@@ -102,9 +102,7 @@ class _ForwardedWrite(ForwardedRequest):
 
     def encode(self, nonce: int, number: int) -> bytes:
         pending = self._pending
-        return encode_write(
-            nonce, number, self._client.session_id, pending.opcode, pending.credentials, pending.frame
-        )
+        return encode_write(nonce, number, self._client.session_id, pending.opcode, pending.credentials, pending.frame)
 
     def decided(self, outcome: Plan | Answer) -> None:
         client = self._client
@@ -282,9 +280,7 @@ class _ForwardedAttaching(ForwardedRequest):
 
     def encode(self, nonce: int, number: int) -> bytes:
         request = self._returning.request
-        return encode_message(
-            AttachSession(nonce, number, request.session_id, self._timeout_ms, request.passwd or b"")
-        )
+        return encode_message(AttachSession(nonce, number, request.session_id, self._timeout_ms, request.passwd or b""))
 
     def decided(self, outcome: Plan | Answer) -> None:
         self._returning.attach_here()

@@ -49,9 +49,7 @@ class PlanningDesk(WriteDesk):
 
     __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
 
-    def __init__(
-        self, writes: WriteRequests, committer: Committer, table: SessionTable, closer: SessionCloser
-    ) -> None:
+    def __init__(self, writes: WriteRequests, committer: Committer, table: SessionTable, closer: SessionCloser) -> None:
         self._writes: Final = writes
         self._committer: Final = committer
         self._table: Final = table

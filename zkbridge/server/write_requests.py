@@ -96,9 +96,7 @@ class WriteRequests:
         self._received_ms = -1
         self._now_ms = 0
 
-    def plan(
-        self, opcode: int, frame: bytes, context: PlanContext, received_ms: int
-    ) -> Plan | FailedMulti | int:
+    def plan(self, opcode: int, frame: bytes, context: PlanContext, received_ms: int) -> Plan | FailedMulti | int:
         """The plan, or an error code, or STALL. What came in one millisecond shares a look at the wall clock."""
         if received_ms != self._received_ms:
             self._received_ms = received_ms

@@ -40,4 +40,3 @@ class SessionOwners:
     def ends(self, bridge: str) -> bool:
         """Whether this bridge ends a session whose record names that one."""
         return bridge == self.own or (bridge not in self._live and self.own == min(self._live, default=self.own))
-

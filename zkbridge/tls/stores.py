@@ -65,9 +65,7 @@ def read_key_store(store: StoreFile, now: datetime.datetime) -> KeyEntry:
         raise _refusal(store, "has a key of another certificate than its first; put the two that belong together there")
     _check_time(store, own, now)
     return KeyEntry(
-        key.private_bytes(
-            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-        ),
+        key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
         b"".join(certificate.public_bytes(serialization.Encoding.PEM) for certificate in chain),
     )
 

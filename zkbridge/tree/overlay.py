@@ -33,6 +33,7 @@ IN_FLIGHT: Final = -1
 REBORN_HERE: Final = -2
 """As a czxid override: deleted and created by the very multi that is being planned."""
 
+
 @final
 @mypyc_attr(acyclic=True)
 class PendingZnode:

@@ -31,10 +31,28 @@ _KEYWORDS: Final = {
 _ESCAPED: Final = ',=+<>#;"\\'
 _BLANKS: Final = " \r"
 
-_KNOWN_KEYWORDS: Final = frozenset((
-    *("CN", "C", "L", "S", "ST", "O", "OU", "T", "IP", "STREET", "DC", "DNQUALIFIER", "DNQ", "SURNAME", "GIVENNAME"),
-    *("INITIALS", "GENERATION", "EMAIL", "EMAILADDRESS", "UID", "SERIALNUMBER"),
-))
+_KNOWN_KEYWORDS: Final = frozenset(
+    (
+        *(
+            "CN",
+            "C",
+            "L",
+            "S",
+            "ST",
+            "O",
+            "OU",
+            "T",
+            "IP",
+            "STREET",
+            "DC",
+            "DNQUALIFIER",
+            "DNQ",
+            "SURNAME",
+            "GIVENNAME",
+        ),
+        *("INITIALS", "GENERATION", "EMAIL", "EMAILADDRESS", "UID", "SERIALNUMBER"),
+    )
+)
 """What Java's parser takes, which is more than what it prints."""
 _OID_TEXT: Final = re.compile(r"(?:[01]\.[1-3]?[0-9]|2\.(?:0|[1-9][0-9]*))(?:\.(?:0|[1-9][0-9]*))*")
 _QUOTED: Final = re.compile(r'"(?:[^"\\]|\\[0-9A-Fa-f]{2}|\\[,=+<>#;"\\\n])*"[ \n]*')

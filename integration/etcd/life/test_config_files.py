@@ -86,7 +86,7 @@ OLD_KEYS = BASE + "enable-v2: true\nproxy: 'off'\ndebug: true\nno-such-key: {a: 
 TABS = BASE + "max-wals:\t6\t# c\nlog-outputs: [\tstderr ]\nmetrics: extended\t\n"
 NUMBERS = BASE + (
     "max-wals: 5.0\nmax-snapshots: 1e1\nsnapshot-count: 0x2710\nmax-txn-ops: 0200\nmax-request-bytes: 1_500_000\n"
-    "grpc-keepalive-timeout: 2e10\ngrpc-keepalive-interval: 20.0e+9\nbackend-batch-limit: !!int \"5\"\n"
+    'grpc-keepalive-timeout: 2e10\ngrpc-keepalive-interval: 20.0e+9\nbackend-batch-limit: !!int "5"\n'
     "bcrypt-cost: 99\nauth-token-ttl: 0\ncompaction-batch-limit: -1\nmax-concurrent-streams: 0\n"
 )
 OTHER_TYPES = BASE + (

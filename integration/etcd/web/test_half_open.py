@@ -47,9 +47,7 @@ def test_requests_that_came_together_are_all_answered(ours: OurEtcd) -> None:
 
 def test_a_stream_for_a_client_that_is_gone_or_says_no_more_ends(ours: OurEtcd) -> None:
     body = b'{"create_request": {"key": "YQ=="}}'
-    answer = said_at_once(
-        ours, b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(body) + body
-    )
+    answer = said_at_once(ours, b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
     assert b'"created":true' in answer
 
 
@@ -65,9 +63,7 @@ def send_head(connection: RawConnection, method: str, path: str, is_end: bool = 
 
 
 @pytest.mark.parametrize(("method", "path"), [("POST", "/v3/nope"), ("HEAD", "/version")])
-def test_an_answer_that_comes_before_the_request_has_ended_resets_nobody(
-    ours: OurEtcd, method: str, path: str
-) -> None:
+def test_an_answer_that_comes_before_the_request_has_ended_resets_nobody(ours: OurEtcd, method: str, path: str) -> None:
     with RawConnection(ours.client_port) as connection:
         send_head(connection, method, path)
         head = connection.wait_for(HEADERS, 1)

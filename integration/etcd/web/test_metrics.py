@@ -63,7 +63,7 @@ def work(server: EtcdServer) -> None:
     etcdctl("put", "a", "b")
     etcdctl("get", "a")
     etcdctl("lease", "grant", "100")
-    etcdctl("txn", stdin='\nput x 1\nput y 2\n\n\n')
+    etcdctl("txn", stdin="\nput x 1\nput y 2\n\n\n")
     etcdctl("del", "a")
     etcdctl("compaction", "3", "--physical")
     etcdctl("defrag")

@@ -51,9 +51,7 @@ def test_messages_come_out_as_they_went_in(messages: list[BridgeMessage]) -> Non
 
 
 @given(st.binary(max_size=100), st.lists(_messages, max_size=2), st.integers(0, 200))
-def test_other_bytes_are_messages_or_one_typed_error(
-    garbage: bytes, messages: list[BridgeMessage], kept: int
-) -> None:
+def test_other_bytes_are_messages_or_one_typed_error(garbage: bytes, messages: list[BridgeMessage], kept: int) -> None:
     for data in (garbage, b"".join(map(encode_message, messages))[:kept] + garbage):
         try:
             decode_messages(data)

@@ -51,9 +51,9 @@ _puts = st.one_of(
         st.builds(encode_session, st.sampled_from((b"p" * 16, b"q" * 3)), st.integers(0, 2**31 - 1), st.just("b2")),
     ),
 )
-_deletes = st.one_of(
-    _paths.map(KEYSPACE.znode_key), _paths.map(KEYSPACE.children_key), _session_keys
-).map(lambda key: (key, None))
+_deletes = st.one_of(_paths.map(KEYSPACE.znode_key), _paths.map(KEYSPACE.children_key), _session_keys).map(
+    lambda key: (key, None)
+)
 _transactions = st.lists(st.one_of(_puts, _puts, _deletes), min_size=1, max_size=4, unique_by=lambda item: item[0])
 
 

@@ -43,17 +43,13 @@ def _quota_creates() -> list[tuple[int, tuple[str, object], int]]:
             paths.setdefault(at, None)
         paths[f"{at}/zookeeper_limits"] = b"count=1,bytes=1"
         paths[f"{at}/zookeeper_stats"] = b"count=0,bytes=0"
-    return [
-        (0x100000000000001, ("create", (1, CreateRequest(path, data, OPEN, 0))), 1) for path, data in paths.items()
-    ]
+    return [(0x100000000000001, ("create", (1, CreateRequest(path, data, OPEN, 0))), 1) for path, data in paths.items()]
 
 
 def _counted(writer: Writer, quota: str) -> bytes:
     """The figures of a path and all below it, by looking at each."""
     inside = [
-        (path, znode)
-        for path, znode in writer.replica.znodes.items()
-        if path == quota or path.startswith(f"{quota}/")
+        (path, znode) for path, znode in writer.replica.znodes.items() if path == quota or path.startswith(f"{quota}/")
     ]
     return b"count=%d,bytes=%d" % (len(inside), sum(len(znode.data or b"") for _, znode in inside))
 

@@ -139,9 +139,7 @@ class World:
         return peer
 
 
-def run_world(
-    script: Callable[[World], Awaitable[None]], tmp_path: Path, outstanding_limit: int = 1000
-) -> None:
+def run_world(script: Callable[[World], Awaitable[None]], tmp_path: Path, outstanding_limit: int = 1000) -> None:
     """Starts a bridge, runs the script, checks the replica's and the watches' invariants."""
 
     async def main() -> None:

@@ -293,9 +293,7 @@ class Scenario:
 
     def _heal_later(self, line: str) -> None:
         links = self.links
-        self.world.lasting_fault(
-            line, self.world.rng.uniform(0.1, 2.5), links.heal, lambda: links.disturbed_count
-        )
+        self.world.lasting_fault(line, self.world.rng.uniform(0.1, 2.5), links.heal, lambda: links.disturbed_count)
 
     def _isolate(self) -> None:
         ids = sorted(self.links.processes)

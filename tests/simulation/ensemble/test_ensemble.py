@@ -34,9 +34,7 @@ def _quiet() -> Iterator[None]:
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_no_seed_breaks_a_promise(chunk: int) -> None:
     """Three or five members; a failing seed tells its story."""
-    summaries = [
-        Scenario(seed).run() for seed in range(1 + chunk * SEEDS // CHUNKS, 1 + (chunk + 1) * SEEDS // CHUNKS)
-    ]
+    summaries = [Scenario(seed).run() for seed in range(1 + chunk * SEEDS // CHUNKS, 1 + (chunk + 1) * SEEDS // CHUNKS)]
     assert sum(len(summary.faults) for summary in summaries) > 2 * len(summaries), "faults take effect"
     assert sum(summary.writes for summary in summaries) > 100 * len(summaries), "clients get on"
     assert sum(summary.snapshots for summary in summaries) > 0, "members fall far behind"

@@ -249,9 +249,7 @@ class Cluster:
     def _is_settled(self, leader: RawNode) -> bool:
         config = leader._machine.tracker.config
         members = [self.members[member_id] for member_id in config.members()]
-        if config.is_joint() or any(
-            member.running().state.applied_index != leader.commit_index for member in members
-        ):
+        if config.is_joint() or any(member.running().state.applied_index != leader.commit_index for member in members):
             return False
         values = self.members[leader.member_id].values()
         assert all(member.values() == values for member in members), "one log, and another state"

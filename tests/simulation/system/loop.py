@@ -194,8 +194,6 @@ def _succeed(future: asyncio.Future[Any], result: object) -> None:
         future.set_result(result)
 
 
-
-
 def _close(coro: object) -> None:
     """The innermost first: one whose end awaits something would be left behind by those around it."""
     if not isinstance(coro, CoroutineType):

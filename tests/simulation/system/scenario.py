@@ -1,6 +1,6 @@
 """Load and faults from one seed, and the judgement at the end.
 
-    setup -> load with faults -> everything heals -> dead sessions expire -> judge -> stop and start -> judge again
+setup -> load with faults -> everything heals -> dead sessions expire -> judge -> stop and start -> judge again
 """
 
 from __future__ import annotations

@@ -460,9 +460,7 @@ def test_the_files_myid_and_the_dynamic_file_are_read(tmp_path: Path) -> None:
     dynamic = tmp_path / "zoo.cfg.dynamic.1a"
     dynamic.write_text(f"{ONE}\n")
     path = tmp_path / "zoo.cfg"
-    path.write_text(
-        f"dataDir={data}\nstandaloneEnabled=false\ninitLimit=5\nsyncLimit=2\ndynamicConfigFile={dynamic}\n"
-    )
+    path.write_text(f"dataDir={data}\nstandaloneEnabled=false\ninitLimit=5\nsyncLimit=2\ndynamicConfigFile={dynamic}\n")
     peer = load_config({"config": str(path)}).quorum_peer
     assert peer is not None and peer.membership.config_text().endswith("\nversion=1a")
     # A data directory elsewhere has no myid: the one of the file's dataDir says who this is.

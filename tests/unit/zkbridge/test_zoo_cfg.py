@@ -54,9 +54,7 @@ def test_each_key_of_the_table_becomes_what_the_table_says(key: ZooKey) -> None:
     assert find_key(name) is key
     assert cfg.warnings == ()
     assert bool(cfg.notes) == (key.outcome is Outcome.NO_EFFECT)
-    assert (len(cfg.refusals), cfg.settings) == (
-        (1, {}) if key.outcome is Outcome.REFUSED else (0, {name: value})
-    )
+    assert (len(cfg.refusals), cfg.settings) == ((1, {}) if key.outcome is Outcome.REFUSED else (0, {name: value}))
     assert not key.text.endswith(".") or key.outcome is Outcome.WORKS
 
 

@@ -108,9 +108,7 @@ def test_a_transaction_keeps_its_note_and_a_note_without_one_is_refused() -> Non
     assert isinstance(decoded, Txn) and decoded.note == b"note"
     noted = Txn((), (), (), b"note").encode()
     with pytest.raises(CommandFormatError, match="without a transaction"):
-        decode_batch(
-            encode_batch_head(1) + noted[: -len(Txn((), (), ()).encode())] + Put(b"", b"").encode()
-        )
+        decode_batch(encode_batch_head(1) + noted[: -len(Txn((), (), ()).encode())] + Put(b"", b"").encode())
 
 
 def test_a_nested_transaction_is_encoded_once() -> None:

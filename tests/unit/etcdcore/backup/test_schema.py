@@ -1,4 +1,3 @@
-
 from etcdcore.backup.schema import encode_conf_state, encode_number, meta_records
 from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId

@@ -78,7 +78,11 @@ class Ensemble:
 
     async def start(self, name: str, file_ops: FileOps | None = None, data_dir: Path | None = None) -> Member:
         config = quick_config(
-            data_dir or self._path / name, name=name, founders=self._founders, tick_ms=20, **self._settings  # type: ignore[arg-type]
+            data_dir or self._path / name,
+            name=name,
+            founders=self._founders,
+            tick_ms=20,
+            **self._settings,  # type: ignore[arg-type]
         )
         member = Member.open(config, file_ops, connect=lambda _: Peers(self, name))
         self.members[name] = member
@@ -121,9 +125,7 @@ class Ensemble:
         sender, target = self._name_of(message.sender), self._name_of(message.target)
         if not sender or not target or {sender, target} & self.cut:
             if message.snapshot is not None and sender:
-                asyncio.get_running_loop().call_soon(
-                    self.members[sender].inbox.snapshot_sent, message.target, False
-                )
+                asyncio.get_running_loop().call_soon(self.members[sender].inbox.snapshot_sent, message.target, False)
             return
         if message.kind in self.lost:
             self.lost.remove(message.kind)

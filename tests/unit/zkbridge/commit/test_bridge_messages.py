@@ -23,7 +23,5 @@ def test_each_request_has_the_ids_of_its_own_client() -> None:
     data = [encode_write(5, number, 7, opcodes.DELETE, client, b"1") for number, client in enumerate(clients)]
     decoded = decode_messages(b"".join(data))
     assert [
-        (one.credentials.added, one.credentials.is_super, one.frame)
-        for one in decoded
-        if isinstance(one, WriteRequest)
+        (one.credentials.added, one.credentials.is_super, one.frame) for one in decoded if isinstance(one, WriteRequest)
     ] == [(client.added, client.is_super, b"1") for client in clients]

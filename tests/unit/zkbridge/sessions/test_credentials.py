@@ -170,9 +170,7 @@ def test_only_who_has_an_identity_of_an_enforced_scheme_is_let_in() -> None:
         (None, b"b", False),
     ],
 )
-def test_another_ensembles_name_is_told_apart(
-    names: frozenset[str] | None, auth: bytes | None, expected: bool
-) -> None:
+def test_another_ensembles_name_is_told_apart(names: frozenset[str] | None, auth: bytes | None, expected: bool) -> None:
     """Source: ZooKeeper EnsembleAuthenticationProvider."""
     rules = AuthRules(ensemble_names=names)
     assert is_of_other_ensemble("ensemble", auth, rules) == expected
