@@ -10,7 +10,6 @@ others are asked whether they know this member already. Source: etcd server/etcd
 
 import asyncio
 import json
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -19,7 +18,7 @@ from typing import Final
 import structlog
 
 from etcdcore.apply.members import derive_member_id
-from etcdcore.config import ConfigError, MemberConfig, ServerConfig, parse_url
+from etcdcore.config import ConfigError, MemberConfig, ServerConfig, check_founders, parse_initial_cluster
 from etcdcore.founding import Founder, JoinedCluster, KnownMember
 from etcdcore.listening import peer_tls_of
 from etcdcore.storage.errors import StorageError
@@ -39,16 +38,6 @@ def has_log(config: ServerConfig) -> bool:
         return Wal.exists(config.data_path / LOG_PATH)
     except (OSError, StorageError):
         return True  # opening the directory tells what is wrong with it
-
-
-def parse_initial_cluster(text: str) -> tuple[Founder, ...]:
-    """`name=url,name=url,...`; a name that stands there twice has both URLs. Raises ConfigError."""
-    urls: dict[str, list[str]] = {}
-    for part in filter(None, text.split(",")):
-        name, _, url = part.strip().partition("=")
-        parse_url(url)
-        urls.setdefault(name, []).append(url)
-    return tuple(Founder(name, tuple(named)) for name, named in urls.items())
 
 
 def member_settings(of_flags: MemberConfig, settings: MemberConfig) -> MemberConfig:
@@ -89,28 +78,6 @@ async def begin(config: ServerConfig) -> MemberConfig:
                     "--initial-cluster-state=existing"
                 )
     return replace(config.member(), founders=founders if others else ())
-
-
-def check_founders(config: ServerConfig, founders: Sequence[Founder]) -> Founder:
-    """This member, as the initial cluster has it. Raises ConfigError."""
-    advertised = config.initial_advertise_peer_urls
-    if not founders:
-        return Founder(config.name, advertised)
-    own = next((founder for founder in founders if founder.name == config.name), None)
-    if own is None:
-        raise ConfigError(
-            f"couldn't find local name {config.name!r} in --initial-cluster {config.initial_cluster!r}; "
-            f"it must have {config.name}={','.join(advertised)}"
-        )
-    counts = Counter(url for founder in founders for url in founder.peer_urls)
-    if repeated := [url for url, count in counts.items() if count > 1]:
-        raise ConfigError(f"--initial-cluster has duplicate url {','.join(repeated)}; each member has its own")
-    if config.initial_cluster_state == "new" and sorted(own.peer_urls) != sorted(advertised):
-        raise ConfigError(
-            f"--initial-cluster has {','.join(own.peer_urls)} for {config.name}, but --initial-advertise-peer-urls "
-            f"is {','.join(advertised)}; both must be the same"
-        )
-    return own
 
 
 def _join(

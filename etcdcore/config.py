@@ -1,6 +1,8 @@
 """What a member and a server around it are told at their start: frozen and valid once built."""
 
 import re
+from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 from pathlib import Path
@@ -8,6 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from etcdcore.cipher_suites import CIPHER_SUITES
+from etcdcore.deprecation import warn_deprecated
 from etcdcore.founding import Founder, JoinedCluster
 
 ETCD_VERSION: Final = "3.6.16"
@@ -409,6 +412,11 @@ class ServerConfig:
             return int(text) * 3_600_000, 0
         return int(parse_duration(text) * 1000), 0
 
+    def check_new_cluster(self) -> None:
+        """Deprecated. Raises ConfigError if `initial_cluster` contradicts this member's name or peer URLs."""
+        warn_deprecated("ServerConfig.check_new_cluster is deprecated; a server makes this check at its first start")
+        check_founders(self, parse_initial_cluster(self.initial_cluster))
+
     def member(self) -> MemberConfig:
         """The part that the member is told."""
         retention_ms, revisions = self.compaction()
@@ -438,6 +446,38 @@ class ServerConfig:
             auth_token_ttl_s=self.auth_token_ttl,
             bcrypt_cost=self.bcrypt_cost,
         )
+
+
+def parse_initial_cluster(text: str) -> tuple[Founder, ...]:
+    """`name=url,name=url,...`; a name that stands there twice has both URLs. Raises ConfigError."""
+    urls: dict[str, list[str]] = {}
+    for part in filter(None, text.split(",")):
+        name, _, url = part.strip().partition("=")
+        parse_url(url)
+        urls.setdefault(name, []).append(url)
+    return tuple(Founder(name, tuple(named)) for name, named in urls.items())
+
+
+def check_founders(config: ServerConfig, founders: Sequence[Founder]) -> Founder:
+    """This member, as the initial cluster has it. Raises ConfigError."""
+    advertised = config.initial_advertise_peer_urls
+    if not founders:
+        return Founder(config.name, advertised)
+    own = next((founder for founder in founders if founder.name == config.name), None)
+    if own is None:
+        raise ConfigError(
+            f"couldn't find local name {config.name!r} in --initial-cluster {config.initial_cluster!r}; "
+            f"it must have {config.name}={','.join(advertised)}"
+        )
+    counts = Counter(url for founder in founders for url in founder.peer_urls)
+    if repeated := [url for url, count in counts.items() if count > 1]:
+        raise ConfigError(f"--initial-cluster has duplicate url {','.join(repeated)}; each member has its own")
+    if config.initial_cluster_state == "new" and sorted(own.peer_urls) != sorted(advertised):
+        raise ConfigError(
+            f"--initial-cluster has {','.join(own.peer_urls)} for {config.name}, but --initial-advertise-peer-urls "
+            f"is {','.join(advertised)}; both must be the same"
+        )
+    return own
 
 
 _DURATION_UNITS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}

@@ -260,7 +260,9 @@ class WatchService(RevisionListener):
 
     # What the member tells.
 
-    def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
+    def revision_applied(
+        self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
+    ) -> None:
         """Sent at once: who watches hears of a change before who made it hears that it is done."""
         self.hub.notify(revision, events)
         if self.ready:

@@ -10,20 +10,36 @@ Imports rpc, pb, errors; knows no member and no server. grpcio is loaded when so
 
 from typing import TYPE_CHECKING
 
-from etcdcore.client.certificates import ClientTls as ClientTls
-from etcdcore.client.client import Client as Client
-from etcdcore.client.concurrency import Election as Election
-from etcdcore.client.errors import LeaseLost as LeaseLost
-from etcdcore.client.errors import WatchCompacted as WatchCompacted
-from etcdcore.client.h2_channel import connect_http2 as connect_http2
-from etcdcore.client.lease import KeptLease as KeptLease
-from etcdcore.client.watch import Watch as Watch
-from etcdcore.pb.kv_pb2 import Event as Event
-from etcdcore.pb.kv_pb2 import KeyValue as KeyValue
-from etcdcore.rpc.status import EtcdError as EtcdError
+from etcdcore.client import admin, requests
+from etcdcore.client.certificates import ClientTls
+from etcdcore.client.client import Client
+from etcdcore.client.concurrency import Election
+from etcdcore.client.errors import LeaseLost, WatchCompacted
+from etcdcore.client.h2_channel import connect_http2
+from etcdcore.client.lease import KeptLease
+from etcdcore.client.watch import Watch
+from etcdcore.pb.kv_pb2 import Event, KeyValue
+from etcdcore.rpc.status import EtcdError
 
 if TYPE_CHECKING:
-    from etcdcore.client.remote import connect as connect
+    from etcdcore.client.remote import connect
+
+__all__ = [
+    "Client",
+    "ClientTls",
+    "Election",
+    "EtcdError",
+    "Event",
+    "KeptLease",
+    "KeyValue",
+    "LeaseLost",
+    "Watch",
+    "WatchCompacted",
+    "admin",
+    "connect",
+    "connect_http2",
+    "requests",
+]
 
 
 def __getattr__(name: str) -> object:

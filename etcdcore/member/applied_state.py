@@ -157,6 +157,13 @@ class AppliedState:
                 commands[position] = _DONE
                 proposal = proposals[position] if is_local else None
                 is_known = proposal is not None and proposal.knows_changes()
+                if not (is_known or wants_all) and proposal is not None and proposal.is_brief():  # deprecated
+                    revision = applier.apply_plain(command, None) if isinstance(command, Txn) else 0
+                    if revision:
+                        proposals[position] = None
+                        position += 1
+                        proposal.written(revision)
+                        continue
                 events: list[KeyEvent] | None = None if is_known and not wants_all else []
                 plain_revision = 0
                 if isinstance(command, Txn) and (is_known or proposal is None):

@@ -116,7 +116,7 @@ class Member(MemberView, TimedWork):
     """Life: `open`, `serve` in a task of the caller's group, `wait_writable`, ..., `stop`, which ends `serve`."""
 
     def __init__(
-        self, config: MemberConfig, parts: OpenedParts, rng: Random, connect: "Callable[[Member], PeersPort]"
+        self, config: MemberConfig, parts: OpenedParts, rng: Random, connect: "Callable[[Member], PeersPort]" = NoPeers
     ) -> None:
         self._config = config
         self._parts = parts

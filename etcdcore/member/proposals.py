@@ -26,6 +26,15 @@ class Proposal(ABC):
         the revision alone."""
         return False
 
+    def is_brief(self) -> bool:
+        """Deprecated: override `knows_changes`. If true, and if no listener wants its events, a transaction of plain
+        puts and deletes that succeeds is answered by `written` instead of `applied`."""
+        return False
+
+    def written(self, revision: int) -> None:
+        """Deprecated: see `is_brief`. Receives the store's revision after the transaction."""
+        self.applied(revision)
+
     @abstractmethod
     def applied(self, result: "Outcome | int") -> None:
         """The command was applied; a CoreError is its answer (such as an unknown lease), not a failure. A read index
@@ -60,13 +69,19 @@ class RevisionListener(ABC):
     def wants_known_changes(self) -> bool:
         """Asked before each log entry is applied: False if this listener need not hear of commands whose proposals know
         what they change. It may hear of them all the same, since another listener wants to."""
+        return self.wants_brief()
+
+    def wants_brief(self) -> bool:
+        """Deprecated: override `wants_known_changes`."""
         return True
 
     @abstractmethod
-    def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
+    def revision_applied(
+        self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
+    ) -> None:
         """Every revision, in order, before `proposal.applied`; the proposal is the local one that caused it, if any.
 
-        `note` is that of a transaction which succeeded, else empty.
+        `note` is that of a transaction which succeeded, else empty. An override without this parameter is deprecated.
         """
 
     def note_applied(self, revision: int, note: bytes, proposal: Proposal | None) -> None:

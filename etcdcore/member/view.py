@@ -14,12 +14,14 @@ from etcdcore.apply.reads import read_range
 from etcdcore.apply.results import RangeResult
 from etcdcore.apply.written_keys import written_intervals
 from etcdcore.config import MemberConfig
+from etcdcore.deprecation import warn_deprecated
 from etcdcore.errors import CoreError, NoSpace, ServerStopped
 from etcdcore.lease.lessor import Lessor
 from etcdcore.member.applied_state import AppliedState
 from etcdcore.member.contact import MajorityContact
 from etcdcore.member.driver import Driver
 from etcdcore.member.life import Life
+from etcdcore.member.listener_adapter import ListenerAdapter, adapt_listener
 from etcdcore.member.log import WalLog
 from etcdcore.member.ports import PeersPort
 from etcdcore.member.proposals import OrderListener, Proposal, RevisionListener
@@ -28,7 +30,7 @@ from etcdcore.member.routine import Routine
 from etcdcore.member.submissions import Submissions
 from etcdcore.mvcc.store import Store
 from etcdcore.mvcc.watchers import WatchHub
-from etcdcore.raft.messages import NO_MEMBER
+from etcdcore.raft.messages import NO_MEMBER, ConfChangeV2
 from etcdcore.raft.raw_node import RawNode, Status
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.snapshot.state_view import StateView
@@ -259,11 +261,13 @@ class MemberView(MemberFacts):
 
     def subscribe(self, listener: RevisionListener) -> int:
         """From now on the listener hears of every revision; returns the last one that it won't hear of."""
-        self._driver.listeners.append(listener)
+        self._driver.listeners.append(adapt_listener(listener))
         return self.revision()
 
     def unsubscribe(self, listener: RevisionListener) -> None:
-        self._driver.listeners.remove(listener)
+        listeners = self._driver.listeners
+        subscribed = [one.listener if isinstance(one, ListenerAdapter) else one for one in listeners]
+        del listeners[subscribed.index(listener)]
 
     def subscribe_order(self, listener: OrderListener) -> None:
         """From now on the listener hears of commands that get their place in the log here."""
@@ -272,3 +276,16 @@ class MemberView(MemberFacts):
     def written_intervals(self, command: Command) -> list[tuple[bytes, bytes]]:
         """What the command may change, as pairs of a key and a range end."""
         return written_intervals(command, self.permissions)
+
+    def propose_conf_change(self, change: ConfChangeV2, proposal: Proposal) -> None:
+        """Deprecated. Proposes a membership change on the leader, without the checks that `admin` makes.
+
+        Raises ProposalDropped or ConfChangeRefused; the proposal is not called then.
+        """
+        warn_deprecated("Member.propose_conf_change is deprecated; use Member.admin.add_member or remove_member")
+        self._driver.propose_conf_change(change, proposal)
+
+    def transfer_leadership(self, target: MemberId) -> None:
+        """Deprecated. Starts a leadership transfer, which is abandoned after one election timeout."""
+        warn_deprecated("Member.transfer_leadership is deprecated; use Member.admin.move_leader")
+        self._driver.transfer_leadership(target)

@@ -21,8 +21,8 @@ from typing import Final, final
 import structlog
 
 from etcdcore.apply.members import derive_cluster_id, derive_member_id
-from etcdcore.bootstrap import ask_others, check_founders, has_log, parse_initial_cluster
-from etcdcore.config import ConfigError, MemberConfig, ServerConfig
+from etcdcore.bootstrap import ask_others, has_log
+from etcdcore.config import ConfigError, MemberConfig, ServerConfig, check_founders, parse_initial_cluster
 from etcdcore.founding import SALT_BITS, Founder, JoinedCluster, KnownMember, Roster
 from etcdcore.listening import OpenPorts, StartError, limits_of, peer_tls_of, port_tls
 from etcdcore.roster.former_place import FILE_NAME, forget_former_place, read_former_place, write_former_place

@@ -38,7 +38,9 @@ class StoreListener(RevisionListener):
     def wants_known_changes(self) -> bool:
         return False  # Our own writes' plans know what changes.
 
-    def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
+    def revision_applied(
+        self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
+    ) -> None:
         if type(proposal) is Write:
             return  # `Write.applied`, called next, hands the revision over with the token.
         told = []
