@@ -134,7 +134,7 @@ class Config:
     compaction_retention_s: int = 3600
     wal_segment_bytes: int = 64 << 20
     warnings: tuple[str, ...] = ()
-    """What the file says that nobody understands; for the log."""
+    """Lines of the file that are not understood or not supported; for the log."""
     notes: tuple[str, ...] = ()
     """Which keys of the file have no effect, and why, one line for each reason; for the log."""
     initial_text: str = ""
@@ -203,7 +203,7 @@ def build_config(
     timeout_max = sources.number("max_session_timeout", "maxSessionTimeout", -1, least=-2, is_raised=True)
     # As in ZooKeeper, -1 is "by the tick". 0 would expire a session at once.
     timeout_min = SESSION_TIMEOUT_MIN_TICKS * tick if timeout_min <= 0 else timeout_min
-    timeout_max = SESSION_TIMEOUT_MAX_TICKS * tick if timeout_max == -1 else timeout_max
+    timeout_max = SESSION_TIMEOUT_MAX_TICKS * tick if timeout_max in (-1, 0) else timeout_max
     if timeout_min > timeout_max:
         sources.errors.append(
             f"least session timeout {timeout_min} ms is more than the greatest, {timeout_max} ms; "
@@ -260,7 +260,7 @@ def build_config(
         quorum_peer=quorum_peer,
         compaction_retention_s=sources.number("compaction_retention", None, 3600, least=1),
         wal_segment_bytes=sources.number("wal_segment_bytes", None, 64 << 20, least=1 << 20, most=1 << 30),
-        warnings=() if zoo_cfg is None else tuple(f"{path}: {warning}" for warning in zoo_cfg.warnings),
+        warnings=tuple(sources.warnings),
         notes=() if zoo_cfg is None else tuple(f"{path}: {note}" for note in _notes(zoo_cfg, tls, sasl)),
     )
     if not sources.boolean(None, "datadir.autocreate", True) and data_dir and not config.data_dir.is_dir():
@@ -297,29 +297,32 @@ def _admin_settings(sources: Sources) -> AdminSettings | None:
     enabled = sources.text(None, "admin.enableServer", "")
     asking = ("admin.enableServer", "admin.serverPort", "admin.serverAddress")
     is_asked = any(sources.text(None, key, "") for key in asking)
+    if address is None and (not is_asked or enabled == "false"):
+        return None
     settings = AdminSettings(
         host=every_interface(sources.text(None, "admin.serverAddress", "")),
         port=sources.number(None, "admin.serverPort", 8080, most=65535),
         command_url=sources.text(None, "admin.commandURL", "/commands"),
         idle_timeout_ms=sources.number(None, "admin.idleTimeout", 30_000),
     )
-    if address is not None:
-        return replace(settings, host=address[0], port=address[1])
-    return settings if is_asked and enabled != "false" else None
+    return settings if address is None else replace(settings, host=address[0], port=address[1])
 
 
 def _metrics_settings(sources: Sources) -> MetricsSettings | None:
     """The port of the Prometheus provider, if the file names that class. The default provider opens none."""
     address = flag_address(sources, "metrics_addr", 7000)
-    provider = sources.text(None, "metricsProvider.className", "")
+    provider, http_port, https_port = (
+        sources.text(None, f"metricsProvider.{name}", "") for name in ("className", "httpPort", "httpsPort")
+    )
+    # A file that asks for HTTPS alone must not get a plain port in its place.
+    if address is None and (provider != PROMETHEUS_PROVIDER or (https_port and not http_port)):
+        return None
     settings = MetricsSettings(
         host=every_interface(sources.text(None, "metricsProvider.httpHost", "")),
         port=sources.number(None, "metricsProvider.httpPort", 7000, most=65535),
         export_jvm_info=sources.boolean(None, "metricsProvider.exportJvmInfo", True),
     )
-    if address is not None:
-        return replace(settings, host=address[0], port=address[1])
-    return settings if provider == PROMETHEUS_PROVIDER else None
+    return settings if address is None else replace(settings, host=address[0], port=address[1])
 
 
 def _check_quorum_auth(sources: Sources) -> None:

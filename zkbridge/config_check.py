@@ -6,7 +6,7 @@ from pathlib import Path
 
 from zkbridge.config import Config, ConfigError, build_config
 from zkbridge.flags import FLAGS
-from zkbridge.zoo_cfg import Entry, ZooCfg
+from zkbridge.zoo_cfg import HAS_NO_EFFECT, Entry, ZooCfg
 from zkbridge.zoo_cfg_files import read_my_id, read_zoo_cfg_file
 from zkbridge.zoo_keys import Outcome
 
@@ -71,11 +71,19 @@ def report_of(zoo_cfg: ZooCfg, path: str, flags: Mapping[str, str | None], my_id
         else:
             further.append(text)
     overridden = _overridden(flags)
-    lines = [_line(entry, zoo_cfg, reasons, overridden) for entry in zoo_cfg.entries]
+    warned = (text.removeprefix(f"{path}: ").partition(": ") for text in (config.warnings if config else ()))
+    warnings = {name: reason for name, _, reason in warned}
+    lines = [_line(entry, zoo_cfg, reasons, warnings, overridden) for entry in zoo_cfg.entries]
     return Report(path, tuple(lines), tuple(further), config)
 
 
-def _line(entry: Entry, zoo_cfg: ZooCfg, reasons: Mapping[str, str], overridden: Mapping[str, str]) -> Line:
+def _line(
+    entry: Entry,
+    zoo_cfg: ZooCfg,
+    reasons: Mapping[str, str],
+    warnings: Mapping[str, str],
+    overridden: Mapping[str, str],
+) -> Line:
     value = _HIDDEN if entry.key is not None and entry.key.is_secret else entry.value
     text = f"{entry.written}={value}"
     last = next(one for one in reversed(zoo_cfg.entries) if one.name == entry.name)
@@ -88,9 +96,12 @@ def _line(entry: Entry, zoo_cfg: ZooCfg, reasons: Mapping[str, str], overridden:
         return Line(entry.line, text, Outcome.NO_EFFECT, entry.warning)
     if entry.name in overridden:
         return Line(entry.line, text, Outcome.NO_EFFECT, f"{overridden[entry.name]} wins over it")
-    if entry.key.outcome is Outcome.REFUSED:  # with a value that says what is done anyway
+    warning = entry.warning or warnings.get(entry.name, "")
+    if HAS_NO_EFFECT in warning:
+        return Line(entry.line, text, Outcome.IGNORED, warning)
+    if entry.key.outcome in (Outcome.REFUSED, Outcome.IGNORED):  # with a value that says what is done anyway
         return Line(entry.line, text, Outcome.WORKS, "It says what is so anyway.")
-    return Line(entry.line, text, entry.key.outcome, entry.warning or entry.key.text)
+    return Line(entry.line, text, entry.key.outcome, warning or entry.key.text)
 
 
 def _overridden(flags: Mapping[str, str | None]) -> dict[str, str]:

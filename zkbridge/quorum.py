@@ -23,6 +23,7 @@ from zkbridge.membership import Membership, MembershipError, ServerLine, members
 from zkbridge.sessions.ids import SERVER_ID_MAX
 from zkbridge.sources import INT32_MAX, Sources
 from zkbridge.types import bracketed
+from zkbridge.zoo_cfg import HAS_NO_EFFECT
 
 __all__ = ["QuorumPeer", "member_name", "peer_url", "quorum_of"]
 
@@ -51,6 +52,8 @@ def quorum_of(
     try:
         membership = members_of(members, sources.boolean(None, "multiAddress.enabled", False))
         if not _has_quorum(membership, is_standalone):
+            if not is_standalone:
+                sources.warnings.append(f"{sources.path}: standaloneEnabled: {HAS_NO_EFFECT} without a server.N line")
             return next(iter(membership.lines), None), None, None
         line = _own_line(membership, my_id, limits)
         peer = QuorumPeer(line, limits[0], limits[1], membership, 2 if is_standalone else 1)
@@ -75,8 +78,6 @@ def _has_quorum(membership: Membership, is_standalone: bool) -> bool:
     """Whether the lines are those of a quorum. Raises MembershipError for what ZooKeeper refuses."""
     voters = [line for line in membership.lines if not line.is_observer]
     if not voters:
-        if not is_standalone:
-            raise MembershipError("standaloneEnabled: false needs a server.N line of a participant; add it")
         if membership.lines:
             first = membership.lines[0].server_id
             raise MembershipError(f"server.{first}: observers without a participant are nothing to run")

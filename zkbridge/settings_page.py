@@ -52,12 +52,15 @@ zkbridge config check zoo.cfg
 
 Each key of ZooKeeper 3.9's administrator's guide, and each system property that its server reads, is in one of the
 tables below. A key may stand with or without `zookeeper.` in front, which ZooKeeper takes on the command line of Java
-only. A key that is in none of them is passed over with a warning. Values are read as ZooKeeper reads them, and refused
-where it refuses them; what kind a value has is in the second column:
+only. A key that is in none of them is passed over with a warning. The second column says how a value is read:
 
-- *whole number* (of 32 or 64 bits), *true or false*: anything else ends the start;
-- *whole number or the default*: decimal, 0x for hexadecimal, a leading 0 for octal; anything else is the default;
-- *true, or else false* and *yes, or else no*: exactly this word says yes.
+- *whole number*: decimal, or hexadecimal after 0x. Any other value is refused.
+- *true or false*: `yes` and `no` are accepted as well. Any other value is refused.
+- *whole number or the default*: decimal, 0x for hexadecimal, a leading 0 for octal. Any other value means the default.
+- *..., or else false* and *yes, or else no*: only the words named turn the setting on.
+- *..., or else ignored*: any other value causes a warning, and the default applies.
+
+This accepts more than ZooKeeper does; [differences.md](differences.md#from-zookeeper-39) lists the cases.
 
 One `server.N` line is a standalone server, with its client address in the line or in `clientPort`. If the file `myid`
 in the data directory names another server, the line's client address is not this server's. With
@@ -73,10 +76,19 @@ of its servers, and `myid` says which one it is. A `dynamicConfigFile` is read, 
 _NO_EFFECT_HEAD = """
 ### Keys without an effect
 
-The start says so, one line for each reason.
+The start says so, one line for each reason. An invalid value of such a key causes a warning.
 
 | keys | why |
 |---|---|
+"""
+
+_IGNORED_HEAD = """
+### Keys that are ignored with a warning
+
+They ask for a feature that is missing. The server starts without it and logs `config_key_ignored`.
+
+| keys | what happens instead | values without a warning |
+|---|---|---|
 """
 
 _REFUSED_HEAD = """
@@ -95,6 +107,7 @@ def settings_page() -> str:
     parts = [_HEAD, *(_flag_row(flag) for flag in FLAGS), _KEYS_HEAD.format(sample=_SAMPLE, report=report)]
     parts += [_working_row(key) for key in KEYS if key.outcome is Outcome.WORKS]
     parts += [_NO_EFFECT_HEAD, *_rows_by_reason(Outcome.NO_EFFECT)]
+    parts += [_IGNORED_HEAD, *_rows_by_reason(Outcome.IGNORED)]
     parts += [_REFUSED_HEAD, *_rows_by_reason(Outcome.REFUSED)]
     return "".join(parts)
 
@@ -108,6 +121,7 @@ def _flag_row(flag: Flag) -> str:
 
 def _working_row(key: ZooKey) -> str:
     kind = " or ".join(f"`{choice}`" for choice in key.choices) or key.kind.value
+    kind += ", or else ignored" if key.is_lenient else ""
     return f"| `{key.name}` | {kind} | {_cell(key.default)} | {_cell(key.text)} |\n"
 
 
@@ -118,7 +132,7 @@ def _rows_by_reason(outcome: Outcome) -> Iterator[str]:
             groups.setdefault((key.text, key.unless), []).append(f"`{key.name}`")
     for (reason, unless), names in groups.items():
         taken = ", ".join(f"`{value}`" for value in unless)
-        yield f"| {', '.join(names)} | {_cell(reason)} |" + (f" {taken} |\n" if outcome is Outcome.REFUSED else "\n")
+        yield f"| {', '.join(names)} | {_cell(reason)} |" + ("\n" if outcome is Outcome.NO_EFFECT else f" {taken} |\n")
 
 
 def _cell(text: str) -> str:

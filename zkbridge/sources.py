@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from zkbridge.flags import FLAG_BY_KEY
-from zkbridge.zoo_cfg import INT32_MAX, ZooCfg, java_int
+from zkbridge.zoo_cfg import INT32_MAX, ZooCfg, read_boolean, read_number
 from zkbridge.zoo_keys import Kind, find_key
 
 __all__ = ["INT32_MAX", "ConfigError", "Sources"]
@@ -16,8 +16,8 @@ class ConfigError(Exception):
 
 
 class Sources:
-    """Gathers `errors` instead of stopping at the first. Values of a file that can't be read at all were refused, or
-    made the default, when the file was: here they count as absent."""
+    """Collects `errors` and `warnings` instead of stopping at the first. An unreadable value of the file was reported
+    when the file was read, and counts as absent here."""
 
     def __init__(self, flags: Mapping[str, str | None], zoo_cfg: ZooCfg | None, path: str) -> None:
         self._flags: Final = flags
@@ -25,6 +25,7 @@ class Sources:
         self.has_file: Final = zoo_cfg is not None
         self.path: Final = path
         self.errors: Final[list[str]] = [f"{path}: {refusal}" for refusal in (zoo_cfg.refusals if zoo_cfg else ())]
+        self.warnings: Final[list[str]] = [f"{path}: {warning}" for warning in (zoo_cfg.warnings if zoo_cfg else ())]
 
     def flag(self, flag_key: str | None) -> tuple[str, str] | None:
         """(text, where it stands) of a flag or its variable."""
@@ -62,7 +63,7 @@ class Sources:
             number = int(text, 16 if "x" in text.lower() else 10) if is_number else least - 1
         else:
             text = self._settings.get(zoo_key or "", "")
-            read = None if zoo_key is None else _zoo_number(zoo_key, text)
+            read = None if zoo_key is None else read_number(_kind_of(zoo_key), text)
             if read is None:
                 return file_default if self.has_file and file_default is not None else default
             place = f"{self.path}: {zoo_key}"
@@ -83,10 +84,8 @@ class Sources:
             return False
         if zoo_key is None or zoo_key not in self._settings:
             return default
-        key = find_key(zoo_key)
-        assert key is not None and key.kind in (Kind.TRUE, Kind.BOOL, Kind.YES), zoo_key
-        text = self._settings[zoo_key]
-        return text == "yes" if key.kind is Kind.YES else text.lower() == "true"
+        read = read_boolean(_kind_of(zoo_key), self._settings[zoo_key])
+        return default if read is None else read
 
     def choice(self, flag_key: str | None, zoo_key: str | None, default: str, choices: tuple[str, ...]) -> str:
         found = self.flag(flag_key)
@@ -102,9 +101,7 @@ class Sources:
         return default
 
 
-def _zoo_number(zoo_key: str, text: str) -> int | None:
+def _kind_of(zoo_key: str) -> Kind:
     key = find_key(zoo_key)
-    assert key is not None and key.kind in (Kind.INT, Kind.PROPERTY_INT), zoo_key
-    if key.kind is Kind.PROPERTY_INT:
-        return java_int(text)
-    return int(text) if re.fullmatch(r"[+-]?[0-9]+", text) else None
+    assert key is not None, zoo_key
+    return key.kind

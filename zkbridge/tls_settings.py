@@ -8,6 +8,7 @@ from typing import Final
 
 from zkbridge.addresses import every_interface, flag_address
 from zkbridge.sources import Sources
+from zkbridge.zoo_cfg import HAS_NO_EFFECT
 
 __all__ = ["CLIENT_AUTH", "StoreFile", "TlsSettings", "tls_settings"]
 
@@ -111,7 +112,7 @@ def _secure_address(sources: Sources) -> tuple[str, int | None]:
     if port >= 0:
         return every_interface(host), port
     if host:
-        sources.errors.append(f"{sources.path}: secureClientPortAddress: needs secureClientPort; add it")
+        sources.warnings.append(f"{sources.path}: secureClientPortAddress: {HAS_NO_EFFECT} without secureClientPort")
     return "", None
 
 

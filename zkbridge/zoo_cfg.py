@@ -14,11 +14,22 @@ from typing import Final
 from zkbridge.properties import Property, parse_properties
 from zkbridge.zoo_keys import Kind, Outcome, ZooKey, find_key
 
-__all__ = ["Entry", "ZooCfg", "is_about_members", "java_int", "read_zoo_cfg"]
+__all__ = [
+    "HAS_NO_EFFECT",
+    "Entry",
+    "ZooCfg",
+    "is_about_members",
+    "java_int",
+    "read_boolean",
+    "read_number",
+    "read_zoo_cfg",
+]
 
 PREFIX: Final = "zookeeper."
 INT32_MAX: Final = 2**31 - 1
 _INT64_MAX: Final = 2**63 - 1
+HAS_NO_EFFECT: Final = "has no effect"
+"""Stands in each warning about a line that is ignored."""
 _UNKNOWN: Final = "the bridge doesn't know this key and ignores it"
 
 
@@ -72,7 +83,7 @@ def read_zoo_cfg(text: str) -> ZooCfg:
 
 def is_about_members(name: str) -> bool:
     """Whether the key may stand in a dynamic configuration file."""
-    return name.startswith(("server.", "group", "weight")) or name == "version"
+    return (name.startswith(("server.", "group", "weight")) and name != "server.realm") or name == "version"
 
 
 def _entry(one: Property) -> Entry:
@@ -87,25 +98,70 @@ def _entry(one: Property) -> Entry:
 
 def _judge(key: ZooKey, value: str) -> tuple[str, str]:
     """(refusal, warning) of a value; each empty if there is none."""
+    if value in key.unless or value.lower() in key.unless:
+        return "", ""
+    if key.outcome is Outcome.REFUSED:
+        return key.text, ""
+    if key.outcome is Outcome.IGNORED:
+        return "", f"{HAS_NO_EFFECT}: {key.text}"
+    fault = _fault(key, value)
+    if not fault:
+        return "", _fallback(key, value)
+    if key.outcome is Outcome.NO_EFFECT or key.is_lenient:
+        return "", f"{fault}; the line {HAS_NO_EFFECT}"
+    return fault, ""
+
+
+def _fault(key: ZooKey, value: str) -> str:
+    """Says why a value is not of the key's kind, for the kinds that ZooKeeper checks. Empty if it is."""
     match key.kind:
-        case _ if key.outcome is Outcome.REFUSED:
-            return ("" if value in key.unless or value.lower() in key.unless else key.text), ""
-        case Kind.INT | Kind.LONG:
-            most = INT32_MAX if key.kind is Kind.INT else _INT64_MAX
-            is_number = re.fullmatch(r"[+-]?[0-9]+", value) is not None and -most - 1 <= int(value) <= most
-            return ("" if is_number else f"{value!r}, expected a whole number"), ""
-        case Kind.BOOL if value.lower() not in ("true", "false"):
-            return f"{value!r}, expected true or false", ""
+        case Kind.INT | Kind.LONG if read_number(key.kind, value) is None:
+            return f"{value!r}, expected a whole number"
+        case Kind.BOOL if read_boolean(key.kind, value) is None:
+            return f"{value!r}, expected true or false"
         case Kind.CHOICE | Kind.WORD if (value.lower() if key.kind is Kind.WORD else value) not in key.choices:
-            return f"{value!r} is not known here; use {' or '.join(key.choices)}", ""
-        case Kind.PROPERTY_INT if key.outcome is Outcome.WORKS and java_int(value) is None:
-            return "", f"{value!r} is not a whole number, so the default counts, as for ZooKeeper"
-        case Kind.TRUE if value.lower() not in ("true", "false"):
-            return "", f"{value!r} is not `true`, so it counts as false, as for ZooKeeper"
-        case Kind.YES if value not in ("yes", "no"):
-            return "", f"{value!r} is not `yes`, so it counts as no, as for ZooKeeper"
+            return f"{value!r} is not known here; use {' or '.join(key.choices)}"
         case _:
-            return "", ""
+            return ""
+
+
+def _fallback(key: ZooKey, value: str) -> str:
+    """Says what applies instead of a value that ZooKeeper would silently pass over. Empty for any other value."""
+    match key.kind:
+        case Kind.PROPERTY_INT if key.outcome is Outcome.WORKS and read_number(key.kind, value) is None:
+            return f"{value!r} is not a whole number, so the default counts, as for ZooKeeper"
+        case Kind.TRUE | Kind.TRUE_OR_YES if not read_boolean(key.kind, value) and value.lower() not in ("false", "no"):
+            return f"{value!r} is not `true`, so it counts as false, as for ZooKeeper"
+        case Kind.YES if value not in ("yes", "no"):
+            return f"{value!r} is not `yes`, so it counts as no, as for ZooKeeper"
+        case _:
+            return ""
+
+
+def read_boolean(kind: Kind, text: str) -> bool | None:
+    """The value of a boolean key; None if the text is not of this kind."""
+    match kind:
+        case Kind.YES:
+            return text == "yes"
+        case Kind.TRUE:
+            return text.lower() == "true"
+        case Kind.TRUE_OR_YES:
+            return text.lower() in ("true", "yes")
+        case _:
+            assert kind is Kind.BOOL, kind
+            return {"true": True, "yes": True, "false": False, "no": False}.get(text.lower())
+
+
+def read_number(kind: Kind, text: str) -> int | None:
+    """The value of a numeric key; None if the text is not of this kind."""
+    assert kind in (Kind.INT, Kind.LONG, Kind.PROPERTY_INT), kind
+    if kind is Kind.PROPERTY_INT:
+        return java_int(text)
+    if re.fullmatch(r"[+-]?(\d+|0[xX][0-9a-fA-F]+)", text) is None:
+        return None
+    number = int(text, 16 if "x" in text.lower() else 10)
+    most = _INT64_MAX if kind is Kind.LONG else INT32_MAX
+    return number if -most - 1 <= number <= most else None
 
 
 def java_int(text: str) -> int | None:

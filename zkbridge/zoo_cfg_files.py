@@ -62,7 +62,12 @@ def _read_file(path: str, read: Callable[[str], _Content]) -> _Content:
 
 
 def read_my_id(data_dir: str | None, zoo_cfg: ZooCfg) -> int | None:
-    """The file myid of the data directory, or of the one that the zoo.cfg names; None without it, as for ZooKeeper."""
+    """The file myid of the data directory, or of the one that the zoo.cfg names; None without it, as for ZooKeeper.
+
+    The file is not read unless there are server.N lines for it to choose from.
+    """
+    if not zoo_cfg.members:
+        return None
     for directory in (data_dir, zoo_cfg.settings.get("dataDir")):
         if directory and (Path(directory).expanduser() / "myid").is_file():
             path = Path(directory).expanduser() / "myid"

@@ -1,8 +1,8 @@
 """Every key of a zoo.cfg: what becomes of it here, and how its value is read.
 
 This table is the only list: the start's lines, the refusals, `zkbridge config check` and docs/settings.md are made from
-it. A key works, or has no effect (a line at the start says why), or is refused: it promises what is not done here, and
-a server that runs without TLS or without an audit log that somebody counts on is worse than none.
+it. A key works, has no effect (the log says why), or is refused because the server would be unsafe without the feature.
+A line with which a released version started is never refused, even if ZooKeeper refuses it.
 
 Sources: ZooKeeper 3.9's administrator's guide; QuorumPeerConfig.parseProperties, which turns each key that it does not
 know into the system property `zookeeper.<key>`; the classes that read those properties.
@@ -22,22 +22,25 @@ class Outcome(Enum):
 
     WORKS = "works"
     NO_EFFECT = "no effect"
+    IGNORED = "ignored"
+    """The key asks for a feature that is missing. The server starts and logs a warning."""
     REFUSED = "refused"
 
 
 class Kind(Enum):
-    """How ZooKeeper reads a value, and what it makes of one that it can't read."""
+    """How a value is read. Each kind accepts at least what ZooKeeper accepts for the key."""
 
     TEXT = "text"
     INT = "whole number"
-    """Integer.parseInt; anything else ends the start."""
+    """Decimal, or hexadecimal after 0x."""
     LONG = "whole number, 64 bit"
     PROPERTY_INT = "whole number or the default"
     """Integer.getInteger, which takes 0x and a leading 0 for octal; the default for anything else."""
     BOOL = "true or false"
-    """Anything else ends the start."""
+    """`yes` and `no` are accepted as well."""
     TRUE = "true, or else false"
     """Boolean.parseBoolean."""
+    TRUE_OR_YES = "true or yes, or else false"
     YES = "yes, or else no"
     """Exactly this word."""
     CHOICE = "one of a list"
@@ -49,7 +52,8 @@ class ZooKey:
     """One key. A trailing `.N` or `.*` of the name stands for whatever follows.
 
     `text`: what it does, or why it has no effect, or why it is refused and the cure. `default`: in words, for a file
-    without the key. `unless`: the values with which a refused key says what is done here anyway.
+    without the key. `unless`: the values with which a refused or ignored key asks for nothing that is missing.
+    `is_lenient`: a value that is not of the key's kind causes a warning instead of a refusal, and the default applies.
     """
 
     name: str
@@ -60,10 +64,20 @@ class ZooKey:
     choices: tuple[str, ...] = ()
     unless: tuple[str, ...] = ()
     is_secret: bool = False
+    is_lenient: bool = False
 
 
 def _works(name: str, text: str, kind: Kind = Kind.TEXT, default: str = "", is_secret: bool = False) -> ZooKey:
     return ZooKey(name, Outcome.WORKS, text, kind, default, is_secret=is_secret)
+
+
+def _lenient(name: str, text: str, kind: Kind, default: str = "") -> ZooKey:
+    return ZooKey(name, Outcome.WORKS, text, kind, default, is_lenient=True)
+
+
+def _ignored(reason: str, *names: str, unless: tuple[str, ...] = ()) -> Iterator[ZooKey]:
+    for name in names:
+        yield ZooKey(name, Outcome.IGNORED, reason, unless=unless)
 
 
 def _without_effect(reason: str, *names: str, kind: Kind = Kind.TEXT) -> Iterator[ZooKey]:
@@ -105,7 +119,6 @@ _WITHOUT_REVOCATION: Final = (
     "looking up revoked certificates is not supported yet; take the key out, and let certificates last days"
 )
 _WITHOUT_HTTPS: Final = "TLS for the AdminServer and metrics is not supported yet; take the key out"
-_WITHOUT_AUDIT: Final = "an audit log is not supported yet; set it to false or take it out"
 _FACTORIES: Final = tuple(f"org.apache.zookeeper.server.{name}ServerCnxnFactory" for name in ("NIO", "Netty"))
 _WATCH_MANAGERS: Final = tuple(f"org.apache.zookeeper.server.watch.WatchManager{name}" for name in ("", "Optimized"))
 _AUTH: Final = "org.apache.zookeeper.server.auth."
@@ -140,7 +153,7 @@ _WORKING: Final = (
         Kind.PROPERTY_INT,
         "1048575",
     ),
-    _works("extendedTypesEnabled", "TTL nodes.", Kind.TRUE, "false"),
+    _works("extendedTypesEnabled", "TTL nodes.", Kind.TRUE_OR_YES, "false"),
     _works(
         "znode.container.checkIntervalMs",
         "How often containers and TTL nodes are reaped. ZooKeeper takes it as a system property only.",
@@ -157,7 +170,7 @@ _WORKING: Final = (
     _works("enforceQuota", "Writes above a hard quota are refused.", Kind.TRUE, "false"),
     _works("skipACL", "Only `yes` turns every check of ACLs off.", Kind.YES, "no"),
     _works(_DIGEST + "superDigest", "`user:hash` of the super user.", is_secret=True),
-    _works(_DIGEST + "enabled", "Digest authentication.", Kind.TRUE, "true"),
+    _works(_DIGEST + "enabled", "Digest authentication.", Kind.TRUE_OR_YES, "true"),
     _works(_DIGEST + "digestAlg", "Its hash, by Java's name; digests in ACLs must be of it.", default="SHA1"),
     _works("enforce.auth.enabled", "Clients without one of enforce.auth.schemes are sent away.", Kind.TRUE, "false"),
     _works("enforce.auth.schemes", "Comma list of `digest`, `ip`, `x509` and `sasl`."),
@@ -178,13 +191,13 @@ _WORKING: Final = (
         "The members, `host:quorum port:election port[:observer][;[address:]port]`; the file myid says which is this "
         "one. They call each other on the quorum port, and nobody listens on the election port.",
     ),
-    _works("standaloneEnabled", "`false`: one member is a leader that others can join.", Kind.BOOL, "true"),
-    _works("initLimit", "An ensemble needs it, as in ZooKeeper, and `conf` shows it.", Kind.INT),
-    _works("syncLimit", "An ensemble needs it, as in ZooKeeper, and `conf` shows it.", Kind.INT),
-    _works("quorumListenOnAllIPs", "Listen for members on every interface.", Kind.BOOL, "false"),
+    _lenient("standaloneEnabled", "`false`: one member is a leader that others can join.", Kind.BOOL, "true"),
+    _lenient("initLimit", "An ensemble needs it, as in ZooKeeper, and `conf` shows it.", Kind.INT),
+    _lenient("syncLimit", "An ensemble needs it, as in ZooKeeper, and `conf` shows it.", Kind.INT),
+    _lenient("quorumListenOnAllIPs", "Listen for members on every interface.", Kind.BOOL, "false"),
     _works("version", "The version in /zookeeper/config until the first `reconfig`.", default="0"),
     _works("dynamicConfigFile", "Where the server.N lines stand. The file is read; it is never rewritten."),
-    _works("multiAddress.enabled", "Several addresses in a server.N line.", Kind.BOOL, "false"),
+    _lenient("multiAddress.enabled", "Several addresses in a server.N line.", Kind.BOOL, "false"),
     _works("datadir.autocreate", "`false`: the data directory must be there already.", Kind.TRUE, "true"),
     _works(
         "db.autocreate",
@@ -205,9 +218,10 @@ _WORKING: Final = (
         Kind.CHOICE,
         "the default one, which opens none",
         METRICS_PROVIDERS,
+        is_lenient=True,
     ),
     _works("metricsProvider.httpHost", "The address of /metrics.", default="every interface"),
-    _works("metricsProvider.httpPort", "The port of /metrics.", Kind.INT, "7000"),
+    _lenient("metricsProvider.httpPort", "The port of /metrics.", Kind.INT, "7000"),
     _works("metricsProvider.exportJvmInfo", "Metrics of the process beside the server's.", Kind.TRUE, "true"),
     # Ours alone.
     _works("etcdAddress", "`host:port` for etcd's clients. A key of zkbridge's own.", default="nowhere"),
@@ -325,14 +339,22 @@ _PROCESS_KEYS: Final = (
     *_without_effect(_NO_KERBEROS, "kerberos.* security.auth_to_local requireKerberosConfig server.realm"),
 )
 
+_IGNORED_KEYS: Final = (
+    *_ignored("no audit log is written", "audit.enable", unless=("false", "no")),
+    *_ignored("the AdminServer serves plain HTTP only", "admin.portUnification", unless=("false", "no")),
+    *_ignored(
+        "metrics are served over plain HTTP only; with httpsPort and no httpPort they are not served",
+        "metricsProvider.httpsPort",
+        "metricsProvider.ssl.*",
+    ),
+)
+
 _REFUSED_KEYS: Final = (
     *_refused(_CUSTOM_TLS, "ssl.context.supplier.class"),
     *_refused(_CUSTOM_TLS, "ssl.authProvider", unless=("x509",)),
     *_refused(_WITHOUT_CLIENT_HOSTS, "ssl.clientHostnameVerification", unless=("false",)),
     *_refused(_WITHOUT_REVOCATION, "ssl.crl ssl.ocsp", unless=("false",)),
-    *_refused(_WITHOUT_HTTPS, "admin.forceHttps admin.needClientAuth admin.portUnification", unless=("false",)),
-    *_refused(_WITHOUT_HTTPS, "metricsProvider.httpsPort metricsProvider.ssl.*"),
-    *_refused(_WITHOUT_AUDIT, "audit.enable", unless=("false",)),
+    *_refused(_WITHOUT_HTTPS, "admin.forceHttps admin.needClientAuth", unless=("false",)),
     *_refused(
         "this authentication provider is not supported; digest, ip, x509, sasl and ensemble are, take the key out",
         "authProvider authProvider.N",
@@ -401,7 +423,16 @@ _SASL_KEYS: Final = (
     _works("sessionRequireClientSASLAuth", "As enforce.auth.* with the scheme `sasl`, and wins.", Kind.TRUE, "false"),
 )
 
-KEYS: Final = (*_WORKING, *_TLS_KEYS, *_SASL_KEYS, *_ENSEMBLE_KEYS, *_STORAGE_KEYS, *_PROCESS_KEYS, *_REFUSED_KEYS)
+KEYS: Final = (
+    *_WORKING,
+    *_TLS_KEYS,
+    *_SASL_KEYS,
+    *_ENSEMBLE_KEYS,
+    *_STORAGE_KEYS,
+    *_PROCESS_KEYS,
+    *_IGNORED_KEYS,
+    *_REFUSED_KEYS,
+)
 _BY_NAME: Final = {key.name: key for key in KEYS}
 _PATTERNS: Final = tuple(
     (re.compile(re.escape(key.name[:-1]) + r".+", re.DOTALL), key) for key in KEYS if key.name.endswith((".N", ".*"))

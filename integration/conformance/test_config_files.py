@@ -108,8 +108,6 @@ def test_srvr_is_answered_whatever_the_whitelist_leaves_empty(kind: str, tmp_pat
 SIMPLE = "dataDir={data}\nclientPort={port}\nadmin.enableServer=false\n"
 ENDING = {
     "a digest nobody has": SIMPLE + "DigestAuthenticationProvider.digestAlg=FOO\n",
-    "a listener nobody has": SIMPLE + "serverCnxnFactory=a.B\n",
-    "a watch manager nobody has": SIMPLE + "watchManagerName=a.B\n",
     "a scheme nobody has": SIMPLE + "enforce.auth.enabled=true\nenforce.auth.schemes=sasl\n",
     "no scheme": SIMPLE + "enforce.auth.enabled=true\n",
     "an address nobody has": SIMPLE + "clientPortAddress=no.such.host.invalid\n",
@@ -130,9 +128,19 @@ def test_what_ends_zookeepers_start_ends_ours(kind: str, tmp_path: Path) -> None
             assert "clients can't be served at no.such.host.invalid:" in server.child.log_text()
 
 
+@pytest.mark.parametrize("line", ["serverCnxnFactory=a.B", "watchManagerName=a.B", "standaloneEnabled=false"])
+def test_what_a_release_started_with_ends_only_zookeepers_start(line: str, tmp_path: Path) -> None:
+    config = ConfigFile(f"{SIMPLE}{line}\n")
+    theirs = Started("zookeeper", Written(config, tmp_path / "zookeeper")).child
+    theirs.spawn()
+    assert theirs.process is not None and theirs.process.wait(START_TIMEOUT_S) != 0, theirs.log_tail()
+    with Started("bridge", Written(config, tmp_path / "bridge")) as server:
+        assert "has no effect" in server.child.log_text()
+
+
 @pytest.mark.parametrize("kind", ["bridge", "zookeeper"])
 def test_properties_that_are_no_numbers_and_no_booleans_are_passed_over(kind: str, tmp_path: Path) -> None:
-    """Each has its default then; ours warns of it."""
+    """Each has its default then, and ours warns of it. One difference: `extendedTypesEnabled=yes` is true here."""
     text = (
         "4lw.commands.whitelist=*\nmaxCnxns=many\nglobalOutstandingLimit=x\nnio.sessionlessCnxnTimeout=1s\nsnapCount=x\n"
         "preAllocSize=x\ncommitLogCount=x\nsnapshot.compression.method=x\nextendedTypesEnabled=yes\nskipACL=true\n"
@@ -140,14 +148,14 @@ def test_properties_that_are_no_numbers_and_no_booleans_are_passed_over(kind: st
     with Started(kind, Written(ConfigFile(SIMPLE + text), tmp_path)) as server:
         client = RawClient(server.written.port)
         client.connect()
-        assert client.error(wire.CREATE_TTL, ttl_body("/t", 1000)) == UNIMPLEMENTED
+        assert client.error(wire.CREATE_TTL, ttl_body("/t", 1000)) == (0 if kind == "bridge" else UNIMPLEMENTED)
         client = RawClient(server.written.port)
         client.connect()
         client.create("/closed", acl=[(1, b"digest", b"u:h")])
         assert client.error(wire.GET_DATA, path_watch("/closed")) == NO_AUTH
         client.drop()
         if kind == "bridge":
-            assert server.child.log_text().count("config_key_ignored") == 5
+            assert server.child.log_text().count("config_key_ignored") == 4
 
 
 REFUSED = {
@@ -158,7 +166,6 @@ REFUSED = {
     "an empty myid": ConfigFile(BASE + LINE, ""),
     "a leader without myid": ConfigFile(LEADING + LINE),
     "a leader without limits": ConfigFile("dataDir={data}\nstandaloneEnabled=false\n" + LINE, "1"),
-    "a leader without members": ConfigFile(LEADING + "clientPort={port}\n", "1"),
     "an observer alone": ConfigFile(BASE + "server.1=localhost:{quorum}:{election}:observer;{port}\n", "1"),
     "an observer beside one member": ConfigFile(BASE + LINE + "server.2=localhost:1:2:observer\n", "1"),
     "no election port": ConfigFile(BASE + "server.1=localhost:{quorum};{port}\n", "1"),

@@ -1,4 +1,4 @@
-"""Values of a zoo.cfg: what ZooKeeper's own parser takes and refuses, we take and refuse.
+"""Values of a zoo.cfg: we accept and refuse what ZooKeeper's own parser does, except as `_is_accepted_only_here` says.
 
 Only its parser is asked here (`QuorumPeerConfig.parse`), in one process. What becomes a system property is
 read by the class that uses it; those values are compared with a running server in the other tests of this folder.
@@ -69,6 +69,32 @@ def _files() -> list[str]:
     return texts
 
 
+# Keys that work, but whose invalid values cause only a warning.
+LENIENT = (
+    "initLimit",
+    "syncLimit",
+    "standaloneEnabled",
+    "quorumListenOnAllIPs",
+    "multiAddress.enabled",
+    "metricsProvider.className",
+)
+
+
+def _is_accepted_only_here(text: str) -> bool:
+    """Whether a file that ZooKeeper refuses starts here because a release started with it (docs/differences.md)."""
+    name, _, value = text.removeprefix(BASE).strip().partition("=")
+    key = find_key(name)
+    if key is None or "\n" in value:
+        return False
+    is_other_spelling = value in ("0x10", "yes", "no")
+    return (
+        key.outcome is Outcome.NO_EFFECT
+        or name in LENIENT
+        or is_other_spelling
+        or f"{name}={value}" == "maxSessionTimeout=0"
+    )
+
+
 def test_values_are_taken_and_refused_as_by_zookeepers_parser(tmp_path: Path) -> None:
     written = {text: Written(ConfigFile(text), tmp_path / str(index)) for index, text in enumerate(_files())}
     verdicts = zookeepers_verdicts([one.path for one in written.values()])
@@ -80,7 +106,9 @@ def test_values_are_taken_and_refused_as_by_zookeepers_parser(tmp_path: Path) ->
         except ConfigError as error:
             ours = f"refused: {error}"
         theirs = verdicts[one.path]
-        if ours.partition(":")[0] != theirs.partition(":")[0]:
+        if ours.partition(":")[0] != theirs.partition(":")[0] and not (
+            ours == "taken" and _is_accepted_only_here(text)
+        ):
             wrong.append(f"{text!r}\n  ours:      {ours}\n  ZooKeeper: {theirs}")
     # A server without a port for clients starts there, and is of no use.
     expected = [text for text in written if text == "dataDir={data}"]

@@ -177,12 +177,12 @@ def test_a_file_is_read_by_its_path(tmp_path: Path) -> None:
 
 def test_a_refused_key_stops_the_start_with_file_and_cure(tmp_path: Path) -> None:
     path = tmp_path / "zoo.cfg"
-    path.write_text("dataDir=/z\nclientPort=4\nserver.1=a:1:2\nserver.2=b:1:2\naudit.enable=true\n")
+    path.write_text("dataDir=/z\nclientPort=4\nserver.1=a:1:2\nserver.2=b:1:2\nssl.crl=true\n")
     with pytest.raises(ConfigError) as caught:
         load_config({"config": str(path)})
     lines = str(caught.value).splitlines()
     assert [line.split(": ")[:2] for line in lines] == [
-        [str(path), "audit.enable"],
+        [str(path), "ssl.crl"],
         [str(path), "initLimit"],
     ]
 
@@ -260,12 +260,6 @@ def test_the_metrics_port_is_there_with_the_prometheus_provider(lines: str, expe
     assert config_of(f"clientPort=1\n{lines}").metrics == expected
 
 
-def test_an_unknown_metrics_provider_is_refused_by_name() -> None:
-    assert "metricsProvider.className: 'a.B' is not known here" in errors_of(
-        "clientPort=1\nmetricsProvider.className=a.B"
-    )
-
-
 def test_quotas_are_enforced_if_asked_for() -> None:
     assert not config_of().enforce_quota
     assert config_of("clientPort=1\nenforceQuota=true").enforce_quota
@@ -298,7 +292,7 @@ def test_only_yes_skips_acls_and_only_true_is_true_in_a_file() -> None:
     """Source: ZooKeeperServer, Boolean.getBoolean."""
     assert config_of("clientPort=1\nskipACL=yes").skip_acl
     assert not config_of("clientPort=1\nskipACL=true").skip_acl
-    assert not config_of("clientPort=1\nextendedTypesEnabled=yes").extended_types
+    assert not config_of("clientPort=1\nenforceQuota=yes").enforce_quota
     assert config_of(skip_acl="yes").skip_acl and config_of(skip_acl="true").skip_acl
 
 
@@ -394,7 +388,7 @@ def test_the_client_address_may_stand_in_the_server_line(
         (f"{THREE}\ninitLimit=5\nsyncLimit=2\nsslQuorum=true", 1, "needs --peer-cert-file"),
         (f"{THREE}\ninitLimit=5\nsyncLimit=2\nquorum.auth.enableSasl=true", 1, "prove themselves by certificates"),
         ("server.1=h:1:2:observer;9", 1, "observers without a participant"),
-        ("standaloneEnabled=false\nclientPort=9", 1, "standaloneEnabled: false needs a server.N line"),
+        (f"{THREE}\ninitLimit=x\nsyncLimit=2", 1, "initLimit: an ensemble of 3 needs it"),
         (LEADING, None, "needs the file myid in the data directory; write 1 into it"),
         (LEADING, 2, "server.1: the file myid says 2; make the two agree"),
         (LEADING.replace("initLimit", "#"), 1, "initLimit: standaloneEnabled=false needs it"),

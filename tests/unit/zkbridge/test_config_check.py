@@ -29,7 +29,7 @@ def outcome(text: str, **flags: str) -> str:
         ("skipACL=true", "works: 'true' is not `yes`, so it counts as no, as for ZooKeeper"),
         ("snapCount=5", "no effect: the store under the znodes has its own log, checkpoints and compaction"),
         ("tikTime=5", "no effect: the bridge doesn't know this key and ignores it"),
-        ("autopurge.purgeInterval=1h", "refused: '1h', expected a whole number"),
+        ("autopurge.purgeInterval=1h", "ignored: '1h', expected a whole number; the line has no effect"),
         ("tickTime=0", "refused: '0', expected a whole number from 1 to 2147483647"),
         ("secureClientPort=5", "refused: needs the server's certificate; give --key-store FILE"),
         ("ssl.crl=false", "works: It says what is so anyway."),

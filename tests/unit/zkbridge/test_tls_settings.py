@@ -90,7 +90,6 @@ def test_the_rest_is_read_as_zookeeper_reads_it() -> None:
         ("secureClientPort=1", "zoo.cfg: secureClientPort: needs the server's certificate; give --key-store FILE"),
         ("client.portUnification=true", "zoo.cfg: client.portUnification: needs the server's certificate"),
         ("secureClientPort=1\nssl.keyStore.location=/k", "clients must show a certificate, and nobody says who signs"),
-        ("secureClientPortAddress=h", "secureClientPortAddress: needs secureClientPort; add it"),
         (f"secureClientPort=1\n{STORES}ssl.enabledProtocols=TLSv1.1", "'TLSv1.1' is not offered here; use TLSv1.2"),
         (f"secureClientPort=1\n{STORES}ssl.clientAuth=maybe", "ssl.clientAuth: 'maybe' is not known here"),
         (f"secureClientPort=1\n{STORES}ssl.keyStore.type=BCFKS", "ssl.keyStore.type: 'BCFKS' is not known here"),

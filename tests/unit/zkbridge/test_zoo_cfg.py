@@ -42,7 +42,15 @@ def test_no_key_stands_twice_in_the_table() -> None:
     assert len(names) == len(set(names))
 
 
-SAMPLES = {Kind.INT: "1", Kind.LONG: "1", Kind.PROPERTY_INT: "1", Kind.BOOL: "true", Kind.TRUE: "true", Kind.YES: "yes"}
+SAMPLES = {
+    Kind.INT: "1",
+    Kind.LONG: "1",
+    Kind.PROPERTY_INT: "1",
+    Kind.BOOL: "true",
+    Kind.TRUE: "true",
+    Kind.TRUE_OR_YES: "yes",
+    Kind.YES: "yes",
+}
 
 
 @pytest.mark.parametrize("key", KEYS, ids=lambda key: key.name)
@@ -52,7 +60,7 @@ def test_each_key_of_the_table_becomes_what_the_table_says(key: ZooKey) -> None:
     value = key.choices[0] if key.choices else SAMPLES.get(key.kind, "v")
     cfg = read_zoo_cfg(f"{name}={value}")
     assert find_key(name) is key
-    assert cfg.warnings == ()
+    assert bool(cfg.warnings) == (key.outcome is Outcome.IGNORED)
     assert bool(cfg.notes) == (key.outcome is Outcome.NO_EFFECT)
     assert (len(cfg.refusals), cfg.settings) == ((1, {}) if key.outcome is Outcome.REFUSED else (0, {name: value}))
     assert not key.text.endswith(".") or key.outcome is Outcome.WORKS
@@ -64,11 +72,8 @@ def test_each_key_of_the_table_becomes_what_the_table_says(key: ZooKey) -> None:
         "ssl.context.supplier.class=a.B",
         "zookeeper.ssl.crl=true",
         "ssl.authProvider=own",
-        "audit.enable=true",
-        "zookeeper.audit.enable=TRUE",
         "authProvider=a.B",
         "admin.needClientAuth=true",
-        "metricsProvider.httpsPort=7001",
         "admin.forceHttps=true",
     ],
 )
@@ -104,22 +109,20 @@ def test_an_unknown_key_is_a_warning_that_names_it() -> None:
 @pytest.mark.parametrize(
     ("line", "refusal"),
     [
-        ("autopurge.purgeInterval=1h", "autopurge.purgeInterval: '1h', expected a whole number"),
+        ("maxClientCnxns=1k", "maxClientCnxns: '1k', expected a whole number"),
         ("snapCount=1h", ""),
         ("tickTime=99999999999", "tickTime: '99999999999', expected a whole number"),
         ("jvm.pause.warn-threshold.ms=99999999999", ""),
-        ("tickTime=0x10", "tickTime: '0x10', expected a whole number"),
+        ("tickTime=0x", "tickTime: '0x', expected a whole number"),
         ("tickTime= 7 ", ""),
         ("tickTime=+7", ""),
-        ("localSessionsEnabled=yes", "localSessionsEnabled: 'yes', expected true or false"),
+        ("reconfigEnabled=1", "reconfigEnabled: '1', expected true or false"),
         ("localSessionsEnabled=TRUE", ""),
-        ("electionAlg=2", "electionAlg: '2' is not known here; use 3"),
-        ("peerType=voter", "peerType: 'voter' is not known here; use participant or observer"),
-        ("serverCnxnFactory=a.B", "serverCnxnFactory: 'a.B' is not known here"),
+        ("ssl.clientAuth=maybe", "ssl.clientAuth: 'maybe' is not known here; use need or want or none"),
     ],
 )
 def test_a_value_is_refused_where_zookeeper_refuses_it(line: str, refusal: str) -> None:
-    """All of these are compared with ZooKeeper's own parser in integration/conformance/test_config_values.py."""
+    """integration/conformance/test_config_values.py compares values with ZooKeeper's own parser."""
     refusals = read_zoo_cfg(line).refusals
     assert len(refusals) == (1 if refusal else 0)
     assert not refusal or refusals[0].startswith(refusal)
@@ -130,7 +133,8 @@ def test_a_value_is_refused_where_zookeeper_refuses_it(line: str, refusal: str) 
     [
         ("maxCnxns=many", "maxCnxns: 'many' is not a whole number, so the default counts, as for ZooKeeper"),
         ("maxCnxns=0x10", ""),
-        ("extendedTypesEnabled=yes", "extendedTypesEnabled: 'yes' is not `true`, so it counts as false"),
+        ("enforceQuota=yes", "enforceQuota: 'yes' is not `true`, so it counts as false"),
+        ("extendedTypesEnabled=on", "extendedTypesEnabled: 'on' is not `true`, so it counts as false"),
         ("skipACL=true", "skipACL: 'true' is not `yes`, so it counts as no"),
         ("skipACL=no", ""),
     ],
