@@ -18,19 +18,19 @@ from etcdcore.web.metrics_text import Labels, MetricsText
 def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:
     metrics.counter(
         "etcd_network_client_grpc_received_bytes_total",
-        "The total number of bytes received from grpc clients.",
+        "Bytes of gRPC messages that clients sent to this member.",
         table.received_bytes,
     )
     metrics.counter(
         "etcd_network_client_grpc_sent_bytes_total",
-        "The total number of bytes sent to grpc clients.",
+        "Bytes of gRPC messages that this member sent to clients.",
         table.sent_bytes,
     )
     paths = sorted(table.methods)
     metrics.family(
         "grpc_server_started_total",
         "counter",
-        "Total number of RPCs started on the server.",
+        "Calls that began, by method.",
         [(_labels(path), table.started.get(path, 0)) for path in paths],
     )
     if table.handling_s is not None:
@@ -38,13 +38,13 @@ def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:
         unused = Histogram(HANDLING_BOUNDS_S)
         metrics.histogram(
             "grpc_server_handling_seconds",
-            "Histogram of response latency (seconds) of calls handled by the server.",
+            "Seconds from the start of a call to its end, by method.",
             [(_labels(path), table.handling_s.get(path, unused)) for path in paths],
         )
     metrics.family(
         "grpc_server_handled_total",
         "counter",
-        "Total number of RPCs completed on the server, regardless of success or failure.",
+        "Calls that ended, by method and status code.",
         _handled(table, paths),
     )
     ended: dict[str, int] = {}
@@ -62,11 +62,14 @@ def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:
     metrics.family(
         "grpc_server_msg_received_total",
         "counter",
-        "Total number of RPC stream messages received on the server.",
+        "Request messages, by method. A unary call counts as one.",
         received,
     )
     metrics.family(
-        "grpc_server_msg_sent_total", "counter", "Total number of gRPC stream messages sent by the server.", sent
+        "grpc_server_msg_sent_total",
+        "counter",
+        "Response messages, by method. A unary call counts as one, even if it failed.",
+        sent,
     )
 
 

@@ -69,50 +69,54 @@ class MetricsPage:
     def _add_server(self, metrics: MetricsText) -> None:
         member, facts = self._member, self._facts
         cluster, _ = facts.versions()
-        known = "Which version is running. 1 for '{}_version' label with current {}version"
         metrics.family(
             "etcd_cluster_version",
             "gauge",
-            known.format("cluster", "cluster "),
+            "Always 1; the label holds the etcd API version that the cluster has agreed on.",
             [({"cluster_version": cluster.rpartition(".")[0]}, 1)] if cluster else [],
         )
         metrics.family(
-            "etcd_server_version", "gauge", known.format("server", ""), [({"server_version": ETCD_VERSION}, 1)]
+            "etcd_server_version",
+            "gauge",
+            "Always 1; the label holds the etcd version that this server is compatible with.",
+            [({"server_version": ETCD_VERSION}, 1)],
         )
         metrics.family(
             "etcd_server_id",
             "gauge",
-            "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
+            "Always 1; the label holds this member's ID in hex.",
             [({"server_id": f"{member.member_id:x}"}, 1)],
         )
         metrics.gauge(
             "etcd_server_has_leader",
-            "Whether or not a leader exists. 1 is existence, 0 is not.",
+            "1 while this member knows a leader, else 0.",
             int(facts.has_leader()),
         )
         metrics.gauge(
             "etcd_server_is_leader",
-            "Whether or not this member is a leader. 1 if is, 0 otherwise.",
+            "1 while this member leads the cluster, else 0.",
             int(member.is_leader),
         )
         metrics.gauge(
             "etcd_server_is_learner",
-            "Whether or not this member is a learner. 1 if is, 0 otherwise.",
+            "1 while this member replicates the log without a vote, else 0.",
             int(facts.is_learner()),
         )
         metrics.counter(
-            "etcd_server_leader_changes_seen_total", "The number of leader changes seen.", member.counts.leader_changes
+            "etcd_server_leader_changes_seen_total",
+            "Times that this member learned of a leader other than the previous one.",
+            member.counts.leader_changes,
         )
         metrics.gauge(
             "etcd_server_quota_backend_bytes",
-            "Current backend storage quota size in bytes.",
+            "Store size at which the NOSPACE alarm is raised, in bytes.",
             self._config.quota_bytes,
         )
         gates = self._config.feature_gates
         metrics.family(
             "etcd_server_feature_enabled",
             "gauge",
-            "Whether or not a feature is enabled. 1 is enabled, 0 is not.",
+            "1 for each feature gate that is on, 0 for each that is off.",
             [
                 ({"name": gate, "stage": "BETA" if gate in _BETA_GATES else "ALPHA"}, int(gate in gates))
                 for gate in FEATURE_GATES
@@ -122,65 +126,72 @@ class MetricsPage:
         metrics.family(
             "etcd_debugging_server_alarms",
             "gauge",
-            "Alarms for every member in cluster. 1 for 'server_id' label with current ID. 2 for 'alarm_type' label "
-            "with type of this alarm",
+            "1 for each type of alarm that is active anywhere in the cluster; server_id is the reporting member.",
             [
                 ({"server_id": member_id, "alarm_type": _ALARM_NAMES.get(alarm, "UNKNOWN")}, 1)
                 for alarm in facts.alarms()
             ],
         )
-        about = "The total number of {} learner promotions while this member is leader."
         metrics.family(
             "etcd_server_learner_promote_failures",
             "counter",
-            about.format("failed"),
+            "Promotions of a learner that this member refused as leader, by reason.",
             [({"Reason": reason}, count) for reason, count in member.counts.promotion_failures.items()],
         )
         metrics.counter(
-            "etcd_server_learner_promote_successes", about.format("successful"), member.counts.promotion_count
+            "etcd_server_learner_promote_successes",
+            "Learners that became voters while this member led.",
+            member.counts.promotion_count,
         )
 
     def _add_proposals(self, metrics: MetricsText) -> None:
         member, status, counts = self._member, self._member.raft_status(), self._member.counts
-        about = "The total number of consensus proposals {}."
-        metrics.gauge("etcd_server_proposals_committed_total", about.format("committed"), status.commit)
-        metrics.gauge("etcd_server_proposals_applied_total", about.format("applied"), member.applied_index)
         metrics.gauge(
-            "etcd_server_proposals_pending", "The current number of pending proposals to commit.", member.pending_count
+            "etcd_server_proposals_committed_total", "Raft commit index as this member knows it.", status.commit
+        )
+        metrics.gauge(
+            "etcd_server_proposals_applied_total",
+            "Index of the last log entry that this member applied.",
+            member.applied_index,
+        )
+        metrics.gauge(
+            "etcd_server_proposals_pending",
+            "Commands proposed at this member and not yet applied.",
+            member.pending_count,
         )
         metrics.counter(
             "etcd_server_proposals_failed_total",
-            "The total number of failed proposals seen.",
+            "Proposals submitted at this member that were dropped or timed out.",
             counts.proposals_failed,
         )
         metrics.counter(
             "etcd_server_read_indexes_failed_total",
-            "The total number of failed read indexes seen.",
+            "Linearizable reads that were dropped while they waited for a read index.",
             counts.read_indexes_failed,
         )
         metrics.counter(
             "etcd_server_slow_read_indexes_total",
-            "The total number of pending read indexes not in sync with leader's or timed out read index requests.",
+            "Read index requests whose caller timed out.",
             counts.read_indexes_slow,
         )
         metrics.counter(
             "etcd_server_slow_apply_total",
-            "The total number of slow apply requests (likely overloaded from slow disk).",
+            "Log entries that took longer to apply than --warning-apply-duration.",
             counts.slow_apply_count,
         )
         metrics.counter(
             "etcd_server_heartbeat_send_failures_total",
-            "The total number of leader heartbeat send failures (likely overloaded from slow disk).",
+            "Always 0: late heartbeats are not counted.",
             0,
         )
         metrics.gauge(
             "etcd_server_snapshot_apply_in_progress_total",
-            "1 if the server is applying the incoming snapshot. 0 if none.",
+            "Always 0: installing a snapshot is not reported here.",
             0,
         )
         metrics.histogram(
             "etcd_server_apply_duration_seconds",
-            "The latency distributions of applying a log entry.",
+            "Seconds to apply one log entry, which holds a batch of commands.",
             [({"op": "Batch", "success": "true", "version": "v3"}, counts.apply_s)],
         )
 
@@ -191,32 +202,36 @@ class MetricsPage:
         metrics.family(
             "etcd_server_client_requests_total",
             "counter",
-            "The total number of client requests per client version.",
+            "gRPC calls started, unary or streaming. Client versions are not recorded.",
             [({"client_api_version": "unknown", "type": kind}, count) for kind, count in started.items()],
         )
         metrics.histogram(
             "etcd_server_range_duration_seconds",
-            "The latency distributions of ranges, of which one in so many is timed.",
+            "Seconds to serve a range request; only a sample of requests is timed.",
             [({"success": "true"}, self._member.counts.range_s)],
         )
         metrics.gauge(
-            "etcd_debugging_auth_revision", "The current revision of auth store.", self._facts.auth_revision()
+            "etcd_debugging_auth_revision", "Revision of the users, roles and permissions.", self._facts.auth_revision()
         )
 
     def _add_health(self, metrics: MetricsText) -> None:
         health = self._health
-        metrics.counter("etcd_server_health_success", "The total number of successful health checks", health.successes)
-        metrics.counter("etcd_server_health_failures", "The total number of failed health checks", health.failures)
+        metrics.counter(
+            "etcd_server_health_success", "Requests to /health that found this member healthy.", health.successes
+        )
+        metrics.counter(
+            "etcd_server_health_failures", "Requests to /health that were answered with 503.", health.failures
+        )
         metrics.family(
             "etcd_server_healthcheck",
             "gauge",
-            "The result of each kind of healthcheck.",
+            "Latest outcome of each /livez and /readyz check: 1 passed, 0 failed.",
             [({"name": check, "type": kind}, result) for (kind, check), result in health.results.items()],
         )
         metrics.family(
             "etcd_server_healthchecks_total",
             "counter",
-            "The total number of each kind of healthcheck.",
+            "Runs of each /livez and /readyz check, by outcome.",
             [
                 ({"name": check, "status": status, "type": kind}, count)
                 for (kind, check, status), count in health.checks.items()
@@ -227,151 +242,168 @@ class MetricsPage:
         counts, log = self._member.counts, self._member.log_writer
         metrics.histogram(
             "etcd_disk_wal_fsync_duration_seconds",
-            "The latency distributions of fsync called by WAL.",
+            "Seconds to write and sync one group of log records.",
             [({}, log.write_s)],
         )
         metrics.histogram(
             "etcd_disk_wal_write_duration_seconds",
-            "The latency distributions of write and fsync called by WAL.",
+            "Same observations as etcd_disk_wal_fsync_duration_seconds: the write and its sync are one step.",
             [({}, log.write_s)],
         )
-        metrics.gauge("etcd_disk_wal_write_bytes_total", "Total number of bytes written in WAL.", log.byte_count)
+        metrics.gauge(
+            "etcd_disk_wal_write_bytes_total",
+            "Bytes appended to the write-ahead log since the process started.",
+            log.byte_count,
+        )
         metrics.histogram(
             "etcd_disk_backend_commit_duration_seconds",
-            "The latency distributions of commit called by backend.",
+            "Seconds to commit one non-empty batch to the storage engine.",
             [({}, counts.commit_s)],
         )
         # LMDB writes its pages in the commit, and does nothing else there.
         metrics.histogram(
             "etcd_debugging_disk_backend_commit_write_duration_seconds",
-            "The latency distributions of commit.write called by bboltdb backend.",
+            "Same observations as etcd_disk_backend_commit_duration_seconds: an LMDB commit only writes pages.",
             [({}, counts.commit_s)],
         )
         metrics.histogram(
             "etcd_snap_fsync_duration_seconds",
-            "The latency distributions of fsync called by snap.",
+            "Seconds to write and sync the marker files of a checkpoint.",
             [({}, counts.marker_s)],
         )
         metrics.histogram(
             "etcd_debugging_snap_save_total_duration_seconds",
-            "The total latency distributions of save called by snapshot.",
+            "Same observations as etcd_snap_fsync_duration_seconds.",
             [({}, counts.marker_s)],
         )
         metrics.histogram(
             "etcd_disk_backend_snapshot_duration_seconds",
-            "The latency distribution of backend snapshots.",
+            "Seconds to export a snapshot and stream it to a client.",
             [({}, counts.snapshot_s)],
         )
         metrics.histogram(
             "etcd_disk_backend_defrag_duration_seconds",
-            "The latency distribution of backend defragmentation.",
+            "Seconds that one Defragment call took.",
             [({}, counts.defragment_s)],
         )
         metrics.gauge(
             "etcd_disk_defrag_inflight",
-            "Whether or not defrag is active on the member. 1 means active, 0 means not.",
+            "1 while a Defragment call runs on this member, else 0.",
             min(counts.defragment_count, 1),
         )
 
     def _add_store(self, metrics: MetricsText) -> None:
         store, counts = self._member.store, self._member.store_counts
         allocated, used = store.engine.size()
-        about = "Total size of the underlying database {} in bytes."
-        metrics.gauge("etcd_mvcc_db_total_size_in_bytes", about.format("physically allocated"), allocated)
-        metrics.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", about.format("logically in use"), used)
+        metrics.gauge(
+            "etcd_mvcc_db_total_size_in_bytes", "Size of the store's data file, free pages included.", allocated
+        )
+        metrics.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the store's pages that hold data.", used)
         metrics.gauge(
             "etcd_mvcc_db_open_read_transactions",
-            "The number of currently open read transactions",
+            "Reader slots in use in the storage engine.",
             store.engine.open_read_count(),
         )
-        for name, plural, count in (
-            ("put", "puts", counts.put_count),
-            ("delete", "deletes", counts.delete_count),
-            ("range", "ranges", counts.range_count),
-            ("txn", "txns", counts.txn_count),
+        for name, about, count in (
+            ("put", "Puts applied to the store.", counts.put_count),
+            ("delete", "Delete operations applied, however many keys each removed.", counts.delete_count),
+            ("range", "Range reads of the store.", counts.range_count),
+            ("txn", "Transactions of more than one operation.", counts.txn_count),
         ):
-            metrics.counter(f"etcd_mvcc_{name}_total", f"Total number of {plural} seen by this member.", count)
+            metrics.counter(f"etcd_mvcc_{name}_total", about, count)
         metrics.histogram(
             "etcd_mvcc_hash_duration_seconds",
-            "The latency distribution of storage hash operation.",
+            "Seconds that one Hash call took.",
             [({}, self._member.counts.hash_s)],
         )
         metrics.histogram(
             "etcd_mvcc_hash_rev_duration_seconds",
-            "The latency distribution of storage hash by revision operation.",
+            "Seconds that one HashKV call took.",
             [({}, self._member.counts.hash_revision_s)],
         )
         member_counts = self._member.counts
         metrics.histogram(
             "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-            "Bucketed histogram of db compaction pause duration.",
+            "Milliseconds for which one step of a compaction held the event loop.",
             [({}, member_counts.compaction_step_ms)],
         )
         metrics.histogram(
             "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
-            "Bucketed histogram of db compaction total duration.",
+            "Milliseconds from the first step of a compaction to its last.",
             [({}, member_counts.compaction_ms)],
         )
         metrics.counter(
             "etcd_debugging_mvcc_db_compaction_keys_total",
-            "Total number of db keys compacted.",
+            "Key versions that compactions removed from the store.",
             member_counts.compacted_keys,
         )
         metrics.gauge(
             "etcd_debugging_mvcc_db_compaction_last",
-            "The unix time of the last db compaction. Resets to 0 on start.",
+            "Unix time at which this process last finished a compaction; 0 if it has not.",
             int(wall_s(member_counts.compacted_at_s, asyncio.get_running_loop().time())),
         )
-        metrics.gauge("etcd_debugging_mvcc_keys_total", "Total number of keys.", len(store.index) - len(store.deleted))
-        metrics.gauge("etcd_debugging_mvcc_current_revision", "The current revision of store.", store.current_revision)
+        metrics.gauge(
+            "etcd_debugging_mvcc_keys_total",
+            "Keys that exist at the latest revision.",
+            len(store.index) - len(store.deleted),
+        )
+        metrics.gauge(
+            "etcd_debugging_mvcc_current_revision",
+            "Latest revision that this member has applied.",
+            store.current_revision,
+        )
         metrics.gauge(
             "etcd_debugging_mvcc_compact_revision",
-            "The revision of the last compaction in store.",
+            "Revision up to which history was compacted; 0 if it never was.",
             max(store.compacted_revision, 0),
         )
         hub = self._member.watch_hub
-        metrics.gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams.", hub.stream_count)
-        metrics.gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers.", hub.watcher_count)
+        metrics.gauge("etcd_debugging_mvcc_watch_stream_total", "Watch streams that are open.", hub.stream_count)
+        metrics.gauge("etcd_debugging_mvcc_watcher_total", "Watchers on all open streams.", hub.watcher_count)
         metrics.gauge(
-            "etcd_debugging_mvcc_slow_watcher_total", "Total number of unsynced slow watchers.", hub.unsynced_count
+            "etcd_debugging_mvcc_slow_watcher_total",
+            "Watchers that are still catching up from history.",
+            hub.unsynced_count,
         )
-        metrics.counter(
-            "etcd_debugging_mvcc_events_total", "Total number of events sent by this member.", hub.event_count
-        )
+        metrics.counter("etcd_debugging_mvcc_events_total", "Events handed to watchers.", hub.event_count)
         metrics.gauge(
             "etcd_debugging_mvcc_pending_events_total",
-            "Total number of pending events to be sent.",
+            "Events queued on watch streams.",
             hub.count_pending(),
         )
         metrics.gauge(
             "etcd_debugging_mvcc_total_put_size_in_bytes",
-            "The total size of put kv pairs seen by this member.",
+            "Bytes of keys and values in all puts that this process applied.",
             counts.put_bytes,
         )
 
     def _add_leases(self, metrics: MetricsText) -> None:
         counts = self._member.store_counts
-        for name, count in (
-            ("granted", counts.lease_granted_count),
-            ("renewed", counts.lease_renewed_count),
-            ("revoked", counts.lease_revoked_count),
+        for name, about, count in (
+            ("granted", "Lease grants that this process applied.", counts.lease_granted_count),
+            ("renewed", "Lease renewals that this member performed.", counts.lease_renewed_count),
+            ("revoked", "Lease revocations that this process applied, expiries included.", counts.lease_revoked_count),
         ):
-            metrics.counter(f"etcd_debugging_lease_{name}_total", f"The total number of {name} leases.", count)
+            metrics.counter(f"etcd_debugging_lease_{name}_total", about, count)
         metrics.counter(
             "etcd_debugging_server_lease_expired_total",
-            "The total number of expired leases.",
+            "Leases that this member, as leader, found expired.",
             self._member.counts.lease_expired_count,
         )
         metrics.histogram(
-            "etcd_debugging_lease_ttl_total", "Bucketed histogram of lease TTLs.", [({}, counts.lease_ttl_s)]
+            "etcd_debugging_lease_ttl_total", "TTL of each granted lease, in seconds.", [({}, counts.lease_ttl_s)]
         )
 
     def _add_scrapes(self, metrics: MetricsText) -> None:
         """As Prometheus' own handler tells them: this scrape is in flight, and counted once it is answered."""
-        metrics.gauge("promhttp_metric_handler_requests_in_flight", "Current number of scrapes being served.", 1)
+        metrics.gauge(
+            "promhttp_metric_handler_requests_in_flight",
+            "Always 1: this page is rendered for one request at a time.",
+            1,
+        )
         metrics.family(
             "promhttp_metric_handler_requests_total",
             "counter",
-            "Total number of scrapes by HTTP status code.",
+            "Earlier requests for this page, by response status.",
             [({"code": "200"}, self._scrape_count), ({"code": "500"}, 0), ({"code": "503"}, 0)],
         )

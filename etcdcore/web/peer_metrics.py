@@ -10,14 +10,29 @@ from etcdcore.transport.transport import PeerTransport
 from etcdcore.web.metrics_text import MetricsText
 
 _COUNTERS: Final = (
-    ("peer_sent_bytes_total", "To", "The total number of bytes sent to peers.", "sent_bytes"),
-    ("peer_received_bytes_total", "From", "The total number of bytes received from peers.", "received_bytes"),
-    ("peer_sent_failures_total", "To", "The total number of send failures from peers.", "sent_failures"),
-    ("peer_received_failures_total", "From", "The total number of receive failures from peers.", "received_failures"),
-    ("snapshot_send_success", "To", "Total number of successful snapshot sends", "snapshot_sends"),
-    ("snapshot_send_failures", "To", "Total number of snapshot send failures", "snapshot_send_failures"),
-    ("snapshot_receive_success", "From", "Total number of successful snapshot receives", "snapshot_receives"),
-    ("snapshot_receive_failures", "From", "Total number of snapshot receive failures", "snapshot_receive_failures"),
+    ("peer_sent_bytes_total", "To", "Bytes written to each peer, snapshots included.", "sent_bytes"),
+    ("peer_received_bytes_total", "From", "Bytes read from each peer, snapshots included.", "received_bytes"),
+    (
+        "peer_sent_failures_total",
+        "To",
+        "Raft messages dropped: the peer was disconnected or its queue full.",
+        "sent_failures",
+    ),
+    (
+        "peer_received_failures_total",
+        "From",
+        "Connections from a peer closed for undecodable input.",
+        "received_failures",
+    ),
+    ("snapshot_send_success", "To", "Snapshots delivered to each peer.", "snapshot_sends"),
+    ("snapshot_send_failures", "To", "Snapshot transfers to each peer that failed.", "snapshot_send_failures"),
+    ("snapshot_receive_success", "From", "Snapshots that arrived complete from each peer.", "snapshot_receives"),
+    (
+        "snapshot_receive_failures",
+        "From",
+        "Snapshot transfers from each peer that failed.",
+        "snapshot_receive_failures",
+    ),
 )
 _SHOWN_AT_ONCE: Final = ("sent_bytes", "received_bytes")
 """A peer has a line for each other figure once there is something to count, as in etcd."""
@@ -31,7 +46,7 @@ def add_peer_metrics(metrics: MetricsText, member: Member, transport: PeerTransp
     metrics.family(
         "etcd_network_known_peers",
         "gauge",
-        "The current number of known peers.",
+        "1 for each current member, 0 for each removed one.",
         [({"Local": own_id, "Remote": f"{member_id:x}"}, is_known) for member_id, is_known in known.items()],
     )
     counts = {} if transport is None else transport.counts()
@@ -40,19 +55,21 @@ def add_peer_metrics(metrics: MetricsText, member: Member, transport: PeerTransp
         samples = [({label: shown}, value) for shown, value in values if value or field in _SHOWN_AT_ONCE]
         metrics.family(f"etcd_network_{name}", "counter", about, samples)
     times = [({"To": f"{member_id:x}"}, counted.round_trip_s) for member_id, counted in counts.items()]
-    metrics.histogram("etcd_network_peer_round_trip_time_seconds", "Round-Trip-Time histogram between peers", times)
+    metrics.histogram(
+        "etcd_network_peer_round_trip_time_seconds", "Seconds from a ping to a peer until its reply.", times
+    )
     active = () if transport is None else transport.active()
     for name, kind, about, numbers in (
         (
             "active_peers",
             "gauge",
-            "The current number of active peer connections.",
+            "1 for each peer that this member is connected to, else 0.",
             {member_id: int(member_id in active) for member_id in counts},
         ),
         (
             "disconnected_peers_total",
             "counter",
-            "The total number of disconnected peers.",
+            "Times that this member lost its connection to each peer.",
             {member_id: counted.disconnected for member_id, counted in counts.items() if counted.disconnected},
         ),
     ):

@@ -11,8 +11,8 @@ from etcdcore.web.metrics_text import MetricsText
 _NO_LIMIT: Final = (1 << 64) - 1
 """As Prometheus' collector shows it."""
 _STATUS_FIELDS: Final = {
-    "VmRSS": ("process_resident_memory_bytes", "Resident memory size in bytes."),
-    "VmSize": ("process_virtual_memory_bytes", "Virtual memory size in bytes."),
+    "VmRSS": ("process_resident_memory_bytes", "Bytes of RAM that this process occupies (VmRSS)."),
+    "VmSize": ("process_virtual_memory_bytes", "Bytes of address space that this process has mapped (VmSize)."),
 }
 
 
@@ -20,35 +20,35 @@ def add_process_metrics(metrics: MetricsText) -> None:
     usage = resource.getrusage(resource.RUSAGE_SELF)
     metrics.counter(
         "process_cpu_seconds_total",
-        "Total user and system CPU time spent in seconds.",
+        "CPU seconds that this process has used, in user and kernel mode.",
         usage.ru_utime + usage.ru_stime,
     )
     limit = float(resource.getrlimit(resource.RLIMIT_NOFILE)[0])
-    metrics.gauge("process_max_fds", "Maximum number of open file descriptors.", limit)
-    metrics.gauge("os_fd_limit", "The file descriptor limit.", limit)
+    metrics.gauge("process_max_fds", "Soft limit on this process's file descriptors (RLIMIT_NOFILE).", limit)
+    metrics.gauge("os_fd_limit", "Same value as process_max_fds.", limit)
     memory = resource.getrlimit(resource.RLIMIT_AS)[0]
     metrics.gauge(
         "process_virtual_memory_max_bytes",
-        "Maximum amount of virtual memory available in bytes.",
+        "Soft limit on this process's address space (RLIMIT_AS).",
         float(_NO_LIMIT if memory == resource.RLIM_INFINITY else memory),
     )
     proc = Path("/proc/self")
     if not proc.is_dir():
         # Elsewhere than on Linux the peak is the nearest thing that there is.
-        metrics.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", usage.ru_maxrss * 1024)
+        metrics.gauge(
+            "process_resident_memory_bytes", "Peak bytes of RAM that this process has occupied.", usage.ru_maxrss * 1024
+        )
         return
     open_count = len(os.listdir(proc / "fd"))
-    metrics.gauge("process_open_fds", "Number of open file descriptors.", open_count)
-    metrics.gauge("os_fd_used", "The number of used file descriptors.", open_count)
+    metrics.gauge("process_open_fds", "File descriptors that this process holds.", open_count)
+    metrics.gauge("os_fd_used", "Same value as process_open_fds.", open_count)
     for line in (proc / "status").read_text().splitlines():
         field, _, value = line.partition(":")
         if field in _STATUS_FIELDS:
             name, about = _STATUS_FIELDS[field]
             metrics.gauge(name, about, int(value.split()[0]) * 1024)
     _add_network(metrics, proc)
-    metrics.gauge(
-        "process_start_time_seconds", "Start time of the process since unix epoch in seconds.", _started_s(proc)
-    )
+    metrics.gauge("process_start_time_seconds", "Unix time at which this process started.", _started_s(proc))
 
 
 def _add_network(metrics: MetricsText, proc: Path) -> None:
@@ -61,7 +61,7 @@ def _add_network(metrics: MetricsText, proc: Path) -> None:
     for field, name, way in (("InOctets", "receive", "received"), ("OutOctets", "transmit", "sent")):
         metrics.counter(
             f"process_network_{name}_bytes_total",
-            f"Number of bytes {way} by the process over the network.",
+            f"IP bytes {way} in this process's network namespace, by all processes in it.",
             float(values.get(field, 0)),
         )
 

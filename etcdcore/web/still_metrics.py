@@ -13,62 +13,49 @@ from etcdcore.web.metrics_text import Labels, MetricsText
 _HISTOGRAMS: Final = (
     (
         "etcd_debugging_disk_backend_commit_rebalance_duration_seconds",
-        "The latency distributions of commit.rebalance called by bboltdb backend.",
+        "Always empty: an LMDB commit has no rebalance phase.",
         DISK_BOUNDS_S,
     ),
     (
         "etcd_debugging_disk_backend_commit_spill_duration_seconds",
-        "The latency distributions of commit.spill called by bboltdb backend.",
+        "Always empty: an LMDB commit has no spill phase.",
         DISK_BOUNDS_S,
     ),
     (
         "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
-        "Bucketed histogram of index compaction pause duration.",
+        "Always empty: compaction has no separate pause for the index.",
         exponential_bounds(0.5, 2.0, 14),
     ),
     (
         "etcd_debugging_snap_save_marshalling_duration_seconds",
-        "The marshalling cost distributions of save called by snapshot.",
+        "Always empty: a checkpoint does not serialize the store.",
         DISK_BOUNDS_S,
     ),
     (
         "etcd_snap_db_fsync_duration_seconds",
-        "The latency distributions of fsyncing .snap.db file",
+        "Always empty: this server writes no .snap.db files.",
         DISK_BOUNDS_S,
     ),
     (
         "etcd_snap_db_save_total_duration_seconds",
-        "The total latency distributions of v3 snapshot save",
+        "Always empty: this server writes no .snap.db files.",
         exponential_bounds(0.1, 2.0, 10),
     ),
 )
 _STORE: Final = "etcd_debugging_store_"
+_NO_V2_STORE: Final = "Always 0: this server has no v2 store."
+_NO_PROXY: Final = "Always 0 on a server; `etcdcore grpc-proxy` reports it on its own page."
 _NUMBERS: Final[tuple[tuple[str, str, str, tuple[Labels, ...]], ...]] = (
-    (f"{_STORE}expires_total", "counter", "Total number of expired keys.", ({},)),
-    (
-        f"{_STORE}reads_total",
-        "counter",
-        "Total number of reads action by (get/getRecursive), local to this member.",
-        ({"action": "getRecursive"},),
-    ),
-    (
-        f"{_STORE}watch_requests_total",
-        "counter",
-        "Total number of incoming watch requests (new or reestablished).",
-        ({},),
-    ),
-    (f"{_STORE}watchers", "gauge", "Count of currently active watchers.", ({},)),
-    (
-        f"{_STORE}writes_total",
-        "counter",
-        "Total number of writes (e.g. set/compareAndDelete) seen by this member.",
-        ({"action": "create"}, {"action": "set"}),
-    ),
-    ("etcd_grpc_proxy_cache_hits_total", "gauge", "Total number of cache hits", ({},)),
-    ("etcd_grpc_proxy_cache_keys_total", "gauge", "Total number of keys/ranges cached", ({},)),
-    ("etcd_grpc_proxy_cache_misses_total", "gauge", "Total number of cache misses", ({},)),
-    ("etcd_grpc_proxy_events_coalescing_total", "counter", "Total number of events coalescing", ({},)),
-    ("etcd_grpc_proxy_watchers_coalescing_total", "gauge", "Total number of current watchers coalescing", ({},)),
+    (f"{_STORE}expires_total", "counter", _NO_V2_STORE, ({},)),
+    (f"{_STORE}reads_total", "counter", _NO_V2_STORE, ({"action": "getRecursive"},)),
+    (f"{_STORE}watch_requests_total", "counter", _NO_V2_STORE, ({},)),
+    (f"{_STORE}watchers", "gauge", _NO_V2_STORE, ({},)),
+    (f"{_STORE}writes_total", "counter", _NO_V2_STORE, ({"action": "create"}, {"action": "set"})),
+    ("etcd_grpc_proxy_cache_hits_total", "gauge", _NO_PROXY, ({},)),
+    ("etcd_grpc_proxy_cache_keys_total", "gauge", _NO_PROXY, ({},)),
+    ("etcd_grpc_proxy_cache_misses_total", "gauge", _NO_PROXY, ({},)),
+    ("etcd_grpc_proxy_events_coalescing_total", "counter", _NO_PROXY, ({},)),
+    ("etcd_grpc_proxy_watchers_coalescing_total", "gauge", _NO_PROXY, ({},)),
 )
 
 

@@ -88,6 +88,25 @@ def test_families_types_labels_and_bounds_are_etcds(level: str, tmp_path: Path) 
     assert differing == {}
 
 
+def help_texts(server: EtcdServer) -> dict[str, str]:
+    """Each family's HELP text, without case and punctuation."""
+    page = HttpClient(server).get("/metrics").body.decode()
+    lines = re.findall(r"^# HELP (\S+) (.*)$", page, re.MULTILINE)
+    return {name: " ".join(re.findall(r"\w+", text.lower())) for name, text in lines}
+
+
+def test_no_help_line_is_etcds(tmp_path: Path) -> None:
+    pages = []
+    for server in (OurEtcd, RealEtcd):
+        with server(tmp_path / server.kind, ["--metrics=extensive"]) as started:
+            work(started)
+            pages.append(help_texts(started))
+    ours, real = pages
+    assert len(ours.keys() & real.keys()) > 80
+    assert all(ours.values())
+    assert {name: text for name, text in ours.items() if text in real.values()} == {}
+
+
 def test_every_method_has_every_code_from_the_start(pair: Pair) -> None:
     shown = []
     for http in (pair.ours, pair.real):
