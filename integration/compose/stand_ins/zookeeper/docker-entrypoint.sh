@@ -1,31 +1,42 @@
 #!/bin/sh
-# The environment of ZooKeeper's image becomes a zoo.cfg, unless one is mounted.
-set -e
-if [ "$#" -gt 0 ]; then
-    exec "$@"
-fi
-if [ ! -f /conf/zoo.cfg ]; then
-    {
-        echo "dataDir=${ZOO_DATA_DIR:-/data}"
-        echo "dataLogDir=${ZOO_DATA_LOG_DIR:-/datalog}"
-        echo "tickTime=${ZOO_TICK_TIME:-2000}"
-        echo "initLimit=${ZOO_INIT_LIMIT:-5}"
-        echo "syncLimit=${ZOO_SYNC_LIMIT:-2}"
-        echo "autopurge.snapRetainCount=${ZOO_AUTOPURGE_SNAPRETAINCOUNT:-3}"
-        echo "autopurge.purgeInterval=${ZOO_AUTOPURGE_PURGEINTERVAL:-0}"
-        echo "maxClientCnxns=${ZOO_MAX_CLIENT_CNXNS:-60}"
-        echo "standaloneEnabled=${ZOO_STANDALONE_ENABLED:-true}"
-        echo "admin.enableServer=${ZOO_ADMINSERVER_ENABLED:-true}"
-        if [ -n "$ZOO_4LW_COMMANDS_WHITELIST" ]; then
-            echo "4lw.commands.whitelist=$ZOO_4LW_COMMANDS_WHITELIST"
-        fi
-        for line in $ZOO_CFG_EXTRA; do echo "$line"; done
-        for server in ${ZOO_SERVERS:-server.1=localhost:2888:3888;2181}; do echo "$server"; done
-    } > /conf/zoo.cfg
-fi
-if [ ! -f /data/myid ]; then
-    echo "${ZOO_MY_ID:-1}" > /data/myid
-fi
+# Starts ZooKeeper configured by ZOO_* variables, or runs the given command instead.
+set -ef
+[ "$#" -eq 0 ] || exec "$@"
+
+# Columns: zoo.cfg key, its variable after "ZOO_", default. A key that gets no value is left out.
+SETTINGS='
+dataDir                    DATA_DIR                   /data
+dataLogDir                 DATA_LOG_DIR               /datalog
+tickTime                   TICK_TIME                  2000
+initLimit                  INIT_LIMIT                 5
+syncLimit                  SYNC_LIMIT                 2
+autopurge.snapRetainCount  AUTOPURGE_SNAPRETAINCOUNT  3
+autopurge.purgeInterval    AUTOPURGE_PURGEINTERVAL    0
+maxClientCnxns             MAX_CLIENT_CNXNS           60
+standaloneEnabled          STANDALONE_ENABLED         true
+admin.enableServer         ADMINSERVER_ENABLED        true
+4lw.commands.whitelist     4LW_COMMANDS_WHITELIST'
+
+render_config() {
+    printf '%s\n' "$SETTINGS" | awk 'NF {
+        value = ENVIRON["ZOO_" $2]
+        if (value == "") value = $3
+        if (value != "") print $1 "=" value
+    }'
+    # Each word of these two variables is a complete line.
+    # shellcheck disable=SC2086
+    printf '%s\n' $ZOO_CFG_EXTRA ${ZOO_SERVERS:-server.1=localhost:2888:3888;2181}
+}
+
+# provide FILE COMMAND...: the command's output becomes the file, unless a mount or an earlier start supplied it.
+provide() {
+    file=$1
+    shift
+    [ -f "$file" ] || "$@" > "$file"
+}
+
+provide /conf/zoo.cfg render_config
+provide /data/myid echo "${ZOO_MY_ID:-1}"
 # shellcheck disable=SC2086
 exec java -Xmx500m -Dlog4j.configuration=file:/opt/zookeeper/log4j.properties $JVMFLAGS \
     -cp '/opt/zookeeper/lib/*' org.apache.zookeeper.server.quorum.QuorumPeerMain /conf/zoo.cfg
