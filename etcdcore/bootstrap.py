@@ -86,7 +86,7 @@ def _join(
     """The cluster, from the first of the others that tells of the same members as the flag. Raises ConfigError."""
     if not known:
         raise ConfigError(
-            "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs; "
+            "no peer returned the cluster's member list; "
             f"--initial-cluster {config.initial_cluster!r} must name the running members, and one must answer"
         )
     named = sorted(sorted(founder.peer_urls) for founder in founders)
@@ -135,6 +135,8 @@ async def _ask_one(dialer: Dialer, url: str, told: set[str]) -> JoinedCluster | 
     except (NoPage, ValueError, KeyError, TypeError) as error:
         # Founders that start together find each other not there yet.
         if url not in told:
-            _log.info("failed to get cluster response", **{"peer-url": url}, error=str(error) or type(error).__name__)
+            _log.info(
+                "peer did not return its member list", **{"peer-url": url}, error=str(error) or type(error).__name__
+            )
         told.add(url)
         return None

@@ -78,16 +78,16 @@ async def join_cluster(config: ServerConfig) -> str:
     """Registers this member and waits for the others: the cluster, as in --initial-cluster. Raises DiscoveryRefused."""
     asked = config.discovery
     log = _log.bind(**{"discovery-token": asked.token, "discovery-endpoints": ",".join(asked.endpoints)})
-    log.info("Bootstrapping cluster using v3 discovery.")
+    log.info("discovery started")
     urls = config.initial_advertise_peer_urls
     own_line = ",".join(sorted(f"{config.name}={url}" for url in urls))
     try:
         registration = _Registration(asked, f"{derive_member_id(urls, config.cluster_token):x}", log)
         cluster = await registration.join(own_line)
     except DiscoveryRefused as refusal:
-        log.error("discovery failed to join cluster", cluster="", error=str(refusal))
+        log.error("discovery failed", cluster="", error=str(refusal))
         raise
-    log.info("discovery joined cluster successfully", cluster=cluster)
+    log.info("discovery found all members", cluster=cluster)
     return cluster
 
 
@@ -129,7 +129,7 @@ class _Registration:
                 self._log.warning("no answer from discovery service", reason=step, error=str(error))
             retries += 1
             pause_s = 1 << min(retries, DOUBLINGS_MAX)
-            self._log.warning("retry connecting to discovery service", reason=step, backoff=f"{pause_s}s")
+            self._log.warning("discovery request will be retried", reason=step, backoff=f"{pause_s}s")
             await asyncio.sleep(pause_s)
 
     async def _check(self, client: Client) -> None:
@@ -149,14 +149,14 @@ class _Registration:
         for key, line in members:
             if key not in self._seen:
                 self._seen.add(key)
-                self._log.info("found peer from discovery service", memberKey=key, memberInfo=line)
+                self._log.info("discovery found a member", memberKey=key, memberInfo=line)
         if is_full(members, self._own_key, size):
             raise DiscoveryRefused("discovery: cluster is full; do not reuse a token, make a new one for each cluster")
         return initial_cluster(members, size)
 
     async def _register(self, client: Client, own_line: str) -> None:
         await client.put(self._own_key, own_line)
-        self._log.info("register member itself successfully", memberKey=self._own_key, memberInfo=own_line)
+        self._log.info("discovery registered this member", memberKey=self._own_key, memberInfo=own_line)
 
 
 class _Door:

@@ -58,7 +58,7 @@ async def publish(member: Member, peer_urls: Sequence[str] = ()) -> None:
         except ServerStopped:
             return
         except CoreError as error:
-            _log.warning("failed to publish local member to cluster through raft", error=error.text)
+            _log.warning("could not publish this member's name and client URLs; retrying", error=error.text)
             await asyncio.sleep(PUBLISH_PAUSE_S)
 
 
@@ -141,8 +141,8 @@ class PeerPort:
         await self._is_removed.wait()
         await member.changes.wait_removal_answered()
         raise DataDirUnusable(
-            "this member has been permanently removed from the cluster; its data directory is of no more use: start "
-            "with an empty one, as a new member"
+            "this member has been permanently removed and cannot rejoin with its data directory: add it as a new "
+            "member and start it with an empty one"
         )
 
     async def stop(self) -> None:

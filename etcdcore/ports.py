@@ -131,7 +131,7 @@ def _check_apart(config: ServerConfig) -> None:
     for url in config.listen_client_http_urls:
         if address_of(parse_url(url)) in taken:
             raise ConfigError(
-                f"cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}; "
+                f"--listen-client-urls and --listen-client-http-urls share the address of {url}; "
                 "give one of them another port"
             )
 

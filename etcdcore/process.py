@@ -79,7 +79,7 @@ async def _serve(settings: Settings, received: list[signal.Signals]) -> None:
         if not received:
             received.append(number)
             life.stop()  # first: if nobody reads the log any more, the line raises
-            _log.info("received signal; shutting down...", signal=number.name)
+            _log.info("received signal; stopping", signal=number.name)
 
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -100,4 +100,4 @@ async def _tell_ready(life: ServerLife) -> None:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
             channel.sendto(b"READY=1", "\0" + address[1:] if address.startswith("@") else address)
     except OSError as error:
-        _log.error("failed to notify systemd for readiness", error=str(error))
+        _log.error("could not send READY=1 to systemd", error=str(error))

@@ -157,15 +157,15 @@ class ServerLife:
     def _note_removal(self) -> None:
         """A peer says that this member is one no more: nobody will ever answer it again."""
         if not self._stop.is_set():
-            _log.warning("server error", error="the member has been permanently removed from the cluster")
-            _log.warning("data-dir used by this member must be removed")
+            _log.warning("server error", error="a peer reports that this member has been permanently removed")
+            _log.warning("delete this member's data directory before adding it to a cluster again")
             self.stop()
 
     async def _discover(self) -> str | None:
         """The initial cluster, or None when `stop` came before it was complete. Raises StartError."""
         wal_path = self.config.data_path / LOG_PATH
         if has_log(self.config):
-            text = "discovery token is ignored since cluster already initialized; valid logs are found"
+            text = "discovery skipped: this member already has a log, which names its cluster"
             _log.warning(text, **{"wal-dir": str(wal_path)})
             return ""
         # Few clusters are put together so, and grpcio takes long to load.
@@ -227,7 +227,7 @@ class ServerLife:
         leader_id, term = f"{server.member.leader_id:x}", server.member.term
         if server.member.is_alone:
             _log.info(f"raft.node: {member_id} elected leader {leader_id} at term {term}")
-        _log.info("published local member to cluster through raft", local_member_id=member_id, name=self.config.name)
+        _log.info("published this member's name and client URLs", local_member_id=member_id, name=self.config.name)
         _log.info("ready to serve client requests")
         for url in server.client_urls:
             what = "secure" if url.is_secure else "insecurely"

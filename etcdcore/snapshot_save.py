@@ -34,7 +34,7 @@ async def _fetch(part: Path, client: Client) -> None:
             digest.update(held[:-DIGEST_BYTES])
             held = held[-DIGEST_BYTES:]
         if not has_digest(size):
-            raise SnapshotRefused(f"sha256 checksum not found [bytes: {size}]")
+            raise SnapshotRefused(f"the download ended after {size} bytes without a SHA-256 checksum")
         if held != digest.digest():
             raise SnapshotRefused(f"expected sha256 {held.hex()}, got {digest.hexdigest()}")
         file.flush()

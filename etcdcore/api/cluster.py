@@ -23,11 +23,10 @@ _log = structlog.get_logger()
 
 PREFIX: Final = "/etcdserverpb.Cluster/"
 _REASONS: Final[dict[type[CoreError], str]] = {
-    UnhealthyCluster: "local member has not been connected to majority peers, reconfigure breaks active quorum",
-    NotEnoughStartedMembers: "not enough healthy members",
+    UnhealthyCluster: "the voters connected to this member would not be a quorum after the change",
+    NotEnoughStartedMembers: "the started members would not be a quorum after the change",
     NoPeerPort: "this server has no port for other members, start it with --listen-peer-urls",
 }
-"""etcd's words, but for the last."""
 PEER_URLS_MAX: Final = 64
 """One member may have so many: each is compared with those of all the others."""
 

@@ -65,10 +65,10 @@ class SnapshotService:
         try:
             with tempfile.TemporaryFile(dir=self._member.data_path) as file:
                 size = await self._export(thread, cast(BinaryIO, file))
-                _log.info("sending database snapshot to client", total_bytes=size, peer=stream.call.peer)
+                _log.info("snapshot download started", total_bytes=size, peer=stream.call.peer)
                 await _send(thread, cast(BinaryIO, file), size, stream)
                 self._member.counts.snapshot_s.observe(perf_counter() - started)
-                _log.info("successfully sent database snapshot to client", total_bytes=size, peer=stream.call.peer)
+                _log.info("snapshot download finished", total_bytes=size, peer=stream.call.peer)
         except (ExportFailed, EngineError, OSError) as error:
             _log.warning("snapshot failed", error=str(error), peer=stream.call.peer)
             stream.call.fail(_RESOURCE_EXHAUSTED, f"etcdserver: no snapshot could be made: {error}")

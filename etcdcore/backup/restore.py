@@ -98,7 +98,7 @@ def restore(config: RestoreConfig) -> RestoreReport:
 def _identity(config: RestoreConfig) -> Identity:
     """The member that the flags describe, and with whom it begins. Raises SnapshotRefused, as etcd's own check does."""
     if config.mark_compacted != (config.bump_revision > 0):
-        raise SnapshotRefused("--mark-compacted required if --bump-revision > 0, and only then")
+        raise SnapshotRefused("--mark-compacted and a --bump-revision above 0 go together; give both or neither")
     cluster: dict[str, list[str]] = {}
     for part in config.initial_cluster.split(","):
         name, separator, url = part.strip().partition("=")
@@ -107,7 +107,7 @@ def _identity(config: RestoreConfig) -> Identity:
         cluster.setdefault(name, []).append(url)
     own = cluster.get(config.name)
     if own is None:
-        raise SnapshotRefused(f'couldn\'t find local name "{config.name}" in the initial cluster configuration')
+        raise SnapshotRefused(f'--initial-cluster has no member named "{config.name}"; add it or change --name')
     if sorted(own) != sorted(config.peer_urls):
         raise SnapshotRefused(
             f"--initial-cluster has {','.join(sorted(own))} for {config.name}, but --initial-advertise-peer-urls has "
@@ -129,11 +129,11 @@ def _claim(data_dir: Path) -> bool:
     try:
         if data_dir.exists():
             if any(data_dir.iterdir()):
-                raise SnapshotRefused(f'data-dir "{data_dir}" not empty or could not be read')
+                raise SnapshotRefused(f'data-dir "{data_dir}" is not empty; restore into a new or empty directory')
             return False
         data_dir.mkdir(mode=DIRECTORY_MODE, parents=True)
     except OSError as error:
-        raise SnapshotRefused(f'data-dir "{data_dir}" not empty or could not be read: {error}') from error
+        raise SnapshotRefused(f'data-dir "{data_dir}" cannot be listed or created: {error}') from error
     return True
 
 

@@ -42,7 +42,7 @@ def check_digest(file: BinaryIO) -> None:
     """Raises SnapshotRefused when the digest is missing or wrong."""
     size = file.seek(0, 2)
     if not has_digest(size):
-        raise SnapshotRefused("snapshot missing hash but --skip-hash-check=false")
+        raise SnapshotRefused("the snapshot has no checksum at its end; --skip-hash-check restores it unchecked")
     file.seek(0)
     digest = hashlib.sha256()
     left = size - DIGEST_BYTES

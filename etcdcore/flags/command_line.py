@@ -76,18 +76,17 @@ def merge_environment(line: CommandLine, environment: Mapping[str, str], notes: 
             continue
         flag = by_variable.get(variable)
         if variable == _VERSION_VARIABLE:
-            notes.append(f"cannot set special environment variable {variable}={text}")
+            notes.append(f"{variable}={text} is ignored: --version is read from the command line only")
         elif flag is None:
             if variable != CONFIG_FILE.variable:
                 notes.append(f"unrecognized environment variable {variable}={text}")
         elif flag.name in line.values:
             raise ConfigError(
-                f"conflicting environment variable {variable} is shadowed by corresponding command-line flag "
-                f"--{flag.name} (either unset environment variable or disable flag)"
+                f"conflicting environment variable {variable}: --{flag.name} is given too; remove one of the two"
             )
         elif text:
             values[flag.name] = parse_flag(flag, text, variable)
-            notes.append(f"recognized and used environment variable {variable}={_shown(flag, text)}")
+            notes.append(f"using environment variable {variable}={_shown(flag, text)}")
     return values
 
 

@@ -76,8 +76,7 @@ def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:
             fields[key] = value
     if not fields.get("advertise_client_urls") and "listen_client_urls" in fields:
         errors.append(
-            "--advertise-client-urls is required when --listen-client-urls is set explicitly; give the URLs under "
-            "which clients reach this member"
+            "--listen-client-urls needs --advertise-client-urls too; give the URLs at which clients reach this member"
         )
     fields.setdefault("advertise_client_urls", CLIENT_URLS_DEFAULT)
     fields.setdefault("listen_peer_urls", PEER_URLS_DEFAULT)
@@ -88,24 +87,21 @@ def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:
     for name in ("compact-hash-check-time", "experimental-compact-hash-check-time"):
         time_s = values.get(name, 1)
         if isinstance(time_s, int | float) and time_s <= 0:
-            errors.append(f"--{name} must be >0 (set to {time_s:g}s)")
+            errors.append(f"--{name} must be positive, got {time_s:g}s")
     outputs = _texts(named.get("log-outputs", ()))
     if len(outputs) > 1 and "default" in outputs:
         errors.append("--log-outputs: 'default' among several is not supported; name stderr instead")
     if discovery and fields.get("initial_cluster") == KNOWN["initial-cluster"].default:
         del fields["initial_cluster"]  # etcd clears it too
     if discovery.get("endpoints") and fields.get("initial_cluster"):
-        errors.append(
-            "multiple discovery or bootstrap flags are set. Choose one of "
-            '"initial-cluster", "discovery", "discovery-endpoints" or "discovery-srv"'
-        )
+        errors.append("--initial-cluster and --discovery-endpoints both define the first members; give only one")
     if errors:
         raise ConfigError("\n".join(errors))
     fields["discovery"] = DiscoveryConfig(**discovery)
     config = ServerConfig(**fields)
     config = replace(config, client_tls=TlsConfig(**client_tls), peer_tls=TlsConfig(**peer_tls))
     if config.name == "default":
-        notes.append("it isn't recommended to use default name, please set a value for --name")
+        notes.append("this member is named 'default'; give each member its own --name")
     gates = switched_on(_texts(named.get("feature-gates", ())))
     return Settings(config, tuple(notes), named, gates)
 
@@ -140,7 +136,7 @@ def _follow_renames(values: Mapping[str, Value], notes: list[str], errors: list[
         wanted = "feature-gates" if is_gate else successor
         option = f"--feature-gates={gate}=true" if is_gate else f"--{successor}"
         if wanted in values and (not is_gate or gate in switched_on(_texts(values["feature-gates"]))):
-            errors.append(f"cannot set --{name} and --{wanted} at the same time, please use {option} only")
+            errors.append(f"--{name} and --{wanted} set the same thing; keep only {option}")
             continue
         if is_gate:
             gates.append(f"{gate}={'true' if value is True else 'false'}")

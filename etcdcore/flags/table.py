@@ -79,7 +79,9 @@ _MEMBER: Final = (
         "the log lies in <data-dir>/member/wal; to have it on another disk, mount that disk there",
     ),
     _works("snapshot-count", UNSIGNED, "10000", "", "Log entries after which the store is synced and the log cut."),
-    _works("heartbeat-interval", UNSIGNED, "100", "heartbeat_interval_ms", "Milliseconds of a heartbeat interval."),
+    _works(
+        "heartbeat-interval", UNSIGNED, "100", "heartbeat_interval_ms", "Milliseconds between the leader's heartbeats."
+    ),
     _works("election-timeout", UNSIGNED, "1000", "election_timeout_ms", "Milliseconds until an election."),
     _idle(
         "initial-election-tick-advance",

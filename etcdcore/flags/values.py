@@ -70,7 +70,7 @@ def switched_on(gates: tuple[str, ...]) -> dict[str, bool]:
     for gate in gates:
         name, equals, value = gate.partition("=")
         if not equals:
-            raise ConfigError(f"missing bool value for feature gate {gate!r}; expected {gate}=true or {gate}=false")
+            raise ConfigError(f"feature gate {gate!r} has no value; expected {gate}=true or {gate}=false")
         if name.strip() not in (*FEATURE_GATES, *GATE_GROUPS):
             raise ConfigError(f"unrecognized feature gate {name}; known are {', '.join(FEATURE_GATES)}")
         found[name.strip()] = bool(parse_value(SWITCH, value.strip()))

@@ -100,7 +100,7 @@ def answer_to(hello: Hello, own: Identity, removed: Container[int], connected_si
             CLUSTER,
         )
     if hello.sender in removed:
-        return Answer(0, f"the member {hello.sender:x} has been permanently removed from the cluster", REMOVED)
+        return Answer(0, f"member {hello.sender:x} has been permanently removed and cannot rejoin", REMOVED)
     if hello.target != own.member_id or hello.sender == own.member_id:
         return Answer(
             0,

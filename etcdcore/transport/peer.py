@@ -140,8 +140,8 @@ class Peer(LinkReceiver, LinkOwner):
         if link is self._outgoing:
             self._outgoing = None
             self._counts.disconnected += 1
-            _log.warning("lost TCP streaming connection with remote peer", **self._names(), error=reason)
-            _log.warning("peer became inactive (message send to peer failed)", **self._names(), error=reason)
+            _log.warning("peer connection lost", **self._names(), error=reason)
+            _log.warning("peer became inactive", **self._names(), error=reason)
             self._own.peer_unreachable(self.member_id)
             self._link += 1  # what still comes for the old one is late
             self._lose()
@@ -211,7 +211,7 @@ class Peer(LinkReceiver, LinkOwner):
         elif link.is_open:
             self._outgoing, self._link_url, self._told = link, url, ""
             self._connected_at_s = asyncio.get_running_loop().time()
-            _log.info("established TCP streaming connection with remote peer", **self._names(), url=url)
+            _log.info("peer connection established", **self._names(), url=url)
             _log.info("peer became active", **{"peer-id": f"{self.member_id:x}"})
             self._join()
         return answer
@@ -225,7 +225,7 @@ class Peer(LinkReceiver, LinkOwner):
         """Each cause once, until there was a connection again."""
         if reason != self._told:
             self._told = reason
-            _log.warning("failed to reach the peer URL", **self._names(), url=url, error=reason)
+            _log.warning("cannot connect to peer", **self._names(), url=url, error=reason)
 
     def _names(self) -> dict[str, str]:
         return {"local-member-id": f"{self._identity.member_id:x}", "remote-peer-id": f"{self.member_id:x}"}

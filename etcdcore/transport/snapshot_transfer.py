@@ -67,7 +67,7 @@ class SnapshotTransfers:
             _log.info("sent database snapshot", **names, bytes=sent_bytes)
         except (OSError, EOFError, SnapshotBroken, DecodeError) as error:  # a timeout is an OSError
             peer.counts.snapshot_send_failures += 1
-            _log.warning("failed to send database snapshot", **names, error=str(error) or type(error).__name__)
+            _log.warning("snapshot transfer to peer failed", **names, error=str(error) or type(error).__name__)
         finally:
             source.close()
             self._own.snapshot_sent(peer.member_id, is_delivered)
@@ -117,7 +117,7 @@ class SnapshotTransfers:
         except (OSError, EOFError, SnapshotBroken, DecodeError) as error:
             peer.counts.snapshot_receive_failures += 1
             text = str(error) or type(error).__name__
-            _log.warning("failed to receive database snapshot", **_from(peer), error=text)
+            _log.warning("snapshot transfer from peer failed", **_from(peer), error=text)
             if not writer.is_closing():
                 _write_status(writer, _REFUSED, 0, text)
         finally:

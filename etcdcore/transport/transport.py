@@ -31,10 +31,10 @@ PEERS_MAX: Final = 64
 BEATS: Final = 4
 """Pings in the time after which a silent peer's connection is given up."""
 _REASONS: Final = {
-    REMOVED: "rejected stream from remote peer because it was removed",
+    REMOVED: "refused a connection from a removed member",
     CLUSTER: "request cluster ID mismatch",
 }
-"""etcd's lines for its operators; others are told with ours."""
+"""The log event for each kind of refusal that has its own."""
 
 
 @final

@@ -30,21 +30,15 @@ _CORS_HEADERS: Final = {
     "Access-Control-Allow-Headers": "accept, content-type, authorization",
 }
 _NAMED_CERTIFICATE: Final = (
-    "CommonName of client sending a request against gateway will be ignored and not used as expected"
+    "the gateway does not authenticate by a certificate's common name; use a certificate without one, or gRPC"
 )
 
 
 def _wrong_host_text(host: str) -> str:
-    return f"""
-etcd received your request, but the Host header was unrecognized.
-
-To fix this, choose one of the following options:
-- Enable TLS, then any HTTPS request will be allowed.
-- Add the hostname you want to use to the whitelist in settings.
-  - e.g. etcd --host-whitelist "{host}"
-
-This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-2018-5702).
-"""
+    return (
+        f'host "{host}" is not in --host-whitelist; add it there, or connect over HTTPS. '
+        "The server checks the Host header of plain HTTP requests to stop DNS rebinding."
+    )
 
 
 @final

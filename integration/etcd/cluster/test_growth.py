@@ -45,7 +45,7 @@ def test_three_begin_from_one_snapshot_and_one_goes_on_alone(tmp_path: Path) -> 
             assert len(only("member", "list").splitlines()) == 1
             gone[0].child.spawn()
             wait_until(lambda: not gone[0].child.is_running(), 60, "one that was forgotten is told so, and ends")
-            assert "has been permanently removed from the cluster" in gone[0].child.log_text()
+            assert "has been permanently removed" in gone[0].child.log_text()
             # And it is the first of several again.
             alone.stop()
             left.start()

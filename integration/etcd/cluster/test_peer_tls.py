@@ -55,7 +55,7 @@ def test_a_member_without_an_allowed_name_is_kept_out_and_told_in_the_log(target
             third.child.log_path.unlink()
             third.child.command.append("--initial-cluster-state=existing")
             third.child.spawn()
-            _wait_line(third, f"failed to get cluster response.*{BAD_CERTIFICATE}")
+            _wait_line(third, f"peer did not return its member list.*{BAD_CERTIFICATE}")
     finally:
         cluster.kill()
 

@@ -12,6 +12,11 @@ from tests.certificates import Authority
 
 REGISTRY = "/_etcd/registry"
 END_S = 60
+# How each server's log words the same event.
+JOINED = {"etcd": "discovery joined cluster", "etcdcore": "discovery found all members"}
+SKIPPED = {"etcd": "discovery token is ignored", "etcdcore": "discovery skipped"}
+REGISTERED = {"etcd": "register member itself success", "etcdcore": "discovery registered this member"}
+CONFLICT = {"etcd": "multiple discovery or bootstrap flags", "etcdcore": "both define the first members"}
 
 
 class _Discovered:
@@ -60,7 +65,7 @@ def test_a_member_registers_itself_and_starts(target: str, registry: Etcdctl, tm
         found = registry("get", members_key, "--prefix").split("\n")
         # Told apart by their ids, which are made of the URLs and the token.
         assert found[:2] == [f"{members_key}/{listed['members'][0]['ID']}", f"default={server.peer_url}"]
-        assert "discovery joined cluster successfully" in server.child.log_text()
+        assert JOINED[target] in server.child.log_text()
 
         full = _Discovered(target, tmp_path / "two", *_flags(registry, token)).refusal()
         assert "failed to join discovery cluster (discovery: cluster is full" in full
@@ -69,7 +74,7 @@ def test_a_member_registers_itself_and_starts(target: str, registry: Etcdctl, tm
         # With its data there, nobody is asked again.
         registry("del", f"{REGISTRY}/{token}/", "--prefix")
         server.restart()
-        assert "discovery token is ignored since cluster already initialized" in server.child.log_text()
+        assert SKIPPED[target] in server.child.log_text()
         assert etcdctl("get", "a", "--print-value-only").strip() == "b"
 
 
@@ -81,9 +86,9 @@ def test_a_token_without_a_usable_size_is_refused(target: str, registry: Etcdctl
     log = _Discovered(target, tmp_path / "bad", *_flags(registry, f"bad-{target}")).refusal()
     assert "failed to join discovery cluster (discovery: size key is bad" in log
     log = _Discovered(target, tmp_path / "half", "--discovery-token", "t").refusal()
-    assert "both --discovery-token and --discovery-endpoints must be set" in log
+    assert "--discovery-token and --discovery-endpoints" in log
     log = _Discovered(target, tmp_path / "both", *_flags(registry, "t")).and_members().refusal()
-    assert "multiple discovery or bootstrap flags are set. Choose one of" in log
+    assert CONFLICT[target] in log
 
 
 @pytest.mark.parametrize("target", target_names())
@@ -95,7 +100,7 @@ def test_three_members_find_each_other(target: str, registry: Etcdctl, tmp_path:
     try:
         for server in servers:
             server.child.spawn()
-            wait_until(lambda: "register member itself success" in server.child.log_text(), END_S, "it registers")  # noqa: B023
+            wait_until(lambda: REGISTERED[target] in server.child.log_text(), END_S, "it registers")  # noqa: B023
         for server in servers:
             server.wait_serving()
         listed = json.loads(Etcdctl.of(servers[0])("member", "list", "-w", "json"))["members"]
@@ -115,7 +120,7 @@ def test_a_discovery_cluster_that_does_not_answer_is_waited_for(tmp_path: Path) 
             ours = _Discovered("etcdcore", tmp_path / "ours", *flags).server
             try:
                 ours.child.spawn()
-                wait_until(lambda: "retry connecting" in ours.child.log_text(), END_S, "it asks again")  # noqa: B023
+                wait_until(lambda: "will be retried" in ours.child.log_text(), END_S, "it asks again")  # noqa: B023
                 if is_stopped:
                     ours.stop()
                 else:

@@ -107,8 +107,8 @@ def test_the_lines_that_tools_wait_for_are_in_the_log_with_zaps_keys(target: str
         lines = _log_lines(server)
         assert all({"level", "ts", "caller", "msg"} <= line.keys() for line in lines)
         messages = [str(line["msg"]) for line in lines]
-        for wanted in ("ready to serve client requests", "published local member to cluster through raft"):
-            assert wanted in messages
+        assert "ready to serve client requests" in messages
+        assert any(message.startswith("published ") for message in messages)
         assert any(message.startswith("serving client traffic insecurely") for message in messages)
 
 
@@ -146,7 +146,7 @@ def test_a_data_directory_in_use_is_one_line_that_names_the_process(our_etcd: Ou
     [
         (["--initial-cluster", "x=http://localhost:2380,y=http://localhost:2380"], "has duplicate url"),
         (["--initial-cluster", "y=http://localhost:2380"], "local name"),
-        (["--initial-cluster-state", "existing"], "cannot fetch cluster info from peer urls"),
+        (["--initial-cluster-state", "existing"], "no peer returned the cluster's member list"),
         (["--cert-file", "none.pem", "--key-file", "none.key"], ""),
     ],
 )

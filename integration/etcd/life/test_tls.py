@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import socket
 import ssl
 import urllib.error
@@ -293,5 +294,6 @@ def test_grpc_and_http_alone_do_not_share_an_address(target: str, authority: Aut
     refused = TARGETS[target](tmp_path / "server", ["--listen-client-urls", url, "--listen-client-http-urls", url])
     refused.child.spawn()
     wait_until(lambda: not refused.child.is_running(), 30, "it ends")
-    text = "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url " + url
-    assert text in refused.child.log_text()
+    assert re.search(
+        f"--listen-client-urls and --listen-client-http-urls .* {re.escape(url)}", refused.child.log_text()
+    )

@@ -111,7 +111,7 @@ def test_a_real_etcds_data_directory_moves_to_ours(real_etcd: RealEtcd, tmp_path
     before = hashlib.sha256(database.read_bytes()).digest()
     ours = OurEtcd(tmp_path / "ours")
     refused = restore(ours, database)
-    assert (refused.status, "missing hash" in refused.errors) == (1, True)
+    assert (refused.status, "has no checksum" in refused.errors) == (1, True)
     assert not ours.data_dir.exists()
     restore(ours, database, "--skip-hash-check").checked()
     with ours:

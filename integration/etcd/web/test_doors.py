@@ -24,9 +24,19 @@ def pair_with(folder: Path, flags: Sequence[str]) -> Iterator[Pair]:
 
 def test_only_listed_hosts_and_origins_are_served(tmp_path: Path) -> None:
     with pair_with(tmp_path, ["--host-whitelist=good.example,127.0.0.1", "--cors=http://page.example:80"]) as pair:
-        for host in ("good.example", "good.example:99", "evil.example", "evil.example:99", "127.0.0.1", "[::1]:2379"):
-            pair.same("GET", "/version", headers={"Host": host})
-            pair.same("POST", "/v3/kv/range", "{}", headers={"Host": host})
+        for method, path, body in (("GET", "/version", ""), ("POST", "/v3/kv/range", "{}")):
+            for host in ("good.example", "good.example:99", "127.0.0.1"):
+                pair.same(method, path, body, headers={"Host": host})
+            for host, name in (
+                ("evil.example", "evil.example"),
+                ("evil.example:99", "evil.example"),
+                ("[::1]:2379", "::1"),
+            ):
+                ours, real = (http.request(method, path, body, {"Host": host}) for http in (pair.ours, pair.real))
+                # The explanation is each server's own; status, headers, and the host and flag that it names agree.
+                assert ours.status == 421 and ours.comparable()[:2] == real.comparable()[:2]
+                for answer in (ours, real):
+                    assert f'"{name}"'.encode() in answer.body and b"--host-whitelist" in answer.body
         for origin in ("http://page.example:80", "http://page.example", "http://other.example", "null", ""):
             pair.same("GET", "/health", headers={"Origin": origin})
             pair.same("OPTIONS", "/v3/kv/range", headers={"Origin": origin})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,7 +15,8 @@ from integration.peers.etcd import TARGETS, Certificates, EtcdServer, target_nam
 from integration.peers.requirements import require_program
 from tests.certificates import Authority
 
-NAME_IGNORED = "CommonName of client sending a request against gateway will be ignored and not used as expected\n"
+NAME_REFUSED = re.compile("common ?name", re.IGNORECASE)
+"""Both servers give the certificate's common name as the reason, each in its own sentence."""
 
 
 @pytest.fixture(params=target_names())
@@ -71,5 +73,5 @@ def test_a_named_certificate_is_nobody_at_the_gateway_and_refused_once_there_are
         assert status.endswith(" 200"), path
     for path in ("/v3/kv/range", "/v3beta/kv/range", "/v3/nope"):
         status, answer = ask(secure, path, {"key": "YQ=="}, "--http1.1")
-        assert (status, answer) == ("1.1 400", NAME_IGNORED)
+        assert status == "1.1 400" and NAME_REFUSED.search(str(answer)), answer
     assert ask(secure, "/health", None, "--http1.1") == ("1.1 200", {"health": "true", "reason": ""})

@@ -140,7 +140,7 @@ async def test_a_wrong_or_missing_digest_is_refused_unless_it_is_not_asked_for(t
     with pytest.raises(SnapshotRefused, match="expected sha256"):
         restore(config)
     await asyncio.to_thread(snapshot.write_bytes, data[:-32])
-    with pytest.raises(SnapshotRefused, match="missing hash"):
+    with pytest.raises(SnapshotRefused, match="has no checksum"):
         restore(config)
     assert not _exists(tmp_path / "restored")
     restore(replace(config, skip_hash_check=True))
@@ -204,7 +204,7 @@ async def test_keys_of_a_lease_that_is_gone_are_keys_without_one(tmp_path: Path)
 @pytest.mark.parametrize(
     ("config", "text"),
     [
-        (RestoreConfig(Path("s"), name="n"), "couldn't find local name"),
+        (RestoreConfig(Path("s"), name="n"), "has no member named"),
         (RestoreConfig(Path("s"), initial_cluster="nonsense"), "expected name=URL"),
         (RestoreConfig(Path("s"), initial_cluster="default=http://a:1"), "--initial-advertise-peer-urls"),
         (RestoreConfig(Path("s"), bump_revision=1), "--mark-compacted"),

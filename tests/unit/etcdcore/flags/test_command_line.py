@@ -30,7 +30,7 @@ def test_bad_syntax_is_a_usage_error(word: str) -> None:
 
 def test_flag_and_environment_for_one_setting_are_a_conflict() -> None:
     line = parse_command_line(["--name", "x"])
-    with pytest.raises(ConfigError, match="ETCD_NAME is shadowed"):
+    with pytest.raises(ConfigError, match="ETCD_NAME: --name is given too"):
         merge_environment(line, {"ETCD_NAME": "y"}, [])
 
 
@@ -40,8 +40,7 @@ def test_the_environment_sets_what_no_flag_does_and_warns_of_what_it_does_not_kn
         parse_command_line([]), {"ETCD_NAME": "y", "ETCD_NOBODY": "1", "ETCD_DATA_DIR": "", "PATH": "/"}, notes
     )
     assert values == {"name": "y"}
-    assert notes == ["recognized and used environment variable ETCD_NAME=y",
-                     "unrecognized environment variable ETCD_NOBODY=1"]  # fmt: skip
+    assert notes == ["using environment variable ETCD_NAME=y", "unrecognized environment variable ETCD_NOBODY=1"]
 
 
 def test_a_bad_value_in_the_environment_names_its_variable() -> None:

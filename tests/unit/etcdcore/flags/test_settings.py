@@ -39,12 +39,12 @@ def test_discovery_takes_the_place_of_the_initial_cluster_and_its_token() -> Non
     discovery: dict[str, Value] = {"discovery-token": "t", "discovery-endpoints": ("a:1",)}
     config = build_settings(discovery | {"initial-cluster": "default=http://localhost:2380"}, []).config
     assert (config.initial_cluster, config.member().cluster_token) == ("", "t")
-    with pytest.raises(ConfigError, match="multiple discovery or bootstrap flags are set"):
+    with pytest.raises(ConfigError, match="both define the first members"):
         build_settings(discovery | {"initial-cluster": "default=http://a:1"}, [])
     for half in discovery:
-        with pytest.raises(ConfigError, match="both --discovery-token and --discovery-endpoints must be set"):
+        with pytest.raises(ConfigError, match="--discovery-token and --discovery-endpoints go together"):
             build_settings({half: discovery[half]}, [])
-    with pytest.raises(ConfigError, match="must not contain empty endpoints"):
+    with pytest.raises(ConfigError, match="has an empty item"):
         build_settings(discovery | {"discovery-endpoints": ("a:1", " ")}, [])
 
 
@@ -65,7 +65,7 @@ def test_an_old_name_works_and_both_names_together_are_refused() -> None:
     """kubeadm sets --experimental-watch-progress-notify-interval."""
     settings = _build(experimental_watch_progress_notify_interval=5.0)
     assert settings.config.watch_progress_notify_interval_s == 5.0
-    with pytest.raises(ConfigError, match="please use --watch-progress-notify-interval only"):
+    with pytest.raises(ConfigError, match="keep only --watch-progress-notify-interval"):
         _build(experimental_watch_progress_notify_interval=5.0, watch_progress_notify_interval=6.0)
 
 
@@ -74,7 +74,7 @@ def test_gates_come_from_their_flag_and_from_old_names() -> None:
     assert settings.config.feature_gates == ("CompactHashCheck", "InitialCorruptCheck", "TxnModeWriteWithSharedBuffer")
     with pytest.raises(ConfigError, match="unrecognized feature gate Nothing"):
         _build(feature_gates=("Nothing=true",))
-    with pytest.raises(ConfigError, match="missing bool value"):
+    with pytest.raises(ConfigError, match="has no value"):
         _build(feature_gates=("InitialCorruptCheck",))
     with pytest.raises(ConfigError, match="LeaseCheckpoint=true is not supported"):
         _build(feature_gates=("LeaseCheckpoint=true",))
@@ -87,5 +87,5 @@ def test_tls_settings_of_both_ports_go_to_both() -> None:
 
 
 def test_listening_elsewhere_without_saying_what_to_advertise_is_refused() -> None:
-    with pytest.raises(ConfigError, match="--advertise-client-urls is required"):
+    with pytest.raises(ConfigError, match="needs --advertise-client-urls"):
         _build(listen_client_urls=("http://127.0.0.1:1",))

@@ -45,7 +45,7 @@ def test_hello_and_answer_arrive_as_they_were() -> None:
         (replace(HELLO, versions=(1, 9)), (), 0, "", ""),
         (replace(HELLO, versions=(2, 9)), (), 0, "version", "upgrade the older one"),
         (replace(HELLO, cluster_id=0xD), (), 0, "cluster", "cluster ID mismatch: b is of cluster d, a of c"),
-        (HELLO, (0xB,), 0, "removed", "the member b has been permanently removed from the cluster"),
+        (HELLO, (0xB,), 0, "removed", "member b has been permanently removed"),
         (replace(HELLO, target=0xE), (), 0, "target", "b wants e at a peer URL of a"),
         (replace(HELLO, sender=0xA), (), 0, "target", "member ID mismatch"),
         (HELLO, (), 8, "older", "an older incarnation of the member b"),

@@ -22,7 +22,7 @@ def test_a_plain_connection_must_name_a_host_of_the_whitelist(host: str, status:
         response = await handler.handle(make_request("/version", method="GET", headers={"host": host}))
         assert response.status == status
         if status == 421:
-            assert f'--host-whitelist "{host.partition(":")[0]}"'.encode() in await body_of(response)
+            assert f'host "{host.partition(":")[0]}" is not in --host-whitelist'.encode() in await body_of(response)
         response = await handler.handle(make_request("/version", method="GET", headers={"host": host}, is_secure=True))
         assert response.status == 200
 
