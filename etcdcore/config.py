@@ -212,13 +212,11 @@ class TlsConfig:
     def __post_init__(self) -> None:
         for flag, version in (("tls-min-version", self.min_version), ("tls-max-version", self.max_version)):
             if version and version not in TLS_VERSIONS:
-                raise ConfigError(f"--{flag}: unexpected TLS version {version!r} (must be one of: TLS1.2, TLS1.3)")
+                raise ConfigError(f"--{flag}: expected TLS1.2 or TLS1.3, got {version!r}")
         if self.max_version and self.min_version > self.max_version:
-            raise ConfigError(f"min version ({self.min_version}) is greater than max version ({self.max_version})")
+            raise ConfigError(f"--tls-min-version {self.min_version} is above --tls-max-version {self.max_version}")
         if self.cipher_suites and self.min_version == "TLS1.3":
-            raise ConfigError(
-                "cipher suites cannot be configured when only TLS1.3 is enabled; leave --cipher-suites out"
-            )
+            raise ConfigError("--cipher-suites applies to TLS1.2 only, and --tls-min-version is TLS1.3; leave it out")
         for suite in self.cipher_suites:
             if suite not in CIPHER_SUITES:
                 raise ConfigError(
@@ -258,9 +256,9 @@ class DiscoveryConfig:
 
     def __post_init__(self) -> None:
         if bool(self.token) != bool(self.endpoints):
-            raise ConfigError("both --discovery-token and --discovery-endpoints must be set")
+            raise ConfigError("--discovery-token and --discovery-endpoints go together; give both or neither")
         if not all(endpoint.strip() for endpoint in self.endpoints):
-            raise ConfigError("--discovery-endpoints must not contain empty endpoints")
+            raise ConfigError("--discovery-endpoints has an empty item")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -346,17 +344,15 @@ class ServerConfig:
                     raise ConfigError(f"--{_flag(setting)} {text!r} must name a host that others can reach")
         heartbeat, election = self.heartbeat_interval_ms, self.election_timeout_ms
         if heartbeat <= 0:
-            raise ConfigError(f"--heartbeat-interval must be >0 (set to {heartbeat}ms)")
+            raise ConfigError(f"--heartbeat-interval must be positive, got {heartbeat}ms")
         if election <= 0:
-            raise ConfigError(f"--election-timeout must be >0 (set to {election}ms)")
+            raise ConfigError(f"--election-timeout must be positive, got {election}ms")
         if 5 * heartbeat > election:
             raise ConfigError(
-                f"--election-timeout[{election}ms] should be at least as 5 times as --heartbeat-interval[{heartbeat}ms]"
+                f"--election-timeout {election}ms must span 5 or more heartbeats; --heartbeat-interval is {heartbeat}ms"
             )
         if election > ELECTION_TIMEOUT_MAX_MS:
-            raise ConfigError(
-                f"--election-timeout[{election}ms] is too long, and should be set less than {ELECTION_TIMEOUT_MAX_MS}ms"
-            )
+            raise ConfigError(f"--election-timeout {election}ms is above the limit of {ELECTION_TIMEOUT_MAX_MS}ms")
         _check_choice("auto-compaction-mode", self.auto_compaction_mode, ("periodic", "revision"))
         _check_choice("metrics", self.metrics, ("basic", "extensive"))
         _check_choice("log-level", self.log_level, LOG_LEVELS)

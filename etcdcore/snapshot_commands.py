@@ -44,7 +44,7 @@ def save_command(filename: Path, endpoints: str, cacert: str, cert: str, key: st
     from etcdcore.snapshot_save import save_snapshot
 
     if "," in endpoints:
-        raise click.UsageError(f"snapshot must be requested to one selected node, not multiple {endpoints}")
+        raise click.UsageError(f"a snapshot comes from one member; --endpoints names several: {endpoints}")
     name, separator, given = user.partition(":")
     if not password:
         password = given if separator or not name else click.prompt("Password", hide_input=True)

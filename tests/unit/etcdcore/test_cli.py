@@ -27,8 +27,8 @@ def test_help_lists_every_flag_and_leaves_with_0(capsys: pytest.CaptureFixture[s
         (["--pre-vote=maybe"], 2, "invalid boolean value"),
         (["--max-wals=-1"], 2, "value out of range"),
         (["stray"], 1, "'stray' is not a valid flag"),
-        (["--election-timeout=100"], 1, "at least as 5 times"),
-        (["--listen-client-urls=http://127.0.0.1:1"], 1, "--advertise-client-urls is required"),
+        (["--election-timeout=100"], 1, "5 or more heartbeats"),
+        (["--listen-client-urls=http://127.0.0.1:1"], 1, "needs --advertise-client-urls"),
         (["--wal-dir=elsewhere"], 1, "mount that disk there"),
     ],
 )

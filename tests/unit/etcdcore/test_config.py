@@ -26,10 +26,10 @@ def test_a_setting_out_of_its_bounds_is_refused_by_name(setting: str, value: str
     ("settings", "error"),
     [
         ({"cert_file": "c"}, "must both be given"),
-        ({"min_version": "TLS1.1"}, "unexpected TLS version 'TLS1.1'"),
-        ({"min_version": "TLS1.3", "max_version": "TLS1.2"}, "greater than max version"),
+        ({"min_version": "TLS1.1"}, "expected TLS1.2 or TLS1.3, got 'TLS1.1'"),
+        ({"min_version": "TLS1.3", "max_version": "TLS1.2"}, "is above --tls-max-version"),
         ({"cipher_suites": ("X",)}, "unexpected TLS cipher suite 'X'"),
-        ({"min_version": "TLS1.3", "cipher_suites": ("X",)}, "only TLS1.3"),
+        ({"min_version": "TLS1.3", "cipher_suites": ("X",)}, "applies to TLS1.2 only"),
         ({"allowed_cns": ("a",), "allowed_hostnames": ("b",)}, "exclude each other"),
     ],
 )
@@ -77,7 +77,7 @@ def test_settings_that_no_server_could_run_with_are_refused() -> None:
         ({"auto_compaction_mode": "daily"}, "auto-compaction-mode must be one of"),
         ({"auto_compaction_retention": "often"}, "no duration"),
         ({"auto_compaction_mode": "revision", "auto_compaction_retention": "1h"}, "number of revisions"),
-        ({"election_timeout_ms": 400}, "5 times"),
+        ({"election_timeout_ms": 400}, "5 or more heartbeats"),
         ({"listen_client_urls": ("http://example.net:1",)}, "IP address or localhost"),
         ({"max_txn_ops": 0}, "max-txn-ops must be"),
     ):

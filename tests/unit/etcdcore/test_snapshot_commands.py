@@ -36,8 +36,8 @@ def test_status_and_restore_run_to_the_end(tmp_path: Path) -> None:
         (["status", "none.db"], 1, "cannot open none.db"),
         (["restore", "none.db", "--data-dir", "d"], 1, "cannot open none.db"),
         (["restore", "none.db", "--wal-dir", "w"], 2, "--wal-dir"),
-        (["restore", "none.db", "--bump-revision", "5"], 1, "--mark-compacted required"),
-        (["save", "s.db", "--endpoints", "a:1,b:2"], 2, "one selected node"),
+        (["restore", "none.db", "--bump-revision", "5"], 1, "give both or neither"),
+        (["save", "s.db", "--endpoints", "a:1,b:2"], 2, "comes from one member"),
         (["save", "s.db", "--endpoints", "127.0.0.1:1"], 1, "cannot save a snapshot of 127.0.0.1:1"),
     ],
 )
