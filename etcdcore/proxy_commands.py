@@ -25,7 +25,7 @@ _LISTEN: Final = "127.0.0.1:23790"
 _STOP_GRACE_S: Final = 5.0
 
 
-class _Duration(click.ParamType[float]):
+class _Duration(click.ParamType):  # type: ignore[type-arg]  # Before click 8.4 the class takes no type argument.
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:

@@ -7,7 +7,7 @@
         ...
 
 The server runs in a process of its own, on a free port of 127.0.0.1, its data in a directory that goes away with it.
-Importing this module starts nothing; pytest loads it as the plugin `zkbridge`.
+Importing this module starts nothing; pytest loads it as the plugin `zkbridge`. Only the fixture needs pytest.
 """
 
 import os
@@ -21,8 +21,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
-
-import pytest
 
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 30.0
@@ -160,8 +158,14 @@ def running_server(flags: Mapping[str, str] | None = None, config: Path | None =
             server.stop()
 
 
-@pytest.fixture
-def zkbridge_server() -> Iterator[RunningServer]:
-    """A fresh zkbridge server, for one test."""
-    with running_server() as server:
-        yield server
+try:
+    import pytest
+except ModuleNotFoundError:
+    pass  # pytest is not a dependency of the package, and without it there is no use for a fixture.
+else:
+
+    @pytest.fixture
+    def zkbridge_server() -> Iterator[RunningServer]:
+        """A fresh zkbridge server, for one test."""
+        with running_server() as server:
+            yield server

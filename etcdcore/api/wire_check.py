@@ -69,7 +69,7 @@ class _Walk:
             self._at = until
         elif wire_type == VARINT:
             self._varint(end)
-        elif wire_type == LENGTH and field.is_repeated:
+        elif wire_type == LENGTH and _is_repeated(field):
             until = self._length(end)
             while self._at < until:
                 self._varint(end)
@@ -128,6 +128,11 @@ class _Walk:
                     raise WireError(_UNEXPECTED_EOF)
                 return
         raise WireError(_UNEXPECTED_EOF)
+
+
+def _is_repeated(field: FieldDescriptor) -> bool:
+    # `is_repeated` needs protobuf 6.31, and protobuf 7 has no `label`.
+    return isinstance(field.default_value, list)
 
 
 def _wrong(field: FieldDescriptor, wire_type: int) -> str:

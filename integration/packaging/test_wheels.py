@@ -43,8 +43,6 @@ from zkbridge.flags import FLAGS as BRIDGE_FLAGS
 # One file, so one worker builds, once (--dist loadfile); a busy machine compiles for minutes.
 pytestmark = pytest.mark.timeout(3600)
 
-# Needs pytest, which is there whenever pytest loads it as a plugin.
-NOT_FOR_SERVERS = frozenset({"zkbridge.testing"})
 # What tests compiled modules and nothing but them; the shells' own tests gain nothing from a second run.
 SUITES = (
     "tests/unit/etcdcore/storage/test_engines.py",
@@ -61,7 +59,7 @@ for package in sys.argv[1].split(","):
     root = importlib.import_module(package)
     files[package] = root.__file__
     for found in pkgutil.walk_packages(root.__path__, package + "."):
-        if found.name not in sys.argv[2].split(",") and not found.name.endswith(".__main__"):
+        if not found.name.endswith(".__main__"):
             files[found.name] = importlib.import_module(found.name).__file__
 print(json.dumps(files))
 """
@@ -84,7 +82,7 @@ class Installed:
 
     def module_files(self) -> dict[str, Path]:
         """Every module of both packages, imported, and where it came from."""
-        command = [str(self.python), "-P", "-c", IMPORT_ALL, ",".join(PACKAGES), ",".join(NOT_FOR_SERVERS)]
+        command = [str(self.python), "-P", "-c", IMPORT_ALL, ",".join(PACKAGES)]
         done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done.stderr
         files: dict[str, str] = json.loads(done.stdout)

@@ -5,6 +5,7 @@ for the tests that hold both to the same bytes. They live in protobuf's default 
 our own.
 """
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -12,6 +13,9 @@ from typing import Final
 
 REPOSITORY: Final = Path(__file__).resolve().parents[2]
 _PB: Final = "zkbridge/keyspace/pb"
+_VERSION_CHECK: Final = re.compile(
+    r"^from google\.protobuf import runtime_version .*\n|^_runtime_version\.\w+\([^)]*\)\n", re.MULTILINE
+)
 
 
 def generate(output: Path) -> None:
@@ -30,6 +34,9 @@ def generate(output: Path) -> None:
         cwd=REPOSITORY,
         check=True,
     )
+    # protoc makes the module refuse any protobuf older than protoc itself. Our lowest declared version loads it.
+    module = output / _PB / "keyspace_pb2.py"
+    module.write_text(_VERSION_CHECK.sub("", module.read_text()))
 
 
 if __name__ == "__main__":

@@ -108,3 +108,15 @@ def test_the_fixture_serves_a_test_of_another_project(tmp_path: Path) -> None:
     )
     assert result.returncode == 0, result.stdout
     assert "1 passed" in result.stdout
+
+
+def test_running_server_works_without_pytest() -> None:
+    code = (
+        "import sys\n"
+        "sys.modules['pytest'] = None\n"
+        "from zkbridge.testing import ask_four_letter_word, running_server\n"
+        "with running_server() as server:\n"
+        "    print(ask_four_letter_word(server.port, 'ruok'))\n"
+    )
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert result.stdout == "imok\n", result.stderr
