@@ -2,11 +2,19 @@
 #   docker build -f docker/Dockerfile -t zkbridge:dev .
 # docs/docker.md says how to use it.
 
-FROM debian:bookworm-slim AS build
+FROM debian:bookworm-slim AS tools
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends gcc libc6-dev python3 python3-dev python3-venv \
+    && apt-get install -y --no-install-recommends gcc git libc6-dev python3 python3-dev python3-venv \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
+
+# Only this stage sees the git history, so a commit that changes no source leaves the compiled layer in the cache.
+FROM tools AS version
+ARG ZKBRIDGE_BUILD_VERSION=
+COPY . .
+RUN python3 integration/packaging/version.py > /version
+
+FROM tools AS build
 COPY pyproject.toml README.md LICENSE ./
 COPY integration/__init__.py integration/
 COPY integration/packaging integration/packaging
@@ -17,9 +25,13 @@ COPY zkbridge zkbridge
 RUN python3 -m venv /opt/zkbridge \
     && python3 -m venv /opt/build \
     && /opt/build/bin/pip install --no-cache-dir --upgrade "pip>=25.1" \
-    && /opt/build/bin/python -m integration.packaging.wheels compiled /wheel \
+    && ZKBRIDGE_BUILD_VERSION=0 /opt/build/bin/python -m integration.packaging.wheels compiled /wheel \
     && /opt/build/bin/pip --python /opt/zkbridge/bin/python install --no-cache-dir /wheel/*.whl \
     && /opt/build/bin/pip --python /opt/zkbridge/bin/python uninstall -y pip setuptools
+# This gives the wheel its version and installs it again. Nothing is compiled or downloaded.
+COPY --from=version /version /version
+RUN ZKBRIDGE_BUILD_VERSION="$(cat /version)" /opt/build/bin/python -m integration.packaging.wheels compiled /wheel \
+    && /opt/build/bin/pip --python /opt/zkbridge/bin/python install --no-cache-dir --no-index /wheel/*.whl
 
 FROM debian:bookworm-slim
 RUN apt-get update \

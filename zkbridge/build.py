@@ -1,11 +1,15 @@
 """Which of the two builds runs: with the hot rooms compiled by mypyc, or plain Python throughout."""
 
+import shlex
+import sys
 from importlib.util import find_spec
 from typing import Final
 
+_PYTHON: Final = shlex.quote(sys.executable)
+_PYTHON_TAG: Final = f"cp{sys.version_info.major}{sys.version_info.minor}"
 HOW_TO_COMPILE: Final = (
-    "the compiled build serves several times as many requests: run `make wheels` in the sources and install the wheel "
-    "in dist/ that has this Python and platform in its name, or start with `make run`"
+    "the compiled build serves several times as many requests: in the sources, run "
+    f"`make wheels PYTHON={_PYTHON} && {_PYTHON} -m pip install dist/*-{_PYTHON_TAG}-*.whl` and restart the server"
 )
 
 

@@ -21,6 +21,8 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The version is computed from the history and the tags.
       # pyproject.toml says which Pythons, and which tests run on each wheel.
       - uses: pypa/cibuildwheel@v4.3.5
         with:
@@ -38,6 +40,8 @@ jobs:
         python: ["3.11", "3.12", "3.13", "3.14"]
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The version is computed from the history and the tags.
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}

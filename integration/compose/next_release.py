@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import zkbridge
 from integration.compose.engine import Engine
 from integration.compose.project import LABEL, PREFIX
 
@@ -26,7 +26,7 @@ def next_release(engine: Engine, product: str) -> Iterator[str]:
         with TemporaryDirectory() as folder:
             module = Path(folder, "__init__.py")
             engine("cp", f"{container}:{place}", str(module))
-            module.write_text(module.read_text().replace(zkbridge.__version__, NUMBER))
+            module.write_text(re.sub(r"(?m)^__version__ = .*$", f'__version__ = "{NUMBER}"', module.read_text()))
             engine("cp", str(module), f"{container}:{place}")
         engine("commit", container, name)
         yield name

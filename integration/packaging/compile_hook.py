@@ -5,9 +5,11 @@ CFLAGS, the one way to the compiler that setuptools leaves open, so that however
 The compiling hook runs a set-up script of its own making; ours is put before it, so that C files compile side by side.
 
 The C of our own is built here: it is a plain library, which no set-up script has a name for.
+When either wheel is packed, the hook writes its version into the packages' `__version__`.
 """
 
 import os
+import runpy
 import shlex
 import subprocess
 import sys
@@ -19,6 +21,7 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 HEADER = Path(__file__).with_name("trashcan.h")
+STAMP = Path(__file__).with_name("stamp.py")
 FLAGS = "-DNDEBUG -fwrapv -fno-plt"
 """Setuptools drops the interpreter's own flags once CFLAGS is set. The first two are among them: without NDEBUG every
 macro of CPython checks its arguments. Python's `assert` stays. The third saves a jump for each call into CPython."""
@@ -68,5 +71,8 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # its configur
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         """The wheel is packed."""
+        # The project's root is not on the build's import path.
+        stamp_wheel = runpy.run_path(str(STAMP))["stamp_wheel"]
+        stamp_wheel(Path(artifact_path), self.metadata.version)
         if hasattr(self, "_folder"):
             self._folder.cleanup()

@@ -2,8 +2,8 @@
 
 python3 -m integration.packaging.run_environment DIRECTORY [--pure]
 
-Does nothing if the directory holds the present sources in the wanted form already. Compiling is waited for; serve.py
-starts a server first.
+Does nothing if the directory holds the present sources and version in the wanted form already. Compiling is waited
+for; serve.py starts a server first.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from integration.packaging.failures import NO_INDEX, NO_ROOM, find_reason, last_lines
+from integration.packaging.stamp import wheel_version
 from integration.packaging.wheels import (
     BuildFailed,
     Form,
@@ -28,6 +29,7 @@ from integration.packaging.wheels import (
     has_compiler,
     log_path,
     progress_path,
+    version_of,
 )
 from integration.peers import machine
 
@@ -107,7 +109,7 @@ def prepare(directory: Path, form: Form) -> Form:
     if form is Form.COMPILED and has_failed(directory):
         say(f"these sources did not compile before, so this is the plain Python build; log: {log_path(form)}")
         form = Form.PURE
-    if stamp.exists() and stamp.read_text() == f"{form.value} {sources}":
+    if stamp.exists() and stamp.read_text() == f"{form.value} {sources} {version_of(form)}":
         return form
     python = directory / "bin" / "python"
     library = directory / "lib" / f"python{sys.version_info.major}.{sys.version_info.minor}"
@@ -131,7 +133,7 @@ def prepare(directory: Path, form: Form) -> Form:
             failed.write_text(sources)
     say(f"installing {wheel.name} and what it needs")
     _install(python, wheel)
-    stamp.write_text(f"{form.value} {sources}")
+    stamp.write_text(f"{form.value} {sources} {wheel_version(wheel)}")
     return form
 
 
@@ -139,7 +141,7 @@ def _install(python: Path, wheel: Path) -> None:
     pip = [str(python), "-m", "pip", "--disable-pip-version-check"]
     log = wheel.parents[1] / "install.log"
     with log.open("wb") as output:
-        # The version is the same for every build, so pip would take an older one for the wanted one.
+        # Uncommitted changes do not change the version, and pip would keep what is installed under the same one.
         for arguments in (["uninstall", "-y", "zkbridge"], ["install", str(wheel)]):
             done = subprocess.run([*pip, *arguments], stdout=output, stderr=subprocess.STDOUT, check=False)
     if done.returncode != 0:

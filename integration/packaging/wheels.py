@@ -2,7 +2,8 @@
 
 `python3 -m integration.packaging.wheels compiled|pure [DIRECTORY]` builds one, copies it into the directory if there is
 one, and prints its path. pyproject.toml says what is compiled and how; here is only where, since the compiling hook
-writes beside the sources and moves pyproject.toml aside while it works.
+writes beside the sources and moves pyproject.toml aside while it works. A new commit with the same sources only
+gives the cached wheel its new version.
 """
 
 from __future__ import annotations
@@ -23,14 +24,16 @@ from pathlib import Path
 
 from integration.packaging.failures import find_reason, last_lines
 from integration.packaging.parallel_compiler import PROGRESS_VARIABLE
+from integration.packaging.stamp import stamp_wheel, wheel_version
+from integration.packaging.version import COMPILE_VARIABLE, VERSION_VARIABLE, build_version
 from integration.peers import machine
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("etcdcore", "zkbridge")
 COMPILE_FILES = tuple(
-    f"integration/packaging/{name}" for name in ("compile_hook.py", "parallel_compiler.py", "trashcan.h")
+    f"integration/packaging/{name}" for name in ("compile_hook.py", "parallel_compiler.py", "stamp.py", "trashcan.h")
 )
-PROJECT_FILES = ("pyproject.toml", "README.md", "LICENSE", *COMPILE_FILES)
+PROJECT_FILES = ("pyproject.toml", "README.md", "LICENSE", "integration/packaging/version.py", *COMPILE_FILES)
 WHEELS = ROOT / "build" / "wheels"
 
 
@@ -72,6 +75,11 @@ def digest() -> str:
     return state.hexdigest()[:16]
 
 
+def version_of(form: Form) -> str:
+    """The version that a wheel of the present commit has."""
+    return build_version(ROOT, is_compiled=form is Form.COMPILED)
+
+
 def log_path(form: Form) -> Path:
     """Where the last build of this form left its output."""
     return WHEELS / f"{form.value}.log"
@@ -83,29 +91,28 @@ def progress_path(form: Form) -> Path:
 
 
 def find_wheel(form: Form) -> Path | None:
-    """The wheel of the present sources, if it was built before."""
+    """The wheel of the present sources, if it was built before. It may have an earlier commit's version."""
     return next((WHEELS / f"{form.value}-{digest()}").glob("*.whl"), None)
 
 
 def build_wheel(form: Form, python: str = sys.executable) -> Path:
     """The wheel of the present sources, built by `python`'s pip unless it is there. Raises BuildFailed."""
-    found = find_wheel(form)
-    if found is not None:
-        return found
+    version = version_of(form)
     WHEELS.mkdir(parents=True, exist_ok=True)
     # `make run` may compile beside a server while `make bench` asks for the same: one of them does it.
     with (WHEELS / f"{form.value}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        return find_wheel(form) or _build(form, python)
+        wheel = find_wheel(form) or _build(form, python, version)
+        return wheel if wheel_version(wheel) == version else stamp_wheel(wheel, version)
 
 
-def _build(form: Form, python: str) -> Path:
+def _build(form: Form, python: str, version: str) -> Path:
     # The name is taken before the copy: sources that change meanwhile get another name, so they are built again.
     kept = WHEELS / f"{form.value}-{digest()}"
     with tempfile.TemporaryDirectory(prefix="zkbridge-wheel-") as name:
         copy, built = Path(name) / "sources", Path(name) / "wheel"
         _copy_sources(copy)
-        _run_pip(form, python, copy, built)
+        _run_pip(form, python, version, copy, built)
         for old in WHEELS.glob(f"{form.value}-*"):
             shutil.rmtree(old)
         # Complete, then under its name: a builder may be stopped at any time.
@@ -123,10 +130,10 @@ def _copy_sources(target: Path) -> None:
         shutil.copyfile(path, copied)
 
 
-def _run_pip(form: Form, python: str, sources: Path, target: Path) -> None:
+def _run_pip(form: Form, python: str, version: str, sources: Path, target: Path) -> None:
     switch = "true" if form is Form.COMPILED else "false"
     progress = str(progress_path(form))
-    environment = {**os.environ, "HATCH_BUILD_HOOK_ENABLE_MYPYC": switch, PROGRESS_VARIABLE: progress}
+    environment = {**os.environ, COMPILE_VARIABLE: switch, VERSION_VARIABLE: version, PROGRESS_VARIABLE: progress}
     progress_path(form).unlink(missing_ok=True)
     command = [python, "-m", "pip", "wheel", "--no-deps", "--disable-pip-version-check", "-v", "-w", str(target)]
     log = log_path(form)
@@ -148,6 +155,14 @@ def _python_with_pip() -> str:
     return str(environment / "bin" / "python")
 
 
+def copy_wheel(wheel: Path, directory: Path) -> Path:
+    """Copies the wheel and removes its other versions there, so that a shell pattern matches one file."""
+    directory.mkdir(parents=True, exist_ok=True)
+    for other in directory.glob(wheel.name.replace(f"-{wheel_version(wheel)}-", "-*-")):
+        other.unlink()
+    return Path(shutil.copy(wheel, directory))
+
+
 def main(arguments: Sequence[str]) -> int:
     """The exit status."""
     try:
@@ -156,8 +171,7 @@ def main(arguments: Sequence[str]) -> int:
         print(f"zkbridge: {error}", file=sys.stderr)
         return 1
     if len(arguments) > 1:
-        Path(arguments[1]).mkdir(parents=True, exist_ok=True)
-        wheel = Path(shutil.copy(wheel, arguments[1]))
+        wheel = copy_wheel(wheel, Path(arguments[1]))
     print(wheel)
     return 0
 

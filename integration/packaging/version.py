@@ -1,0 +1,119 @@
+"""Computes the version of a build from git, so that every commit sorts above its ancestors.
+
+    0.2.0                                the commit with the tag v0.2.0
+    0.2.0.post20270105093000             a later commit, with its date in UTC
+    0.2.0.post20270105093000+compiled    the compiled wheel of that commit
+
+The version uses the commit's date and the release that the sources declare, because a shallow clone and an archive have
+both. They lack the commit count and the tags, on which setuptools-scm's schemes depend.
+
+`python3 integration/packaging/version.py` prints the version. Hatchling loads this file by its path.
+"""
+
+import os
+import re
+import subprocess
+import sys
+import time
+from email.parser import HeaderParser
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+VERSION_VARIABLE = "ZKBRIDGE_BUILD_VERSION"
+"""If set, a build gets exactly this version."""
+COMPILE_VARIABLE = "HATCH_BUILD_HOOK_ENABLE_MYPYC"
+RELEASE_FILE = "zkbridge/__init__.py"
+ARCHIVE_FILE = "integration/packaging/archive_date.txt"
+"""`git archive` writes the commit's date into this file; see .gitattributes."""
+_NUMBER = r"(0|[1-9]\d*)"
+_NORMAL_FORM = rf"{_NUMBER}(\.{_NUMBER})*((a|b|rc){_NUMBER})?(\.post{_NUMBER})?(\.dev{_NUMBER})?(\+[a-z\d.]+)?"
+
+Release = tuple[int, ...]
+
+
+def build_version(root: Path = ROOT, *, is_compiled: bool = False) -> str:
+    """The version of a wheel or an sdist that is built from the tree at `root`."""
+    if given := os.environ.get(VERSION_VARIABLE):
+        if not re.fullmatch(_NORMAL_FORM, given):
+            raise SystemExit(f"zkbridge: {VERSION_VARIABLE} must be a version like 1.2.3 or 1.2.3.post4, got {given!r}")
+        return given
+    # pip keeps what is installed if a wheel has the same version, so the compiled wheel needs a higher one.
+    return _source_version(root) + ("+compiled" if is_compiled else "")
+
+
+def hatch_version() -> str:
+    """The version of the build that hatchling is running."""
+    return build_version(is_compiled=os.environ.get(COMPILE_VARIABLE) in ("1", "true"))
+
+
+def declared_release(source: str) -> Release:
+    """The release in a module's `__version__` line; empty if there is no such line."""
+    found = re.search(r'^__version__ = "([\d.]+)"$', source, re.MULTILINE)
+    return _parse(found[1]) if found else ()
+
+
+def tagged_release(root: Path, selection: str = "--merged") -> Release:
+    """The highest release tag that `git tag SELECTION HEAD` lists; empty if there is none."""
+    tags = _git(root, "tag", selection, "HEAD").split()
+    return max((_parse(tag[1:]) for tag in tags if re.fullmatch(r"v\d+\.\d+\.\d+", tag)), default=())
+
+
+def _source_version(root: Path) -> str:
+    if (root / "PKG-INFO").exists():
+        return str(HeaderParser().parsestr((root / "PKG-INFO").read_text(encoding="utf-8"))["Version"])
+    release = max(declared_release((root / RELEASE_FILE).read_text(encoding="utf-8")), tagged_release(root))
+    name = ".".join(map(str, release))
+    if _is_first_commit_of(root, release):
+        return name
+    date_s = _commit_date_s(root) or _archive_date_s(root)
+    if date_s is None:
+        print(
+            f"zkbridge: git finds no commit in {root}, so the version is {name}.post0; "
+            f"build in a clone or set {VERSION_VARIABLE} for a version that upgrades",
+            file=sys.stderr,
+        )
+        return f"{name}.post0"
+    return f"{name}.post{time.strftime('%Y%m%d%H%M%S', time.gmtime(date_s))}"
+
+
+def _is_first_commit_of(root: Path, release: Release) -> bool:
+    """Whether HEAD has the release's tag, and no ancestor was already built as a post-release of it."""
+    if tagged_release(root, "--points-at") != release:
+        return False
+    return declared_release(_git(root, "cat-file", "blob", f"HEAD^:{RELEASE_FILE}")) < release
+
+
+def _commit_date_s(root: Path) -> int | None:
+    """HEAD's commit date, moved to at least one second after its parents' dates.
+
+    A rebase gives many commits the same date, and a wrong clock gives a commit an earlier date than its parent's.
+    """
+    dates_s: dict[str, int] = {}
+    for line in _git(root, "rev-list", "--timestamp", "--parents", "--topo-order", "--reverse", "HEAD").splitlines():
+        date_s, commit, *parents = line.split()
+        dates_s[commit] = max([int(date_s), *(dates_s[parent] + 1 for parent in parents)])
+    return max(dates_s.values(), default=None)
+
+
+def _archive_date_s(root: Path) -> int | None:
+    text = (root / ARCHIVE_FILE).read_text(encoding="utf-8").strip()
+    return int(text) if text.isdigit() else None
+
+
+def _parse(release: str) -> Release:
+    return tuple(int(part) for part in release.split("."))
+
+
+def _git(root: Path, *arguments: str) -> str:
+    """What git prints; empty if git, the repository or the object is missing."""
+    # With --git-dir, git does not search the parent directories and accepts a checkout that another user owns.
+    command = ["git", f"--git-dir={root / '.git'}", *arguments]
+    try:
+        done = subprocess.run(command, capture_output=True, encoding="utf-8", errors="replace", check=False)
+    except FileNotFoundError:
+        return ""
+    return done.stdout if done.returncode == 0 else ""
+
+
+if __name__ == "__main__":
+    print(build_version())
