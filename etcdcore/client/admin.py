@@ -7,6 +7,8 @@ from etcdcore.client.caller import Caller
 from etcdcore.client.requests import Interval, Text, interval_of
 from etcdcore.pb import auth_pb2, rpc_pb2
 
+__all__ = ["Auth", "Maintenance", "Members"]
+
 _AUTH: Final = "/etcdserverpb.Auth/"
 _MAINTENANCE: Final = "/etcdserverpb.Maintenance/"
 _CLUSTER: Final = "/etcdserverpb.Cluster/"

@@ -12,6 +12,28 @@ from typing import Any, Final, TypedDict, Unpack, cast
 from etcdcore.pb import rpc_pb2
 from etcdcore.types import prefix_end
 
+__all__ = [
+    "DeleteOptions",
+    "Interval",
+    "Operation",
+    "PutOptions",
+    "RangeOptions",
+    "Text",
+    "WatchOptions",
+    "create_revision",
+    "delete",
+    "encode",
+    "get",
+    "interval_of",
+    "lease",
+    "mod_revision",
+    "put",
+    "txn",
+    "value",
+    "version",
+    "watch",
+]
+
 Text = bytes | str
 
 _RESULTS: Final = {"==": "EQUAL", ">": "GREATER", "<": "LESS", "!=": "NOT_EQUAL"}
