@@ -32,6 +32,7 @@ from integration.packaging.flag_groups import (
     bridge_words,
     serve_once,
 )
+from integration.packaging.installed import IMPORT_ALL, Environment
 from integration.packaging.wheels import PACKAGES, ROOT, Form
 from integration.peers.build import build_name
 from integration.peers.kafka import KafkaBroker, KafkaCommands
@@ -52,17 +53,6 @@ SUITES = (
     "tests/unit/etcdcore/storage/test_wal_writer.py",
     "tests/property",
 )
-IMPORT_ALL = """
-import importlib, json, pkgutil, sys
-files = {}
-for package in sys.argv[1].split(","):
-    root = importlib.import_module(package)
-    files[package] = root.__file__
-    for found in pkgutil.walk_packages(root.__path__, package + "."):
-        if not found.name.endswith(".__main__"):
-            files[found.name] = importlib.import_module(found.name).__file__
-print(json.dumps(files))
-"""
 
 
 @dataclass(frozen=True)
@@ -138,6 +128,24 @@ def test_both_wheels_hold_the_same_modules(pure: Installed, compiled: Installed)
 def test_a_build_leaves_no_object_file_among_the_sources(pure: Installed, compiled: Installed) -> None:
     assert [path for package in PACKAGES for path in (ROOT / package).rglob("*.so")] == []
     assert list(ROOT.glob("*.so")) == []
+
+
+def test_the_command_in_the_plain_builds_log_installs_the_compiled_build(
+    compiled: Installed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`compiled` puts the wheel into the cache, so the command compiles nothing."""
+    environment = Environment(install(Form.PURE, tmp_path / "venv").directory)
+    monkeypatch.setenv("ZKBRIDGE_TEST_PYTHON", str(environment.python))
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    with Bridge(tmp_path / "server") as server:
+        hint = json.loads(server.child.log_text().splitlines()[1])["hint"]
+        assert server.stop() == 0
+        plain_version = environment.version()
+        subprocess.run(hint.split("`")[1], shell=True, cwd=ROOT, check=True)
+        assert environment.version() == f"{plain_version}+compiled"
+        assert environment.run("zkbridge", "--version") == f"zkbridge, version {plain_version} (compiled build)\n"
+        server.start()
+        assert f"-zkbridge-{plain_version}, built on" in ask_four_letters(server.port, "srvr")
 
 
 @pytest.fixture(params=list(Form), ids=lambda form: str(form.value))

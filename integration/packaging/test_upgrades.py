@@ -1,0 +1,82 @@
+"""pip replaces 0.1.0 and every earlier commit, from each kind of source. Only plain wheels are built here."""
+
+import shutil
+import subprocess
+
+import pytest
+from packaging.version import Version
+
+from integration.packaging.installed import Environment
+from integration.packaging.version import ARCHIVE_FILE, VERSION_VARIABLE, build_version
+from integration.packaging.wheels import PACKAGES, PROJECT_FILES, ROOT
+
+pytestmark = pytest.mark.timeout(900)
+
+
+def git(root, *arguments):
+    settings = ["-c", "user.name=Test", "-c", "user.email=test@example.net", "-c", "commit.gpgSign=false"]
+    subprocess.run(["git", *settings, *arguments], cwd=root, check=True, capture_output=True)
+
+
+def commit(root):
+    git(root, "commit", "--allow-empty", "-m", "Change")
+    return build_version(root)
+
+
+def assert_installed(environment, version):
+    assert environment.version() == version
+    script = "import etcdcore, zkbridge; print(etcdcore.__version__, zkbridge.__version__)"
+    assert environment.run("python", "-c", script).split() == [version, version]
+
+
+@pytest.fixture(scope="module")
+def repository(tmp_path_factory):
+    """The present sources in a repository of their own, without tags."""
+    root = tmp_path_factory.mktemp("repository")
+    for package in PACKAGES:
+        shutil.copytree(ROOT / package, root / package, ignore=shutil.ignore_patterns("__pycache__"))
+    for name in (*PROJECT_FILES, ARCHIVE_FILE):
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, root / name)
+    git(root, "init")
+    git(root, "add", ".")
+    commit(root)
+    return root
+
+
+@pytest.fixture
+def environment(repository, tmp_path):
+    """An environment in which version 0.1.0 is installed."""
+    environment = Environment.create(tmp_path / "venv")
+    environment.pip("install", "--no-deps", repository, variables={VERSION_VARIABLE: "0.1.0"})
+    assert_installed(environment, "0.1.0")
+    return environment
+
+
+@pytest.mark.parametrize("source", ["wheel", "find-links", "git URL", "folder"])
+def test_each_commit_replaces_what_is_installed(environment, repository, source, tmp_path):
+    for _ in range(2):
+        version = commit(repository)
+        assert Version(version) > Version(environment.version())
+        if source in ("wheel", "find-links"):
+            environment.pip("wheel", "--no-deps", "--wheel-dir", tmp_path, repository)
+        arguments = {
+            "wheel": [tmp_path / f"zkbridge-{version}-py3-none-any.whl"],
+            "find-links": ["--no-index", "--find-links", tmp_path, "zkbridge"],
+            "git URL": [f"git+{repository.as_uri()}"],
+            "folder": [repository],
+        }
+        environment.pip("install", "--no-deps", "--upgrade", *arguments[source])
+        assert_installed(environment, version)
+
+
+def test_an_sdist_keeps_the_version_of_its_commit(environment, repository, tmp_path):
+    version = commit(repository)
+    environment.pip("install", "build")
+    environment.run("python", "-m", "build", "--sdist", "--outdir", tmp_path, repository)
+    sdist = tmp_path / f"zkbridge-{version}.tar.gz"
+    environment.pip("install", "--no-deps", "--upgrade", sdist)
+    assert_installed(environment, version)
+    # `make wheels` and the Dockerfile compute the version themselves.
+    shutil.unpack_archive(sdist, tmp_path)
+    assert build_version(tmp_path / f"zkbridge-{version}") == version
