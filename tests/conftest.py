@@ -14,7 +14,11 @@ import pytest
 import structlog
 from hypothesis import HealthCheck, settings
 
-settings.register_profile("shared-cores", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+from tests.scale import scaled
+
+settings.register_profile(
+    "shared-cores", max_examples=scaled(100), deadline=None, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.register_profile("search", parent=settings.get_profile("shared-cores"), max_examples=5000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "shared-cores"))
 

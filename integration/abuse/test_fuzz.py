@@ -12,9 +12,10 @@ from integration.abuse.probe import watch_over
 from integration.conformance import wire
 from integration.conformance.frame_socket import Closed
 from integration.peers.servers import Bridge, ZooKeeperServer
+from tests.scale import scaled
 
 SEED = int(os.environ.get("ZKBRIDGE_FUZZ_SEED", "1"))
-CONNECTIONS = 400
+CONNECTIONS = scaled(400, minimum=100)
 FRAMES_PER_CONNECTION = 8
 KNOCK_XID = 0x5A5A5A5A
 

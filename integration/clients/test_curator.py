@@ -22,7 +22,7 @@ SHORT = (
     "framework.recipes.barriers.TestDistributedBarrier",
     "framework.recipes.barriers.TestDistributedDoubleBarrier",
 )
-"""What `make test` runs."""
+"""The short form of the suite."""
 OTHERS = (
     "TestRetryLoop",
     "TestSessionFailRetryLoop",

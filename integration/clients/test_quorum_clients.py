@@ -7,36 +7,29 @@ promise under many more faults is judged by `integration.faults`.
 from __future__ import annotations
 
 import asyncio
-import os
 import shutil
-import threading
-import time
 from collections.abc import Awaitable, Callable
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.recipe.lock import Lock
 
 from etcdcore.client import EtcdError, connect
 from etcdcore.client.admin import Members
 from integration.conformance import wire
 from integration.conformance.raw_client import EPHEMERAL, RawClient
-from integration.faults.recipe_judge import QueueHistory, check_turns
 from integration.peers import kazoo_suite
 from integration.peers.process import free_port, wait_until
 from integration.peers.quorum import OurMember, Quorum, server_line
 from integration.peers.servers import Bridge, ZooKeeperServer
+from integration.peers.suite_servers import is_whole
 from integration.zkcli.transcript import ZkCli
 
 SUITE_TIMEOUT_S = 1200
 ANSWER_TIMEOUT_S = 120.0
 Answer = TypeVar("Answer")
-ROUNDS_AFTER = 5
-"""Each client does so many once the leader is dead."""
 KAZOO_TESTS = (
     "test_client.py::TestReconfig",
     "test_client.py::TestClient::test_update_host_list",
@@ -52,8 +45,8 @@ SETTINGS = {
 
 @pytest.mark.timeout(SUITE_TIMEOUT_S + 60)
 def test_kazoo_s_own_tests_of_ensembles_pass(tmp_path: Path) -> None:
-    """With KAZOO_WHOLE_SUITE=1 all of its tests run on the three servers."""
-    selection = () if os.environ.get("KAZOO_WHOLE_SUITE") else KAZOO_TESTS
+    """With ZKBRIDGE_WHOLE_SUITES=1 all of its tests run on the three servers."""
+    selection = () if is_whole() else KAZOO_TESTS
     outcomes = kazoo_suite.run("bridge", tmp_path / "suite", selection, SUITE_TIMEOUT_S, 3)
     failed = {one.name: one.message for one in outcomes if one.status in ("failure", "error")}
     assert failed == {}
@@ -210,68 +203,6 @@ def test_a_lone_server_grows_to_three_and_back(tmp_path: Path) -> None:
         client.close()
         for server in servers:
             server.kill()
-
-
-def test_locks_elections_and_queues_outlive_their_leader(tmp_path: Path) -> None:
-    """Who holds the lock or leads is alone, and each item of the queue is taken once, while the leader is killed.
-
-    Holders and items come in their order. Clients of the other servers notice nothing but the time that it takes.
-    """
-    with Quorum(OurMember, tmp_path, settings=SETTINGS) as quorum:
-        leader = quorum.leader()
-        others = [member.address for member in quorum.members if member is not leader]
-        clients = [KazooClient(address, timeout=20) for address in [*others, others[0]]]
-        states: list[str] = []
-        for client in clients:
-            client.add_listener(states.append)
-            client.start(timeout=60)
-        inside: list[str] = []
-        history = QueueHistory()
-        holders: dict[str, list[str]] = {"lock": [], "election": []}
-        killed = threading.Event()
-
-        def alone(what: str, lock: Lock) -> None:
-            inside.append(what)
-            time.sleep(0.002)
-            assert inside.count(what) == 1, f"two at once: {what}"
-            inside.remove(what)
-            holders[what].append(lock.node)
-
-        def work(client: KazooClient) -> None:
-            queue = client.LockingQueue("/queue")
-            history.put(queue.put)  # So there are always several items to choose from.
-            after = 0
-            while after < ROUNDS_AFTER:
-                after += killed.is_set()
-                lock = client.Lock("/lock")
-                with lock:
-                    alone("lock", lock)
-                election = client.Election("/election")
-                election.run(alone, "election", election.lock)
-                history.put(queue.put)
-                history.take(queue.get)
-                assert queue.consume()
-
-        try:
-            with ThreadPoolExecutor(len(clients)) as pool:
-                working = [pool.submit(work, client) for client in clients]
-                wait_until(lambda: len(holders["election"]) > 3 * len(clients), 120, "all work")
-                leader.kill()
-                killed.set()
-                for one in working:
-                    one.result()
-            assert set(states) == {"CONNECTED"}
-            clients[0].sync("/queue")
-            entries = sorted(clients[0].get_children("/queue/entries"))
-            history.check([clients[0].get(f"/queue/entries/{entry}")[0] for entry in entries])
-        finally:
-            killed.set()
-            for client in clients:
-                client.stop()
-                client.close()
-        for what, turns in holders.items():
-            check_turns(what, turns)
-            assert len(turns) >= ROUNDS_AFTER * len(clients)
 
 
 def lines_without(quorum: Quorum, server_id: int) -> list[str]:

@@ -25,7 +25,7 @@ SHORT = (
     "test.SessionTimeoutTest",
     "test.WatcherFuncTest",
 )
-"""What `make test` runs."""
+"""The short form of the suite."""
 OTHERS = (
     "GetAllChildrenNumberTest",
     "RemoveWatchesCmdTest",

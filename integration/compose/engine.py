@@ -65,7 +65,7 @@ class Engine:
 def _docker() -> str:
     found = shutil.which("docker")
     if found is None:
-        refuse(f"docker is not installed (apt-get install {PACKAGES}, or `make test` as root does it)")
+        refuse(f"docker is not installed (apt-get install {PACKAGES}, or `make peers` as root does it)")
     return found
 
 

@@ -11,9 +11,10 @@ from integration.compose.engine import Engine
 from integration.compose.images import CLIENT, provide
 from integration.compose.project import COMPOSE_FILES, Project, project
 from integration.peers.process import free_port, wait_until
+from tests.scale import scaled
 
 PORT = free_port()
-KILLS = 5
+KILLS = scaled(5)
 
 
 @pytest.fixture(scope="module")

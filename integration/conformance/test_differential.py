@@ -17,10 +17,11 @@ from integration.conformance.script import SUPER_DIGEST, ScriptMaker, Step
 from integration.peers.quorum import OurMember, Quorum, RealMember
 from integration.peers.servers import RealZooKeeper, ZooKeeperServer
 from integration.peers.target import target_class
+from tests.scale import scaled
 
-OPERATIONS = 50_000
+OPERATIONS = scaled(50_000)
 OPERATIONS_PER_SCRIPT = 500
-OPERATIONS_OF_MEMBERS = 3_000
+OPERATIONS_OF_MEMBERS = scaled(3_000)
 DIFFERING_SCRIPTS_MAX = 5
 SETTINGS = {"DigestAuthenticationProvider.superDigest": SUPER_DIGEST, "znode.container.checkIntervalMs": "3600000"}
 

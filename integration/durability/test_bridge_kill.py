@@ -1,4 +1,4 @@
-"""The bridge killed a hundred times and stopped in the middle of its work: what it has acknowledged is there."""
+"""The bridge killed repeatedly and stopped in the middle of its work: what it has acknowledged is there."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ import pytest
 from integration.durability.bridge_client import KilledServer, ShortSession, WritingClient
 from integration.peers.process import free_port
 from integration.peers.servers import Bridge
+from tests.scale import scaled
 
-KILLS: Final = 100
-STOPS: Final = 15
+KILLS: Final = scaled(100, minimum=10)
+STOPS: Final = scaled(15, minimum=4)
 CLIENTS: Final = 6
 SEED: Final = 41
 WORK_S_MAX: Final = 0.2
@@ -77,7 +78,7 @@ class Lives:
 
 
 @pytest.mark.timeout(1200)
-def test_a_bridge_killed_a_hundred_times_has_every_acknowledged_write_and_every_session(tmp_path: Path) -> None:
+def test_a_bridge_killed_repeatedly_has_every_acknowledged_write_and_every_session(tmp_path: Path) -> None:
     lives = Lives(tmp_path / "server", SEED)
 
     async def run() -> None:

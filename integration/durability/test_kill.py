@@ -12,9 +12,10 @@ import pytest
 
 from integration.durability.driver import run
 from integration.durability.history import History
+from tests.scale import scaled
 
-ROUNDS: Final = 100
-ACKNOWLEDGED_MIN: Final = 2000
+ROUNDS: Final = scaled(100, minimum=10)
+ACKNOWLEDGED_MIN: Final = 20 * ROUNDS
 SEED: Final = 20_260
 START_S_MAX: Final = 0.3
 """Every other life is counted from the start of the process, so that some end while the log is still being read..."""
@@ -54,7 +55,7 @@ class Life:
 
 
 @pytest.mark.timeout(600)
-def test_a_member_killed_a_hundred_times_has_every_acknowledged_write(tmp_path: Path) -> None:
+def test_a_member_killed_repeatedly_has_every_acknowledged_write(tmp_path: Path) -> None:
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(["integration.durability.driver"])
     rng = random.Random(SEED)

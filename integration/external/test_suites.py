@@ -1,6 +1,6 @@
 """The suites of clients, in a short form, on a bridge whose store is etcd or, in its place, our own core.
 
-Each runs in a pytest of its own, as `make test-external` runs the whole of it.
+Each runs in a pytest process of its own. `make test-external` runs them at full size.
 """
 
 from __future__ import annotations

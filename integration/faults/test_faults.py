@@ -17,6 +17,7 @@ import pytest
 from integration.faults.run import CANNOT_RUN
 from integration.peers.process import has_ended, wait_until
 from integration.peers.requirements import refuse
+from tests.scale import scaled
 
 SEED = 7
 COMMAND = (sys.executable, "-m", "integration.faults.run", "--seed", str(SEED))
@@ -46,7 +47,7 @@ def test_a_bridge_loses_nothing_whatever_happens_to_process_disk_and_network() -
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(("system", "injections"), [("ensemble", 52), ("five", 12), ("core", 16), ("bridges", 14)])
 def test_several_servers_are_one_system_whichever_of_them_fails(system: str, injections: int) -> None:
-    assert run(system, injections)["judged"] > 0
+    assert run(system, scaled(injections, minimum=4))["judged"] > 0
 
 
 @pytest.mark.timeout(1800)

@@ -1,4 +1,4 @@
-"""Which build of ours a test or a benchmark runs: these sources, or what ZKBRIDGE_TEST_PYTHON has installed."""
+"""Selects the build that a test or a benchmark starts: this interpreter's, or that of ZKBRIDGE_TEST_PYTHON."""
 
 import os
 import subprocess
@@ -13,9 +13,7 @@ _PLACES = (".venv-run/bin/python", "bin/python")
 
 def our_python() -> list[str]:
     """The command's first words."""
-    if other := os.environ.get("ZKBRIDGE_TEST_PYTHON"):
-        return python_words(other)
-    return [sys.executable]
+    return python_words(os.environ.get("ZKBRIDGE_TEST_PYTHON") or sys.executable)
 
 
 def python_words(interpreter: str) -> list[str]:

@@ -33,7 +33,6 @@ LEFT_OUT = {
 }
 """Tests whose outcome is a matter of luck on any server, and why."""
 DOWNLOAD_TIMEOUT_S = 600
-REPOSITORY = Path(__file__).resolve().parents[2]
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +88,7 @@ def run(target: str, folder: Path, selection: Sequence[str], timeout_s: int, siz
         key: value for key, value in os.environ.items() if key != "CI" and not key.startswith(("PYTEST", "ZOOKEEPER"))
     }
     environment |= {
-        "PYTHONPATH": f"{source}{os.pathsep}{REPOSITORY}",
+        "PYTHONPATH": str(source),
         "ZKBRIDGE_TEST_TARGET": target,
         "ZKBRIDGE_KAZOO_FOLDER": str(folder),
         "ZOOKEEPER_VERSION": ZOOKEEPER_VERSION,

@@ -1,75 +1,109 @@
-"""Fetches all peers into the cache, so that no test waits for a download: `python -m integration.peers.prefetch`."""
+"""Installs, downloads and builds peers before the tests start, so that no test shares its cores with a compiler.
+
+`python -m integration.peers.prefetch [NAME...]` provides the named groups of peers, or all of them.
+"""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 
 import pytest
 
 from integration.clients.test_go_zookeeper import binary as go_zookeeper_tests
+from integration.compose import images
 from integration.compose.engine import running_engine
-from integration.compose.images import ALL, provide
 from integration.docs.programs import CURATOR_JARS
 from integration.etcd import go_tests
 from integration.etcd.jetcd.test_jetcd import COORDINATES as JETCD_JARS
-from integration.peers import c_suite, golang, java_suites, kazoo_suite, maven
+from integration.peers import c_suite, golang, java_suites, kazoo_suite, machine, maven
 from integration.peers.kafka import KAFKA_JARS
 from integration.peers.requirements import require_java
 from integration.peers.servers import ZOOKEEPER_JARS
 
-
-def steps() -> list[tuple[str, Callable[[], object]]]:
-    """What is fetched or built, in order, each with what is said of it before."""
-    jars = (
-        ("zookeeper", ZOOKEEPER_JARS),
-        ("kafka", KAFKA_JARS),
-        ("jetcd", JETCD_JARS),
-        ("curator", CURATOR_JARS),
-    )
-    found: list[tuple[str, Callable[[], object]]] = [
-        (f"jars of {name}, through Maven", partial(_jars, name, coordinates)) for name, coordinates in jars
-    ]
-    found.append(("kazoo's own tests", kazoo_suite.install))
-    found.append(("the tests of ZooKeeper's and Curator's Java clients", java_suites.install))
-    found.append(("building the tests of ZooKeeper's C client", c_suite.install))
-    for program in golang.PROGRAMS:
-        found.append((f"building {program.name} {program.version}", partial(golang.install, program)))
-    for folder in golang.OWN_MODULES:
-        found.append((f"building {folder.name}", partial(golang.build_module, folder)))
-    found.append(("building the tests of go-zookeeper", go_zookeeper_tests))
-    found.append(("building the tests of etcd's client", go_tests.clientv3_binary))
-    found.append(("building the tests of etcd's store", go_tests.store_binary))
-    for suite in go_tests.APISERVER_SUITES:
-        found.append((f"building the Kubernetes API server's tests of {suite}", partial(_apiserver_tests, suite)))
-    found.append(("building the Kubernetes API server and controllers", go_tests.kubernetes))
-    found += [(f"the container image {image}", partial(_image, image)) for image in ALL]
-    return found
+Steps = dict[str, Callable[[], object]]
 
 
-def _image(image: str) -> None:
-    with running_engine() as engine:
-        provide(engine, image)
+@dataclass(frozen=True, slots=True)
+class Group:
+    """The system programs (keys of `machine.PACKAGES`) and the cached downloads and builds that some tests need."""
+
+    programs: Sequence[str]
+    steps: Mapping[str, Callable[[], object]] = field(default_factory=dict)
 
 
-def _jars(name: str, coordinates: Sequence[str]) -> None:
-    require_java()
-    maven.install_jars(name, coordinates)
+def _jars(name: str, coordinates: Sequence[str]) -> Steps:
+    def install() -> None:
+        require_java()
+        maven.install_jars(name, coordinates)
+
+    return {f"the jars of {name}": install}
 
 
-def _apiserver_tests(suite: str) -> None:
-    go_tests.apiserver_binary(suite)
+def _go_programs(*programs: golang.GoProgram) -> Steps:
+    return {f"{program.name} {program.version}": partial(golang.install, program) for program in programs}
 
 
-def main() -> int:
-    """The exit status: what can't be fetched is an error only where CI=true."""
-    status = 0
-    to_do = steps()
-    for number, (what, fetch) in enumerate(to_do, 1):
-        print(f"{number} of {len(to_do)}: {what}", flush=True)
+def _images(*names: str) -> Steps:
+    def build(name: str) -> None:
+        with running_engine() as engine:
+            images.provide(engine, name)
+
+    return {f"the container image {name}": partial(build, name) for name in names}
+
+
+GROUPS = {
+    "zookeeper": Group(("java", "maven"), _jars("zookeeper", ZOOKEEPER_JARS)),
+    "kafka": Group(("java", "maven"), _jars("kafka", KAFKA_JARS)),
+    "curator": Group(("java", "maven"), _jars("curator", CURATOR_JARS)),
+    "etcd": Group(("golang",), _go_programs(golang.ETCD, golang.ETCDCTL, golang.ETCDUTL)),
+    "etcd-next": Group(("golang",), _go_programs(golang.ETCD_NEXT, golang.ETCDCTL_NEXT)),
+    "etcd-clients": Group(
+        ("golang", "java", "maven"),
+        _jars("jetcd", JETCD_JARS) | {"the tests of etcd's Go client": go_tests.clientv3_binary},
+    ),
+    "go-tools": Group(
+        ("golang",),
+        _go_programs(golang.BENCHMARK, golang.BBOLT, golang.H2SPEC)
+        | {folder.name: partial(golang.build_module, folder) for folder in golang.OWN_MODULES},
+    ),
+    "client-suites": Group(
+        ("java", "maven", "golang", "compiler", "cppunit"),
+        {
+            "kazoo's tests": kazoo_suite.install,
+            "the tests of ZooKeeper's and Curator's Java clients": java_suites.install,
+            "the tests of ZooKeeper's C client": c_suite.install,
+            "the tests of go-zookeeper": go_zookeeper_tests,
+        },
+    ),
+    "kubernetes": Group(
+        ("golang", "openssl"),
+        {"the tests of the Kubernetes storage interface": go_tests.store_binary}
+        | {
+            f"the Kubernetes API server's tests of {suite}": partial(go_tests.apiserver_binary, suite)
+            for suite in go_tests.APISERVER_SUITES
+        }
+        | {"the Kubernetes API server and controllers": go_tests.kubernetes},
+    ),
+    "image": Group(("docker", "java", "maven"), _images(images.PRODUCT, images.CLIENT, images.ZOOKEEPER)),
+    "all-images": Group(("docker", "java", "maven", "golang"), _images(*images.ALL)),
+    "system-tools": Group(("curl", "openssl", "systemd-analyze", "network", "compiler", "headers")),
+}
+
+
+def main(names: Sequence[str]) -> int:
+    """Returns the exit status. A missing peer is an error where CI=true; elsewhere its tests are skipped."""
+    if unknown := [name for name in names if name not in GROUPS]:
+        raise SystemExit(f"unknown group of peers {unknown[0]!r}; the groups are {', '.join(GROUPS)}")
+    groups = [GROUPS[name] for name in names or GROUPS]
+    status = machine.main(list(dict.fromkeys(program for group in groups for program in group.programs)))
+    steps = {what: step for group in groups for what, step in group.steps.items()}
+    for number, (what, step) in enumerate(steps.items(), 1):
+        print(f"peer {number} of {len(steps)}: {what}", flush=True)
         try:
-            fetch()
+            step()
         except pytest.skip.Exception as missing:
             print(f"the tests that need it will be skipped: {missing}", file=sys.stderr)
         except pytest.fail.Exception as missing:
@@ -79,4 +113,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    raise SystemExit(main())
+    raise SystemExit(main(sys.argv[1:]))

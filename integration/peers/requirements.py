@@ -9,6 +9,14 @@ from typing import NoReturn
 
 import pytest
 
+NO_PEERS_VARIABLE = "ZKBRIDGE_TEST_NO_PEERS"
+"""Set for the parts of a tier that declare no peers: they must pass on a machine that has only Python."""
+
+
+def _check_peers_allowed() -> None:
+    if os.environ.get(NO_PEERS_VARIABLE):
+        pytest.fail("this test needs a peer, but its part declares none; move it in tests/tiers.py", pytrace=False)
+
 
 def is_ci() -> bool:
     """Whether nothing may be skipped."""
@@ -24,11 +32,12 @@ def refuse(reason: str) -> NoReturn:
 
 def require_program(name: str, package: str) -> str:
     """The path of a program, which on Debian `package` installs."""
+    _check_peers_allowed()
     found = shutil.which(name)
     if found is None and name == "go" and Path("/usr/local/go/bin/go").exists():
         found = "/usr/local/go/bin/go"
     if found is None:
-        refuse(f"{name} is not installed (apt-get install {package}, or `make test` as root does it)")
+        refuse(f"{name} is not installed (apt-get install {package}, or `make peers` as root does it)")
     return found
 
 
@@ -39,6 +48,7 @@ def require_java() -> str:
 
 def cache_dir() -> Path:
     """Where downloads are kept between runs, never inside the repository."""
+    _check_peers_allowed()
     base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
     path = Path(base) / "zkbridge"
     path.mkdir(parents=True, exist_ok=True)

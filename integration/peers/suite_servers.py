@@ -47,7 +47,7 @@ class SuiteServers:
 
 
 def is_whole() -> bool:
-    """Whether somebody wants all of each suite; `make test` runs the short form."""
+    """Whether each client suite runs whole, as in `make test-long`, or in its short form."""
     return bool(os.environ.get("ZKBRIDGE_WHOLE_SUITES"))
 
 

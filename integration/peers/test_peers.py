@@ -9,7 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from integration.peers import machine
+from integration.peers import machine, prefetch
 from integration.peers.process import PORT_LANES, SERVER_PORTS, ask_four_letters, free_port, wait_until
 from integration.peers.servers import RealZooKeeper, ZooKeeperServer
 
@@ -58,12 +58,11 @@ def test_make_installs_every_program_that_a_test_asks_for() -> None:
         for name in re.findall(r'require_program\("([a-z0-9-]+)"', path.read_text())
     }
     assert {"curl", "openssl", "java"} <= asked
-    line = next(line for line in (root / "Makefile").read_text().splitlines() if "machine.py java" in line)
-    installed = line.partition("machine.py")[2].split()
+    installed = {program for group in prefetch.GROUPS.values() for program in group.programs}
     named = {"mvn": "maven", "go": "golang", "docker": "docker", "debootstrap": "docker"}
     named |= {"ip": "network", "nft": "network", "javac": "java", "gcc": "compiler"}
-    assert {named.get(name, name) for name in asked} <= set(installed)
-    assert set(installed) <= machine.PACKAGES.keys()
+    assert {named.get(name, name) for name in asked} <= installed
+    assert installed <= machine.PACKAGES.keys()
 
 
 def test_an_installation_goes_on_when_whoever_wants_it_is_killed(tmp_path: Path) -> None:

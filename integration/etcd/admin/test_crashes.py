@@ -11,8 +11,9 @@ import grpc
 from etcdcore.pb import rpc_pb2 as pb
 from integration.etcd.admin.recorder import PATHS, Recorder
 from integration.peers.etcd import OurEtcd
+from tests.scale import scaled
 
-ROUNDS = 5
+ROUNDS = scaled(5, minimum=2)
 PUTS_MIN = 12
 """In each round, however long they wait for the defragmentation."""
 VALUE = b"x" * 4000

@@ -20,8 +20,9 @@ from integration.etcd.conformance.script import ScriptMaker
 from integration.etcd.conformance.shrink import shrink
 from integration.etcd.conformance.steps import Settle, Step, Unary, WatchCancel, WatchClose, describe
 from integration.peers.etcd import TARGETS, RealEtcd, target_names
+from tests.scale import scaled
 
-REQUESTS = 100_000
+REQUESTS = scaled(100_000)
 REQUESTS_PER_SCRIPT = 5_000
 FIRST_SEED = 4000
 SHRINK_TRIES_MAX = 60

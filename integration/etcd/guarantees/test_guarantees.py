@@ -15,6 +15,7 @@ from integration.etcd.guarantees.history import Get, Operation, PutAll, WatchRec
 from integration.etcd.guarantees.traffic import OPERATIONS_MIN, Recording, Traffic, judge
 from integration.etcd.snapshot.tools import bbolt
 from integration.peers.etcd import Etcdctl, EtcdServer
+from tests.scale import scaled
 
 SHOWN_MAX = 10
 SHOWN_CHARACTERS_MAX = 600
@@ -50,7 +51,7 @@ def has_unknown_result(operation: Operation) -> bool:
     return operation.result is None and not isinstance(operation.request, Get)
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", range(1, 1 + scaled(2)))
 def test_the_promises_hold_over_kills(etcd: EtcdServer, seed: int) -> None:
     """Issues 13766, 14370, 15220, 15271, 17247, 17780, 18089, 19179 and 20221 of etcd are of these kinds."""
 

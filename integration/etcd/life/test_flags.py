@@ -3,7 +3,6 @@
 import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -13,8 +12,9 @@ from etcdcore.flags.settings import build_settings
 from etcdcore.flags.table import FLAGS, REFUSED
 from etcdcore.flags.values import DURATION, SWITCH, parse_value
 from integration.peers import golang
+from integration.peers.build import our_python
 
-OURS = [sys.executable, "-m", "etcdcore"]
+OURS = [*our_python(), "-m", "etcdcore"]
 # In the help, but no value that could be given.
 NOT_A_DEFAULT = {"math.MaxUint32": "4294967295", "${name}.etcd": ""}
 DEFAULTS_OF_OUR_OWN = {
@@ -27,7 +27,6 @@ def _run(
     program: list[str], arguments: list[str], folder: Path, **environment: str
 ) -> subprocess.CompletedProcess[str]:
     clean = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
-    clean["PYTHONPATH"] = str(Path(__file__).parents[3])
     command = [*program, *arguments]
     # No server that starts by mistake outlives the test.
     return subprocess.run(command, cwd=folder, env=clean | environment, capture_output=True, text=True, timeout=60)

@@ -6,7 +6,6 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import urllib.request
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from etcdcore.client import Client, EtcdError, connect
 from etcdcore.client.remote import RemoteChannel
 from etcdcore.client.requests import watch
 from etcdcore.pb import rpc_pb2
+from integration.peers.build import our_python
 from integration.peers.etcd import TARGETS, Etcdctl, EtcdServer, OurEtcd, target_names
 from integration.peers.process import free_port, wait_until
 
@@ -114,8 +114,7 @@ def test_the_lines_that_tools_wait_for_are_in_the_log_with_zaps_keys(target: str
 
 def _start(arguments: list[str], folder: Path) -> subprocess.CompletedProcess[str]:
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
-    environment["PYTHONPATH"] = str(Path(__file__).parents[3])
-    command = [sys.executable, "-m", "etcdcore", *arguments]
+    command = [*our_python(), "-m", "etcdcore", *arguments]
     return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=60)
 
 
@@ -179,8 +178,8 @@ def test_settings_come_from_a_file(tmp_path: Path) -> None:
         "watch-progress-notify-interval: 1000000000\nclient-transport-security:\n  client-cert-auth: false\n"
     )
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
-    environment |= {"PYTHONPATH": str(Path(__file__).parents[3]), "ETCD_CONFIG_FILE": str(path)}
-    process = subprocess.Popen([sys.executable, "-m", "etcdcore"], env=environment, stderr=subprocess.PIPE)
+    environment["ETCD_CONFIG_FILE"] = str(path)
+    process = subprocess.Popen([*our_python(), "-m", "etcdcore"], env=environment, stderr=subprocess.PIPE)
     try:
         etcdctl = Etcdctl(client)
         wait_until(lambda: etcdctl.run("put", "a", "b").status == 0, 60, "etcdctl is answered")
@@ -234,8 +233,8 @@ def test_a_unix_socket_is_an_address(tmp_path: Path) -> None:
     socket_path = tmp_path / "s.sock"
     flags = ["--listen-client-urls", f"unix://{socket_path}", "--advertise-client-urls", f"unix://{socket_path}"]
     flags += ["--listen-peer-urls", f"http://127.0.0.1:{free_port()}"]
-    command = [sys.executable, "-m", "etcdcore", "--name", "x", "--data-dir", str(tmp_path / "d"), *flags]
-    process = subprocess.Popen(command, env=os.environ | {"PYTHONPATH": str(Path(__file__).parents[3])})
+    command = [*our_python(), "-m", "etcdcore", "--name", "x", "--data-dir", str(tmp_path / "d"), *flags]
+    process = subprocess.Popen(command)
     try:
         etcdctl = Etcdctl(f"unix://{socket_path}")
         wait_until(lambda: etcdctl.run("put", "a", "b").status == 0, 60, "etcdctl is answered")

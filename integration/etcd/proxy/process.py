@@ -1,6 +1,5 @@
 """The gateway and the proxy under test, as processes in front of a server."""
 
-import sys
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,6 +7,7 @@ from pathlib import Path
 
 import grpc
 
+from integration.peers.build import our_python
 from integration.peers.etcd import EtcdServer
 from integration.peers.process import ChildProcess, free_port, wait_until
 
@@ -45,7 +45,7 @@ def front(folder: Path, kind: str, servers: list[EtcdServer], *flags: str) -> It
     """`kind` is a command of etcdcore: gateway or grpc-proxy."""
     port = free_port()
     endpoints = ",".join(server.address for server in servers)
-    command = [sys.executable, "-m", "etcdcore", kind, "start", "--endpoints", endpoints]
+    command = [*our_python(), "-m", "etcdcore", kind, "start", "--endpoints", endpoints]
     child = ChildProcess([*command, "--listen-addr", f"127.0.0.1:{port}", *flags], folder / f"{kind}.log")
     child.spawn()
     started = Front(child, port)

@@ -2,7 +2,6 @@
 
 import re
 import subprocess
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -11,12 +10,13 @@ import pytest
 
 from integration.etcd.proxy.process import front
 from integration.peers import golang
+from integration.peers.build import our_python
 from integration.peers.etcd import Etcdctl, OurEtcd
 from integration.peers.process import ChildProcess, free_port, wait_until
 from tests.certificates import Authority
 
 LISTEN_S = 60
-OURS = [sys.executable, "-m", "etcdcore"]
+OURS = [*our_python(), "-m", "etcdcore"]
 LEFT_OUT = {"insecure-skip-tls-verify", "experimental-leasing-prefix", "experimental-serializable-ordering"}
 """Unknown here, so that nobody relies on what is not done: DECISIONS 57, and grpcio verifies always."""
 

@@ -3,12 +3,12 @@
 import asyncio
 import socket
 import subprocess
-import sys
 from pathlib import Path
 
 from etcdcore.proxy.discovery import FoundEndpoint
 from etcdcore.proxy.gateway import TcpGateway
 from integration.etcd.proxy.process import front
+from integration.peers.build import our_python
 from integration.peers.etcd import Etcdctl, EtcdServer, OurEtcd
 from integration.peers.process import wait_until
 
@@ -62,7 +62,7 @@ def test_no_server_at_all_ends_the_connection(our_etcd: OurEtcd, tmp_path: Path)
 
 def test_it_ends_at_once_on_a_signal_and_says_what_keeps_it_from_starting(our_etcd: OurEtcd, tmp_path: Path) -> None:
     with front(tmp_path, "gateway", [our_etcd]) as gateway:
-        command = [sys.executable, "-m", "etcdcore", "gateway", "start", "--listen-addr", gateway.address]
+        command = [*our_python(), "-m", "etcdcore", "gateway", "start", "--listen-addr", gateway.address]
         second = subprocess.run(command, capture_output=True, text=True, timeout=60)
         assert second.returncode == 1
         assert "address already in use" in second.stderr.lower()

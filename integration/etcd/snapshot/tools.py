@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,6 +12,7 @@ from threading import Event
 
 from etcdcore.pb import kv_pb2, rpc_pb2
 from integration.peers import golang
+from integration.peers.build import our_python
 from integration.peers.etcd import Answer, Etcdctl, EtcdServer
 
 COMMAND_TIMEOUT_S = 120
@@ -34,7 +34,7 @@ def bbolt(*arguments: str) -> Answer:
 
 
 def etcdcore(*arguments: str) -> Answer:
-    return run([sys.executable, "-m", "etcdcore", *arguments])
+    return run([*our_python(), "-m", "etcdcore", *arguments])
 
 
 def restore_flags(server: EtcdServer) -> list[str]:

@@ -16,6 +16,7 @@ import pytest
 from etcdcore.web.routes import ROUTES
 from integration.etcd.web.http_client import HttpClient, b64
 from integration.peers.etcd import OurEtcd
+from tests.scale import scaled
 
 ROUNDS = 20
 MEMORY_GROWTH_MAX = 64 << 20
@@ -68,7 +69,7 @@ def http(our_etcd: OurEtcd) -> HttpClient:
     return HttpClient(our_etcd)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(scaled(3)))
 def test_any_json_to_any_endpoint_is_answered(http: HttpClient, seed: int) -> None:
     rng = random.Random(seed)
     for path in sorted(ROUTES):

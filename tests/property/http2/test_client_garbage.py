@@ -7,10 +7,11 @@ from etcdcore.http2.client_connection import ClientConnection
 from etcdcore.http2.codes import PREFACE
 from etcdcore.http2.frames import encode_settings
 from tests.property.http2.test_connection_garbage import conversations
+from tests.scale import scaled
 from tests.unit.etcdcore.http2.test_client_connection import REQUEST, Listener
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=scaled(300), deadline=None)
 @given(conversation=conversations, cut=st.integers(1, 64), has_settings=st.booleans())
 def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cut: int, has_settings: bool) -> None:
     data = (encode_settings([]) if has_settings else b"") + conversation

@@ -7,6 +7,7 @@ from etcdcore.http2.codes import PREFACE, WINDOW_MAX
 from etcdcore.http2.connection import Connection
 from etcdcore.http2.frames import encode_frame, encode_settings
 from etcdcore.http2.header_encoder import ResponseFields
+from tests.scale import scaled
 from tests.unit.etcdcore.http2.client import Audience, parse_frames
 
 HEAD = ResponseFields([(b":status", b"200")], is_common=True)
@@ -24,7 +25,7 @@ conversations = st.lists(frames | st.binary(max_size=20), max_size=40).map(b"".j
 HTTP2 = PREFACE + encode_settings([])
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=scaled(300), deadline=None)
 @given(conversation=conversations, cut=st.integers(1, 64), answers=st.booleans())
 def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cut: int, answers: bool) -> None:
     data = HTTP2 + conversation
@@ -46,7 +47,7 @@ def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cu
     assert heard[0] == heard[1]
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=scaled(300), deadline=None)
 @given(data=st.binary(max_size=200))
 def test_garbage_is_never_more_than_a_violation(data: bytes) -> None:
     server = Connection(Audience(), 50)
@@ -55,7 +56,7 @@ def test_garbage_is_never_more_than_a_violation(data: bytes) -> None:
     server.check_invariants()
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scaled(200), deadline=None)
 @given(
     body=st.binary(max_size=5000),
     stream_window=st.integers(0, 300),

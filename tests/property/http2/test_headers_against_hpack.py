@@ -7,13 +7,14 @@ from hypothesis import strategies as st
 from etcdcore.http2.codes import ConnectionViolation, StreamViolation
 from etcdcore.http2.header_decoder import HeaderDecoder
 from etcdcore.http2.header_encoder import HeaderEncoder, ResponseFields
+from tests.scale import scaled
 
 names = st.sampled_from([b"a", b"token", b"grpc-timeout", b"content-type", b"cookie"])
 values = st.sampled_from([b"", b"1", b"x" * 900, b"application/grpc"]) | st.binary(max_size=12)
 pairs = st.lists(st.tuples(names, values), max_size=8)
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scaled(200), deadline=None)
 @given(blocks=st.lists(st.tuples(pairs, st.booleans(), st.none() | st.integers(0, 4096)), max_size=12))
 def test_what_hpack_encodes_is_read(blocks: list[tuple[list[tuple[bytes, bytes]], bool, int | None]]) -> None:
     encoder, decoder = Encoder(), HeaderDecoder()
@@ -26,7 +27,7 @@ def test_what_hpack_encodes_is_read(blocks: list[tuple[list[tuple[bytes, bytes]]
         assert read == start + fields
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scaled(200), deadline=None)
 @given(blocks=st.lists(pairs, max_size=12), repeats=st.integers(1, 3))
 def test_a_cached_head_is_what_reading_it_anew_gives(blocks: list[list[tuple[bytes, bytes]]], repeats: int) -> None:
     """Go's encoder indexes all it sends: the same block comes again, and the table changes in between."""
@@ -41,7 +42,7 @@ def test_a_cached_head_is_what_reading_it_anew_gives(blocks: list[list[tuple[byt
             assert decoder.decode_head(encoder.encode(start + safe)).headers == headers
 
 
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=scaled(500), deadline=None)
 @given(block=st.binary(max_size=60))
 def test_no_block_raises_anything_but_a_violation(block: bytes) -> None:
     try:
@@ -50,7 +51,7 @@ def test_no_block_raises_anything_but_a_violation(block: bytes) -> None:
         assert violation.code
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scaled(200), deadline=None)
 @given(responses=st.lists(st.tuples(pairs, st.booleans()), max_size=20), shrinks_at=st.integers(0, 30))
 def test_what_we_encode_is_read_by_hpack(
     responses: list[tuple[list[tuple[bytes, bytes]], bool]], shrinks_at: int

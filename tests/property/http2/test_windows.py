@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from etcdcore.http2.codes import DATA, FLAG_ACK, FLAG_END_STREAM, SETTINGS, SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_DEFAULT
 from etcdcore.http2.frames import encode_settings, encode_window_update
 from etcdcore.http2.header_encoder import ResponseFields
+from tests.scale import scaled
 from tests.unit.etcdcore.http2.client import POST, Client
 
 HEAD = ResponseFields([(b":status", b"200")], is_common=True)
@@ -50,7 +51,7 @@ class Windows:
                 self.ended.add(stream_id)
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=scaled(300), deadline=None)
 @given(script=st.lists(steps, max_size=40))
 def test_no_data_passes_a_window_as_the_client_counts_it_and_all_of_it_comes(script: list[tuple[str, object]]) -> None:
     client = Client()

@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.scale import scaled
 from zkbridge.jute import generate, multi, records, schema
 from zkbridge.jute.frames import FrameSplitter, encode_frame
 from zkbridge.jute.wire import JuteError
@@ -97,7 +98,7 @@ def anything_of(name: str) -> st.SearchStrategy[object]:
 def test_what_was_encoded_is_decoded_back(name: str) -> None:
     decode = decoder_of(name)
 
-    @settings(max_examples=60, deadline=None, database=None)
+    @settings(max_examples=scaled(60), deadline=None, database=None)
     @given(anything_of(name), st.binary(max_size=5))
     def check(record: object, behind: bytes) -> None:
         raw = encoded(record)
@@ -118,7 +119,7 @@ def test_decode_from_agrees_with_decode_and_ends_where_the_record_ends(name: str
     decode = decoder_of(name)
     decode_from: Callable[[bytes, int], tuple[object, int]] = getattr(records, name).decode_from
 
-    @settings(max_examples=40, deadline=None, database=None)
+    @settings(max_examples=scaled(40), deadline=None, database=None)
     @given(anything_of(name), st.binary(max_size=5))
     def check(record: object, before: bytes) -> None:
         raw = before + encoded(record)
@@ -132,7 +133,7 @@ def test_decode_from_agrees_with_decode_and_ends_where_the_record_ends(name: str
 def test_a_record_cut_short_is_refused(name: str) -> None:
     decode = decoder_of(name)
 
-    @settings(max_examples=30, deadline=None, database=None)
+    @settings(max_examples=scaled(30), deadline=None, database=None)
     @given(anything_of(name), st.data())
     def check(record: object, data: st.DataObject) -> None:
         raw = encoded(record)
@@ -154,7 +155,7 @@ def test_garbage_gives_a_record_or_a_jute_error(name: str) -> None:
         st.integers(-3, 40).map(lambda value: value.to_bytes(4, "big", signed=True)),
     )
 
-    @settings(max_examples=80, deadline=None, database=None)
+    @settings(max_examples=scaled(80), deadline=None, database=None)
     @given(st.lists(pieces, max_size=12).map(b"".join))
     def check(raw: bytes) -> None:
         try:
@@ -169,7 +170,7 @@ def test_garbage_gives_a_record_or_a_jute_error(name: str) -> None:
     check()
 
 
-@settings(max_examples=150, deadline=None, database=None)
+@settings(max_examples=scaled(150), deadline=None, database=None)
 @given(st.lists(st.binary(max_size=40), max_size=8), st.lists(st.integers(1, 30), max_size=60))
 def test_a_stream_gives_the_same_frames_however_it_is_cut(bodies: list[bytes], sizes: list[int]) -> None:
     stream = b"".join(encode_frame(body) for body in bodies)
@@ -186,7 +187,7 @@ def test_a_stream_gives_the_same_frames_however_it_is_cut(bodies: list[bytes], s
     assert splitter.buffered_size() == 0
 
 
-@settings(max_examples=150, deadline=None, database=None)
+@settings(max_examples=scaled(150), deadline=None, database=None)
 @given(st.lists(st.binary(max_size=12), max_size=12))
 def test_a_stream_of_garbage_gives_frames_or_a_jute_error(pieces: list[bytes]) -> None:
     splitter = FrameSplitter(frame_bytes_max=64)

@@ -1,6 +1,6 @@
 """Seeded mutation of valid bytes against every decoder: a record or a JuteError, in bounded time and memory.
 
-The seed is printed on failure; ZKBRIDGE_FUZZ_SEED replays it, ZKBRIDGE_FUZZ_SECONDS runs longer.
+The seed is printed on failure; ZKBRIDGE_FUZZ_SEED replays it.
 """
 
 import os
@@ -10,11 +10,12 @@ import tracemalloc
 from collections.abc import Callable
 from typing import Final
 
+from tests.scale import scaled
 from zkbridge.jute import generate, multi, records, schema
 from zkbridge.jute.frames import FrameSplitter, encode_frame
 from zkbridge.jute.wire import JuteError
 
-SECONDS: Final = float(os.environ.get("ZKBRIDGE_FUZZ_SECONDS", "4"))
+SECONDS: Final = scaled(4)
 SEED: Final = int(os.environ.get("ZKBRIDGE_FUZZ_SEED", "20240607"))
 SCHEMA: Final = schema.parse_schema(generate.SCHEMA_PATH.read_text(encoding="utf-8"))
 Decoder = Callable[[bytes], object]

@@ -24,6 +24,7 @@ from etcdcore.lease.lessor import Lessor
 from etcdcore.mvcc.store import Store
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.types import KeyEvent, KeyValue
+from tests.scale import scaled
 
 KEYS = [b"a", b"ab", b"b", b"c", b"c\0", b"d"]
 ENDS = [b"", b"\0", b"b", b"c", b"d", b"e"]
@@ -161,7 +162,7 @@ def check_same(applier: Applier, model: Model) -> None:
     applier.check_invariants()
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=scaled(150), deadline=None)
 @given(st.lists(st.tuples(commands, st.integers(0, 9)), max_size=40))
 def test_any_commands_leave_what_a_dict_for_each_revision_holds(script: list[tuple[Command, int]]) -> None:
     """Also across restarts at any point, and with compactions half done."""
@@ -191,7 +192,7 @@ def test_any_commands_leave_what_a_dict_for_each_revision_holds(script: list[tup
     check_same(applier, model)
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=scaled(60), deadline=None)
 @given(st.lists(commands, max_size=40), st.integers(1, 5))
 def test_history_read_back_is_what_happened(script: list[Command], page: int) -> None:
     """Whole revisions, in order, from any point that is not compacted."""

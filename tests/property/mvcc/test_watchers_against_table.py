@@ -9,6 +9,7 @@ from etcdcore.mvcc.watch_stream import Watcher
 from etcdcore.mvcc.watchers import WatchHub
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.types import KeyEvent
+from tests.scale import scaled
 
 KEYS = [b"a", b"b", b"c"]
 
@@ -25,7 +26,7 @@ watch = st.tuples(
 other = st.tuples(st.sampled_from(["round", "drain", "compact", "burst"]), st.integers(0, 20))
 
 
-@settings(max_examples=120, deadline=None)
+@settings(max_examples=scaled(120), deadline=None)
 @given(st.lists(write | watch | other, max_size=40))
 def test_every_watcher_hears_what_it_asked_for_once_in_order_or_is_canceled(
     script: list[tuple[str, list[bytes], bool] | tuple[str, bytes, bytes, int] | tuple[str, int]],

@@ -4,6 +4,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.property.plan.world import KEYSPACE, Writer, image
+from tests.scale import scaled
 from zkbridge.backend.interface import StoreEvent
 from zkbridge.jute.records import ACL, CreateRequest, Id
 from zkbridge.keyspace.changes import changes_from_events, unsettled_parents
@@ -114,7 +115,7 @@ _CONFIG_WITHOUT_DATA = (
 )
 
 
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=scaled(400), deadline=None)
 @example([[_CONFIG_WITHOUT_DATA]])
 @example([[(_CONFIG_WITHOUT_DATA[0], encode_znode(0, 0, -1, None, 0, 0, OPEN_ACL, 0, 0, False))]])
 @given(st.lists(_transactions, min_size=1, max_size=5))

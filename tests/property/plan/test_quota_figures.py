@@ -5,6 +5,7 @@ from hypothesis import strategies as st
 
 from tests.property.plan.test_replicas_agree import run_script
 from tests.property.plan.world import Writer, image
+from tests.scale import scaled
 from zkbridge.jute.records import ACL, CreateRequest, DeleteRequest, Id, SetDataRequest
 
 QUOTAS = ("/a", "/a/x", "/b", "/zookeeper/quota/a")
@@ -54,7 +55,7 @@ def _counted(writer: Writer, quota: str) -> bytes:
     return b"count=%d,bytes=%d" % (len(inside), sum(len(znode.data or b"") for _, znode in inside))
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scaled(200), deadline=None)
 @given(st.lists(st.tuples(_sessions, _operations, st.integers(0, 3)), max_size=30))
 def test_figures_are_those_of_a_count(script: list[tuple[int, tuple[str, object], int]]) -> None:
     writer, _ = run_script(_quota_creates() + script, True)

@@ -6,6 +6,7 @@ import pytest
 
 from tests.property.plan.test_replicas_agree import SESSIONS, run_script
 from tests.property.plan.world import image
+from tests.scale import scaled
 from zkbridge.jute.multi import MultiOperation
 from zkbridge.jute.records import (
     ACL,
@@ -97,7 +98,7 @@ class _Walk:
         ]
 
 
-@pytest.mark.parametrize("seed", range(0, 100, 10))
+@pytest.mark.parametrize("seed", range(0, 10 * scaled(10), 10))
 def test_long_walks_keep_every_view_of_the_tree_equal(seed: int) -> None:
     for walk in range(seed, seed + 10):
         script = _Walk(walk).script()

@@ -5,11 +5,12 @@ from hypothesis import strategies as st
 
 from tests.property.plan.test_replicas_agree import run_script, scripts
 from tests.property.plan.world import KEYSPACE, image
+from tests.scale import scaled
 from zkbridge.keyspace.changes import changes_from_events
 from zkbridge.keyspace.replacement import Replacement
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scaled(200), deadline=None)
 @given(scripts, st.integers(0, 40))
 def test_reading_the_store_anew_leaves_the_replica_that_a_restart_would_load(
     script: list[tuple[int, tuple[str, object], int]], known_count: int

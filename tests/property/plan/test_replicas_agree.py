@@ -4,6 +4,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.property.plan.world import KEYSPACE, Writer, image
+from tests.scale import scaled
 from zkbridge.jute.multi import MultiOperation, MultiRequest
 from zkbridge.jute.records import (
     ACL,
@@ -148,7 +149,7 @@ def run_script(script: list[tuple[int, tuple[str, object], int]], are_in_flight:
     return writer, outcomes
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=scaled(300), deadline=None)
 @given(scripts)
 def test_own_changes_foreign_events_and_a_fresh_load_make_the_same_tree(
     script: list[tuple[int, tuple[str, object], int]],
@@ -160,7 +161,7 @@ def test_own_changes_foreign_events_and_a_fresh_load_make_the_same_tree(
     assert loaded == expected
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scaled(200), deadline=None)
 @given(scripts)
 def test_plans_in_flight_decide_as_if_each_were_applied_before_the_next(
     script: list[tuple[int, tuple[str, object], int]],

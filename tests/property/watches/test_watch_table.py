@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.scale import scaled
 from zkbridge.errors import NO_WATCHER, OK
 from zkbridge.tree.acl import ALL, OPEN_ACL, Acl, AclEntry, Credentials
 from zkbridge.tree.changes import Change, DataSet, ZnodeCreated, ZnodeDeleted
@@ -134,7 +135,7 @@ def _changes(wishes: list[tuple[str, str, bool]], existing: set[str]) -> list[Ch
     return changes
 
 
-@settings(max_examples=1500, deadline=None)
+@settings(max_examples=scaled(1500), deadline=None)
 @given(st.booleans(), steps)
 def test_the_tables_tell_what_zookeepers_rules_say(starts_full: bool, script: list[tuple[object, ...]]) -> None:
     replica, table, naive = Replica(), WatchTable(), NaiveTable()

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.scale import scaled
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
 from tests.simulation.ensemble.far_behind import BridgedFarBehind
 from tests.simulation.ensemble.late_move import LateMove
@@ -21,10 +22,10 @@ from tests.simulation.system.history import OK, Kind
 from tests.simulation.system.run import quiet
 from zkbridge.errors import NO_NODE
 
-SEEDS = 140
-CHUNKS = 14
-FAR_BEHIND_SEEDS = 10
-REPLACING_SEEDS = 6
+SEEDS_PER_CHUNK = 10
+CHUNKS = scaled(14)
+FAR_BEHIND_SEEDS = scaled(10, minimum=2)
+REPLACING_SEEDS = scaled(6, minimum=2)
 CAUGHT_BY = {"fence forgotten": 54, "session expired by two": 39}
 """A seed that finds each planted bug."""
 
@@ -38,12 +39,12 @@ def _quiet() -> Iterator[None]:
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_no_seed_breaks_a_promise_to_a_client(chunk: int) -> None:
     faults = writes = 0
-    for seed in range(1 + chunk * SEEDS // CHUNKS, 1 + (chunk + 1) * SEEDS // CHUNKS):
+    for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
         scenario = BridgedScenario(seed)
         faults += len(scenario.run().faults)
         writes += scenario.write_count
-    assert faults > 2 * SEEDS // CHUNKS, "faults take effect"
-    assert writes > 100 * SEEDS // CHUNKS, "clients get on"
+    assert faults > 2 * SEEDS_PER_CHUNK, "faults take effect"
+    assert writes > 100 * SEEDS_PER_CHUNK, "clients get on"
 
 
 def test_bridges_that_skip_parts_of_the_log_serve_their_clients() -> None:

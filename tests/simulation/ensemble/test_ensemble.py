@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.scale import scaled
 from tests.simulation.ensemble.far_behind import FarBehind, FullLeader
 from tests.simulation.ensemble.planted import PLANTED
 from tests.simulation.ensemble.replaced import ReplacingScenario
@@ -13,9 +14,9 @@ from tests.simulation.ensemble.scenario import Scenario
 from tests.simulation.pinned import finds
 from tests.simulation.system.run import quiet
 
-SEEDS = 140
-CHUNKS = 14
-FAR_BEHIND_SEEDS = 7
+SEEDS_PER_CHUNK = 10
+CHUNKS = scaled(14)
+FAR_BEHIND_SEEDS = scaled(7, minimum=2)
 CAUGHT_BY = {
     "vote before its sync": 3,
     "stale read served": 1,
@@ -34,7 +35,7 @@ def _quiet() -> Iterator[None]:
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_no_seed_breaks_a_promise(chunk: int) -> None:
     """Three or five members; a failing seed tells its story."""
-    summaries = [Scenario(seed).run() for seed in range(1 + chunk * SEEDS // CHUNKS, 1 + (chunk + 1) * SEEDS // CHUNKS)]
+    summaries = [Scenario(seed).run() for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK)]
     assert sum(len(summary.faults) for summary in summaries) > 2 * len(summaries), "faults take effect"
     assert sum(summary.writes for summary in summaries) > 100 * len(summaries), "clients get on"
     assert sum(summary.snapshots for summary in summaries) > 0, "members fall far behind"
@@ -60,7 +61,7 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 def test_members_are_replaced_under_load() -> None:
     """The new ones begin with nothing but a place in the cluster."""
-    scenarios = [ReplacingScenario(seed) for seed in range(1, 9)]
+    scenarios = [ReplacingScenario(seed) for seed in range(1, 1 + scaled(8, minimum=2))]
     assert sum(scenario.run().snapshots for scenario in scenarios) > 0
     assert sum(scenario.replaced_count for scenario in scenarios) > len(scenarios) // 2
 

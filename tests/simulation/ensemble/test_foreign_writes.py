@@ -11,6 +11,7 @@ from typing import Final
 import pytest
 
 from etcdcore import Command, DeleteRange, LeaseRevoke, Txn
+from tests.scale import scaled
 from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario, RoamingClient
 from tests.simulation.system.client import SimClient
 from tests.simulation.system.history import OK, Kind
@@ -107,7 +108,7 @@ class HeldUp(BridgedScenario):
         super()._ask(client)
 
 
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize("seed", range(1, 1 + scaled(4)))
 def test_writes_that_wait_for_foreign_ones_keep_their_promises_under_faults(seed: int) -> None:
     scenario = HeldUp(seed, members=3)
     with quiet():

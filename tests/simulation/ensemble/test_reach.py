@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from tests.scale import scaled
 from tests.simulation.ensemble.bridged import BridgedMachine
 from tests.simulation.ensemble.follower import PAUSE_S, WatchedFollower
 from tests.simulation.ensemble.reach import ELECTION_S, WatchedServers
@@ -16,7 +17,7 @@ from zkbridge.server.leader_reach import PATIENCE_ELECTIONS
 BOUND_S = 9 * ELECTION_S
 """As docs/members.md says it."""
 LONG_S = 1.2 * BOUND_S
-SEEDS = range(1, 3)
+SEEDS = range(1, 1 + scaled(2))
 
 
 @pytest.fixture(autouse=True)

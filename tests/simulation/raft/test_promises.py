@@ -1,9 +1,8 @@
 """The promises of the Raft paper (figure 3), and those of its extensions, under faults drawn from a seed.
 
-A failing seed stands in the test's message; `RAFT_SEEDS=1000` in the environment runs that many instead of a few.
+The test's message names a failing seed.
 """
 
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
@@ -12,6 +11,7 @@ from unittest.mock import patch
 import pytest
 
 from etcdcore.raft.replicator import Replicator
+from tests.scale import scaled
 from tests.simulation.pinned import finds
 from tests.simulation.raft.chaos import Chaos, RestlessLeaders
 from tests.simulation.raft.checkers import Promise
@@ -21,7 +21,7 @@ KEPT_SEEDS = (1033, 1185, 2368)
 """The first two once left a cluster without a leader for ever, after the leader's own removal; in the third a candidate
 won an election that a membership change, learnt meanwhile, had taken it out of.
 """
-SEEDS = (*range(1, 1 + int(os.environ.get("RAFT_SEEDS", "12"))), *KEPT_SEEDS)
+SEEDS = (*range(1, 1 + scaled(12)), *KEPT_SEEDS)
 STEPS = 2000
 RESTLESS_SEEDS = (6, 8, 11)
 """The first one finds the planted bug."""

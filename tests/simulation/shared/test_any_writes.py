@@ -4,13 +4,14 @@ from pathlib import Path
 
 import pytest
 
+from tests.scale import scaled
 from tests.simulation.bridge.harness import OPEN, Peer
 from tests.simulation.shared.world import SharedWorld, run_shared
 from zkbridge import opcodes
 from zkbridge.jute.multi import MultiOperation, MultiRequest
 from zkbridge.jute.records import CheckVersionRequest, CreateRequest, DeleteRequest, SetACLRequest, SetDataRequest
 
-SEEDS = range(20)
+SEEDS = range(scaled(20))
 PATHS = ("/a", "/b", "/p/a")
 COUNTED = "/counted"
 WRITES = 250

@@ -8,14 +8,15 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.scale import scaled
 from tests.simulation.pinned import finds
 from tests.simulation.shared.scenario import SharedScenario
 from tests.simulation.system.run import quiet
 from zkbridge.backend.remote.outbox import Outbox
 from zkbridge.backend.shared import GuardedWrite
 
-SEEDS = 24
-CHUNKS = 2
+SEEDS_PER_CHUNK = 12
+CHUNKS = scaled(2)
 CAUGHT_BY = 1
 """The first seed that finds the planted bug."""
 
@@ -29,12 +30,12 @@ def _quiet() -> Iterator[None]:
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_no_seed_breaks_a_promise_to_a_client(chunk: int) -> None:
     faults = writes = 0
-    for seed in range(1 + chunk * SEEDS // CHUNKS, 1 + (chunk + 1) * SEEDS // CHUNKS):
+    for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
         summary = SharedScenario(seed).run()
         faults += len(summary.faults)
         writes += summary.writes
-    assert faults > SEEDS // CHUNKS, "faults take effect"
-    assert writes > 100 * SEEDS // CHUNKS, "clients get on"
+    assert faults > SEEDS_PER_CHUNK, "faults take effect"
+    assert writes > 100 * SEEDS_PER_CHUNK, "clients get on"
 
 
 @contextmanager

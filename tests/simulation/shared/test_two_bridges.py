@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.scale import scaled
 from tests.simulation.bridge.harness import OPEN, Peer
 from tests.simulation.shared.store import LIMITS
 from tests.simulation.shared.world import SharedWorld, run_shared
@@ -19,7 +20,7 @@ EPHEMERAL = 1
 SEQUENTIAL = 2
 EPHEMERAL_SEQUENTIAL = 3
 CONTAINER = 4
-SEEDS = range(30)
+SEEDS = range(scaled(30))
 
 
 @pytest.mark.parametrize("seed", SEEDS)

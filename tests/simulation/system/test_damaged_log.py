@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from etcdcore.storage.errors import WalCorrupted
+from tests.scale import scaled
 from tests.simulation.system.run import quiet
 from tests.simulation.system.scenario import Scenario
 
@@ -31,7 +32,7 @@ class DamagedLog(Scenario):
         disk.flip_bit(path, offset, bit)
 
 
-@pytest.mark.parametrize("seed", range(1, 6))
+@pytest.mark.parametrize("seed", range(1, 1 + scaled(5)))
 def test_a_flipped_bit_in_the_log_is_refused_and_all_is_there_once_it_is_as_before(seed: int) -> None:
     scenario = DamagedLog(seed, faults_wanted=0)
     with quiet():

@@ -6,13 +6,14 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.scale import scaled
 from tests.simulation.pinned import finds
 from tests.simulation.system.planted import PLANTED
 from tests.simulation.system.run import quiet
 from tests.simulation.system.scenario import Scenario
 
-SEEDS = 276
-CHUNKS = 12
+SEEDS_PER_CHUNK = 23
+CHUNKS = scaled(12)
 CAUGHT_BY = {
     "answer before the sync": 1,
     "apply before commit": 3,
@@ -38,9 +39,9 @@ def _quiet() -> Iterator[None]:
 def test_no_seed_breaks_a_promise(chunk: int) -> None:
     """Each has four clients and some faults; a failing one tells its story and how to run it again."""
     faults = 0
-    for seed in range(1 + chunk * SEEDS // CHUNKS, 1 + (chunk + 1) * SEEDS // CHUNKS):
+    for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
         faults += len(Scenario(seed).run().faults)
-    assert faults > SEEDS // CHUNKS, "faults take effect"
+    assert faults > SEEDS_PER_CHUNK, "faults take effect"
 
 
 def test_a_seed_replays_exactly() -> None:
