@@ -1,5 +1,5 @@
-# make run: the bridge on 127.0.0.1:2181.  make test: everything.  make check: what needs no Java, Go or root, in minutes.
-# Needs Python 3.11, make and the package manager; what else the tests need is installed if we are root.
+# make run: the server on 127.0.0.1:2181.  make test: the tests that need only Python.  docs/testing.md lists the other tiers.
+# Both need Python 3.11 or later and make.
 
 # One at a time: Debian's sh looks for the first word of a list only.
 PYTHON ?= $(firstword $(foreach name,python3.11 python3.12 python3.13 python3.14 python3,$(shell command -v $(name) 2>/dev/null)))
@@ -8,7 +8,10 @@ BIN := $(VENV)/bin
 ADDRESS ?= 127.0.0.1:2181
 DATA_DIR ?= .zkbridge-data
 LOG_LEVEL ?= info
-PYTEST_WORKERS ?= 2
+# For the test tiers: PART selects parts by name, and SCALE replaces the tier's factor for seeds, kills and operations.
+PART ?=
+SCALE ?=
+PYTEST_WORKERS ?=
 PYTEST_ARGS ?=
 BENCH_ARGS ?=
 FAULTS_ARGS ?=
@@ -21,7 +24,7 @@ RUN_VENV := .venv-run
 PURE ?=
 COMPILED ?=
 
-.PHONY: run ensemble run-venv wheels dev peers lint check test test-external simulate torture bench bench-etcd clean
+.PHONY: run ensemble run-venv wheels dev peers format lint check test test-compat test-long test-external simulate torture bench bench-etcd clean
 
 run:
 	@$(PYTHON) integration/peers/machine.py venv
@@ -56,26 +59,36 @@ $(VENV)/.dev: $(BIN)/python pyproject.toml
 dev: $(VENV)/.dev
 
 peers: $(VENV)/.dev
-	$(BIN)/python integration/peers/machine.py java maven golang curl openssl systemd-analyze compiler headers cppunit docker network
 	$(BIN)/python -m integration.peers.prefetch
 
+format: $(VENV)/.dev
+	$(BIN)/ruff check --fix-only --select I .
+	$(BIN)/ruff format .
+
 lint: $(VENV)/.dev
+	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
 
+# tests/tiers.py says which tests each tier holds.
+tier = $(BIN)/python -m tests.run_tier $(1) $(if $(SCALE),--scale $(SCALE)) $(if $(PYTEST_WORKERS),--workers $(PYTEST_WORKERS)) -- $(PYTEST_ARGS)
+
 check: lint
-	$(BIN)/python -m pytest -n $(PYTEST_WORKERS) -q tests $(PYTEST_ARGS)
+	$(call tier,check $(PART))
 
-test: lint peers
-	$(BIN)/python -m pytest -n $(PYTEST_WORKERS) --dist loadfile $(PYTEST_ARGS)
+test: lint
+	$(call tier,test $(PART))
 
-# The suites of clients, shortened, on a bridge whose store is a real etcd; ZKBRIDGE_TEST_ETCD_MEMBERS=3 makes it three members.
-# The differential test compares the order of zxids, which unrelated writes share when they are merged.
-test-external: $(VENV)/.dev peers
-	$(BIN)/python -m pytest -q integration/external --ignore integration/external/test_suites.py
-	ZKBRIDGE_TEST_TARGET=external ZKBRIDGE_ETCD_MERGE=false $(BIN)/python -m pytest -q integration/conformance/test_differential.py --operations 4000
-	ZKBRIDGE_TEST_TARGET=external $(BIN)/python -m pytest -q integration/clients/test_kazoo_recipes.py integration/clients/test_curator.py integration/zkcli integration/kafka
+test-compat: $(VENV)/.dev
+	$(call tier,compat $(PART))
+
+test-long: $(VENV)/.dev
+	$(call tier,long $(PART))
+
+# The long tier's parts for servers on a real etcd; ZKBRIDGE_TEST_ETCD_MEMBERS=3 gives that etcd three members.
+test-external: $(VENV)/.dev
+	$(call tier,long external external-differential external-clients)
 
 # Whole servers under faults on virtual time; a failing seed prints its story.
 simulate: $(VENV)/.dev
@@ -83,14 +96,17 @@ simulate: $(VENV)/.dev
 
 # Whole servers under faults until stopped, with a running count; needs root. FAULTS_ARGS="--system bridge" takes one kind,
 # "--earlier DIR" has members go over to the build in that checkout and back, as in an upgrade.
-torture: peers
+torture: $(VENV)/.dev
+	$(BIN)/python -m integration.peers.prefetch zookeeper etcd go-tools system-tools
 	$(BIN)/python -m integration.faults.run $(FAULTS_ARGS)
 
 # BENCH_ARGS="--against DIR" measures another build of ours beside it: a checkout in which `make run-venv` ran.
-bench: peers run-venv
+bench: $(VENV)/.dev run-venv
+	$(BIN)/python -m integration.peers.prefetch zookeeper go-tools
 	ZKBRIDGE_TEST_PYTHON=$(CURDIR)/$(RUN_VENV)/bin/python $(BIN)/python -m integration.bench.run --nodes 1000000 $(BENCH_ARGS)
 
-bench-etcd: peers run-venv
+bench-etcd: $(VENV)/.dev run-venv
+	$(BIN)/python -m integration.peers.prefetch etcd go-tools
 	ZKBRIDGE_TEST_PYTHON=$(CURDIR)/$(RUN_VENV)/bin/python $(BIN)/python -m integration.bench.etcd_run $(BENCH_ARGS)
 
 clean:

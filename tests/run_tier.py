@@ -1,0 +1,141 @@
+"""Runs a tier of tests/tiers.py, or some of its parts: `python -m tests.run_tier TIER [PART...] [-- PYTEST_ARGS]`.
+
+Peers and the compiled build are made first. The parts then run one after the other, each in its own pytest, so tests of
+real clusters never share the cores with a compiler or a simulator.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+import sysconfig
+import tempfile
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from xml.etree import ElementTree
+
+from integration.packaging import run_environment
+from integration.packaging.wheels import Form
+from integration.peers.requirements import NO_PEERS_VARIABLE, is_ci
+from tests import scale
+from tests.tiers import TIERS, Part
+
+ROOT = Path(__file__).parents[1]
+COMPILED_VENV = ROOT / "build" / "test-venv"
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """The outcome of one part."""
+
+    part: Part
+    status: int
+    passed_count: int
+    failed_count: int
+    skipped_count: int
+    minutes: float
+
+    @property
+    def is_ok(self) -> bool:
+        """A test may skip only for want of a peer, and not in CI."""
+        may_skip = bool(self.part.peers) and not is_ci()
+        return self.status == 0 and (may_skip or self.skipped_count == 0)
+
+
+def prepare_compiled_venv() -> None:
+    """Installs the compiled wheel and the test libraries. Does not compile again until the sources change."""
+    if run_environment.prepare(COMPILED_VENV, run_environment.choose_form(is_pure_wanted=False)) is not Form.COMPILED:
+        raise SystemExit("these tests run on the compiled build, which could not be made; the reason is above")
+    pip = [sys.executable, "-m", "pip", "--python", str(COMPILED_VENV / "bin" / "python")]
+    subprocess.run([*pip, "install", "--quiet", "--group", "dev"], cwd=ROOT, check=True)
+    # A .pth entry comes after site-packages on the path: tests are imported from the tree, the product from the wheel.
+    packages = Path(sysconfig.get_path("purelib", "venv", vars={"base": COMPILED_VENV}))
+    (packages / "zkbridge-tests.pth").write_text(f"{ROOT}\n")
+
+
+def prepare(parts: Sequence[Part]) -> None:
+    """Provides everything that the parts need."""
+    if peers := list(dict.fromkeys(peer for part in parts for peer in part.peers)):
+        status = subprocess.run([sys.executable, "-m", "integration.peers.prefetch", *peers], cwd=ROOT).returncode
+        if status != 0:
+            raise SystemExit("a peer could not be provided; the reason is above")
+    if any(part.is_compiled for part in parts):
+        prepare_compiled_venv()
+
+
+def pytest_command(part: Part, workers: int | None) -> list[str]:
+    """The command that runs the part's tests."""
+    command = [sys.executable, "-m", "pytest"]
+    if part.is_compiled:
+        # Neither Python nor pytest may put the tree in front of the installed build.
+        command = [str(COMPILED_VENV / "bin" / "python"), "-P", "-m", "pytest", "-o", "pythonpath="]
+    command += ["-n", str(part.workers if workers is None else workers), "--dist", "loadfile", "--durations", "5"]
+    return [*command, *part.paths, *(f"--deselect={path}" for path in part.without), *part.arguments]
+
+
+def run_part(part: Part, factor: float | None, workers: int | None, pytest_arguments: Sequence[str]) -> Result:
+    """Runs one pytest and reads its report."""
+    environment = {**os.environ, **part.environment, scale.VARIABLE: str(factor or part.scale)}
+    if part.is_compiled:
+        environment["PYTHONSAFEPATH"] = "1"
+    if not part.peers:
+        environment[NO_PEERS_VARIABLE] = "1"
+    started = time.monotonic()
+    with tempfile.TemporaryDirectory(prefix="zkbridge-report-") as folder:
+        report = Path(folder) / "report.xml"
+        command = [*pytest_command(part, workers), f"--junitxml={report}", *pytest_arguments]
+        status = subprocess.run(command, cwd=ROOT, env=environment).returncode
+        cases = list(ElementTree.parse(report).iter("testcase")) if report.exists() else []
+    failed_count = sum(case.find("failure") is not None or case.find("error") is not None for case in cases)
+    skipped_count = sum(case.find("skipped") is not None for case in cases)
+    passed_count = len(cases) - failed_count - skipped_count
+    return Result(part, status, passed_count, failed_count, skipped_count, (time.monotonic() - started) / 60)
+
+
+def print_summary(tier: str, results: Sequence[Result]) -> None:
+    """Prints one line for each part and the totals."""
+    print(f"\n{'part':22} {'passed':>7} {'failed':>7} {'skipped':>8} {'minutes':>8}")
+    for result in results:
+        counts = f"{result.passed_count:7} {result.failed_count:7} {result.skipped_count:8} {result.minutes:8.1f}"
+        verdict = "" if result.is_ok else f"  FAILED: {f'pytest status {result.status}' if result.status else 'skips'}"
+        print(f"{result.part.name:22} {counts}{verdict}")
+    print(
+        f"{tier}: {sum(result.passed_count for result in results)} passed, "
+        f"{sum(result.failed_count for result in results)} failed, "
+        f"{sum(result.skipped_count for result in results)} skipped"
+    )
+
+
+def main(arguments: list[str]) -> int:
+    """Returns the exit status."""
+    split = arguments.index("--") if "--" in arguments else len(arguments)
+    parser = argparse.ArgumentParser(prog="python -m tests.run_tier", description=__doc__)
+    parser.add_argument("tier", choices=TIERS)
+    parser.add_argument("parts", nargs="*", metavar="PART", help="run only these parts of the tier")
+    parser.add_argument(
+        "--scale", type=scale.parse_scale, help="factor for seeds, kills and operations; 1 is full size"
+    )
+    parser.add_argument("--workers", type=int, help="number of pytest processes")
+    options = parser.parse_args(arguments[:split])
+    by_name = {part.name: part for part in TIERS[options.tier]}
+    if unknown := [name for name in options.parts if name not in by_name]:
+        parser.error(f"the tier {options.tier} has no part {unknown[0]!r}; its parts are {', '.join(by_name)}")
+    parts = [by_name[name] for name in options.parts or by_name]
+    prepare(parts)
+    results = []
+    for part in parts:
+        print(f"\n{options.tier}: running the part {part.name}", flush=True)
+        results.append(run_part(part, options.scale, options.workers, arguments[split + 1 :]))
+    print_summary(options.tier, results)
+    return 0 if all(result.is_ok for result in results) else 1
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit(130)

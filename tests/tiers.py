@@ -1,0 +1,134 @@
+"""Assigns every test to its tiers. docs/testing.md describes them, and tests/run_tier.py runs them.
+
+The long tier holds every test at full size, so a new test file always runs somewhere. The shorter tiers take folders,
+files or single tests from it, with smaller counts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """Tests that one pytest runs together."""
+
+    name: str
+    paths: Sequence[str]
+    """Folders, files or single tests."""
+    without: Sequence[str] = ()
+    """Folders, files or single tests among `paths` that are left to another part."""
+    peers: Sequence[str] = ()
+    """Groups of integration/peers/prefetch.py. A part without any must need nothing but Python."""
+    scale: float = 1.0
+    is_compiled: bool = True
+    workers: int = 3
+    """Tests of real processes wait for much of their time, so three workers fill two cores."""
+    environment: Mapping[str, str] = field(default_factory=dict)
+    arguments: Sequence[str] = ()
+
+
+def _in(folder: str, names: str) -> list[str]:
+    return [f"{folder}/{name}" for name in names.split()]
+
+
+SHORT = 0.1
+ENSEMBLE_SIMULATION = "tests/simulation/ensemble"
+
+CHECK = (Part("unit", ["tests"], without=[ENSEMBLE_SIMULATION], scale=SHORT, is_compiled=False),)
+
+TEST = (
+    *CHECK,
+    Part("ensemble-simulation", [ENSEMBLE_SIMULATION], scale=SHORT, is_compiled=False, workers=2),
+    Part(
+        "processes",
+        [
+            *_in("integration", "abuse releases start"),
+            *_in("integration/clients", "test_kazoo_recipes.py test_failover.py test_session_lines.py"),
+            *_in("integration/durability", "test_bridge_kill.py test_kill.py test_bridge_ledger.py test_damage.py"),
+            *_in("integration/packaging", "test_compiled_sources.py test_failures.py"),
+        ],
+        without=_in("integration/abuse", "test_endings.py test_crowds.py"),
+        scale=SHORT,
+        is_compiled=False,
+    ),
+)
+
+COMPAT = (
+    Part(
+        "zookeeper",
+        _in("integration", "conformance zkcli abuse/test_endings.py kafka/test_kafka.py"),
+        peers=["zookeeper", "kafka"],
+        scale=SHORT,
+    ),
+    Part(
+        "etcd",
+        [*_in("integration/etcd", "behaviour conformance etcdctl"), "integration/external/test_sharing.py"],
+        peers=["etcd", "etcd-next"],
+        scale=SHORT,
+    ),
+    Part(
+        "compiled",
+        [
+            *_in("integration", "releases clients/test_failover.py packaging/test_unlocked_writes.py"),
+            *_in("integration/durability", "test_bridge_kill.py test_kill.py"),
+        ],
+        peers=["system-tools"],
+        scale=SHORT,
+    ),
+    Part(
+        "docs",
+        _in("integration", "docs compose/test_bridge.py"),
+        peers=["zookeeper", "kafka", "curator", "etcd", "image", "system-tools"],
+        workers=2,
+    ),
+)
+
+EXTERNAL = {"ZKBRIDGE_TEST_TARGET": "external"}
+
+LONG = (
+    # These tests replace functions and plant bugs, which compiled classes do not allow.
+    Part("simulation", ["tests"], is_compiled=False, workers=2),
+    Part("durability", _in("integration", "durability releases"), peers=["etcd", "system-tools"]),
+    Part("faults", ["integration/faults"], peers=["zookeeper", "etcd", "go-tools", "system-tools"], workers=2),
+    Part("zookeeper", _in("integration", "conformance abuse zkcli kafka"), peers=["zookeeper", "kafka"]),
+    Part(
+        "etcd",
+        ["integration/etcd"],
+        without=["integration/etcd/kubernetes"],
+        peers=["etcd", "etcd-next", "etcd-clients", "go-tools", "kubernetes", "system-tools"],
+    ),
+    Part(
+        "clients",
+        ["integration/clients"],
+        peers=["zookeeper", "client-suites"],
+        environment={"ZKBRIDGE_WHOLE_SUITES": "1"},
+    ),
+    Part("external", ["integration/external"], peers=["zookeeper", "kafka", "etcd", "client-suites"]),
+    Part(
+        "external-differential",
+        ["integration/conformance/test_differential.py"],
+        peers=["zookeeper", "etcd"],
+        # The test compares the order of zxids, and unrelated writes share one when they are merged.
+        environment={**EXTERNAL, "ZKBRIDGE_ETCD_MERGE": "false"},
+        arguments=["--operations", "4000"],
+    ),
+    Part(
+        "external-clients",
+        _in("integration", "clients/test_kazoo_recipes.py clients/test_curator.py zkcli kafka"),
+        peers=["zookeeper", "kafka", "etcd", "client-suites"],
+        environment=EXTERNAL,
+    ),
+    Part("compose", ["integration/compose"], peers=["zookeeper", "kafka", "etcd", "all-images"], workers=2),
+    Part("kubernetes", _in("integration", "deploy etcd/kubernetes"), peers=["etcd", "kubernetes", "system-tools"]),
+    Part(
+        "tools",
+        _in("integration", "docs start bench peers"),
+        peers=["zookeeper", "kafka", "curator", "etcd", "go-tools", "system-tools"],
+    ),
+    # These tests build and install both wheels themselves.
+    Part("packaging", ["integration/packaging"], peers=["kafka", "etcd", "system-tools"], is_compiled=False, workers=2),
+)
+
+TIERS: Mapping[str, Sequence[Part]] = {"check": CHECK, "test": TEST, "compat": COMPAT, "long": LONG}

@@ -1,0 +1,87 @@
+"""The table of tiers leaves no test out, and the runner reports what pytest found."""
+
+import pytest
+import yaml
+
+from integration.peers.prefetch import GROUPS
+from tests import run_tier
+from tests.run_tier import ROOT
+from tests.scale import VARIABLE, parse_scale, scaled
+from tests.tiers import LONG, TEST, TIERS, Part
+
+PARTS = [part for parts in TIERS.values() for part in parts]
+
+
+def files_under(paths):
+    """The test files that the paths name whole."""
+    places = [ROOT / path for path in paths if "::" not in path]
+    return {file for place in places for file in (place.rglob("test_*.py") if place.is_dir() else [place])}
+
+
+def files_of(parts):
+    """The test files of which the parts run every test."""
+    found = set()
+    for part in parts:
+        found |= files_under(part.paths) - files_under(path.partition("::")[0] for path in part.without)
+    return found
+
+
+def test_the_long_tier_runs_every_test_at_full_size():
+    assert files_under(["tests", "integration"]) == files_of(LONG)
+    assert {part.scale for part in LONG} == {1}
+
+
+def test_make_test_runs_every_unit_property_and_simulation_test_and_needs_no_peer():
+    assert files_under(["tests"]) <= files_of(TEST)
+    assert not any(part.peers or part.is_compiled for part in TEST)
+
+
+@pytest.mark.parametrize("part", PARTS, ids=lambda part: part.name)
+def test_a_part_names_tests_and_peers_that_exist(part):
+    """pytest is silent about a --deselect that matches nothing."""
+    for path in [*part.paths, *part.without]:
+        file, _, test = path.partition("::")
+        assert (ROOT / file).exists(), path
+        assert not test or f"def {test}(" in (ROOT / file).read_text(), path
+    assert set(part.peers) <= GROUPS.keys()
+
+
+def test_the_scale_multiplies_counts_down_to_their_minimum(monkeypatch):
+    monkeypatch.delenv(VARIABLE, raising=False)
+    assert scaled(100) == 100
+    monkeypatch.setenv(VARIABLE, "0.1")
+    assert (scaled(100), scaled(3), scaled(15, minimum=4)) == (10, 1, 4)
+    monkeypatch.setenv(VARIABLE, "2")
+    assert scaled(100) == 200
+
+
+@pytest.mark.parametrize("text", ["0", "-1", "nan", "inf", "half"])
+def test_a_scale_that_is_no_positive_number_is_refused(text):
+    with pytest.raises(ValueError, match=text):
+        parse_scale(text)
+
+
+@pytest.mark.parametrize(
+    ("body", "status", "totals"),
+    [
+        ("assert scaled(10) == 5", 0, "1 passed, 0 failed, 0 skipped"),
+        ("assert False", 1, "0 passed, 1 failed, 0 skipped"),
+        ("pytest.skip()", 1, "0 passed, 0 failed, 1 skipped"),
+        ("require_program('sh', 'dash')", 1, "0 passed, 1 failed, 0 skipped"),
+    ],
+    ids=["passes", "fails", "skips", "needs an undeclared peer"],
+)
+def test_the_runner_fails_unless_every_test_passes(body, status, totals, tmp_path, monkeypatch, capsys):
+    file = tmp_path / "test_one.py"
+    imports = (
+        "import pytest\nfrom integration.peers.requirements import require_program\nfrom tests.scale import scaled"
+    )
+    file.write_text(f"{imports}\ndef test_one():\n    {body}\n")
+    monkeypatch.setitem(TIERS, "one", [Part("only", [str(file)], is_compiled=False, workers=0)])
+    assert run_tier.main(["one", "--scale", "0.5", "--", "--basetemp", str(tmp_path / "inner")]) == status
+    assert capsys.readouterr().out.splitlines()[-1] == f"one: {totals}"
+
+
+def test_the_nightly_workflow_runs_every_part_of_the_long_tier():
+    workflow = yaml.safe_load((ROOT / ".github/workflows/tests.yml").read_text())
+    assert workflow["jobs"]["long"]["strategy"]["matrix"]["part"] == [part.name for part in LONG]
