@@ -31,6 +31,7 @@ from etcdcore.http2.frames import (
 )
 from etcdcore.http2.header_encoder import HeaderEncoder, ResponseFields
 from etcdcore.http2.stream import STREAM_WINDOW, Stream
+from tests.scale import scaled
 from tests.unit.etcdcore.http2.client import Audience, parse_frames
 
 REQUEST = ResponseFields(
@@ -74,7 +75,7 @@ def a_client(settings: tuple[tuple[int, int], ...] = ()) -> tuple[ClientConnecti
     return connection, listener
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(scaled(20)))
 def test_requests_and_responses_of_any_size_arrive_whole_and_in_any_pieces(seed: int) -> None:
     chance = random.Random(seed)
     listener = Listener()
