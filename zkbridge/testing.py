@@ -22,6 +22,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+__all__ = [
+    "START_TIMEOUT_S",
+    "STOP_TIMEOUT_S",
+    "RunningServer",
+    "ServerDidNotStart",
+    "ask_four_letter_word",
+    "running_server",
+]
+
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 30.0
 _START_ATTEMPTS: Final = 3
@@ -163,6 +172,7 @@ try:
 except ModuleNotFoundError:
     pass  # pytest is not a dependency of the package, and without it there is no use for a fixture.
 else:
+    __all__ += ["zkbridge_server"]
 
     @pytest.fixture
     def zkbridge_server() -> Iterator[RunningServer]:
