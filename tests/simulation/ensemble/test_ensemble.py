@@ -16,11 +16,11 @@ from tests.simulation.system.run import quiet
 
 SEEDS_PER_CHUNK = 10
 CHUNKS = scaled(14)
-FAR_BEHIND_SEEDS = scaled(7, minimum=2)
+FAR_BEHIND_SEEDS = scaled(7, minimum=7)
 CAUGHT_BY = {
-    "vote before its sync": 3,
+    "vote before its sync": 1,
     "stale read served": 1,
-    "forwarded write applied twice": 2,
+    "forwarded write applied twice": 3,
     "snapshot without its last revision": 1,
 }
 """The first seed that finds each planted bug."""

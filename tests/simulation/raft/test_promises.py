@@ -23,7 +23,7 @@ won an election that a membership change, learnt meanwhile, had taken it out of.
 """
 SEEDS = (*range(1, 1 + scaled(12)), *KEPT_SEEDS)
 STEPS = 2000
-RESTLESS_SEEDS = (6, 8, 11)
+RESTLESS_SEEDS = (5, 6, 8, 11)
 """The first one finds the planted bug."""
 RESTLESS_STEPS = 1500
 CLUSTERS = ("three members", "five members", "changing members")
