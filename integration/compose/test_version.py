@@ -1,0 +1,8 @@
+"""A plain `docker build` gives the image the version of the commit."""
+
+from integration.packaging.version import build_version
+
+
+def test_the_image_has_the_version_of_the_commit(engine, product):
+    output = engine("run", "--rm", "--network", "none", "--entrypoint", "zkbridge", product, "--version")
+    assert output == f"zkbridge, version {build_version()} (compiled build)"
