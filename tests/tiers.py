@@ -65,6 +65,8 @@ COMPAT = (
     Part(
         "etcd",
         [*_in("integration/etcd", "behaviour conformance etcdctl"), "integration/external/test_sharing.py"],
+        # This test runs for a fixed minute and needs a steady rate.
+        without=["integration/etcd/etcdctl/test_maintenance.py::test_check_perf_reaches_its_throughput"],
         peers=["etcd", "etcd-next"],
         scale=SHORT,
     ),

@@ -22,14 +22,14 @@ DROPPED = r"\+[-+]+\+$|\{\"level\":"
 RULES: list[tuple[str, str]] = [
     # Sizes of files, in bytes and for people; first, since 594 kB would be taken for a lease's time.
     (r"\b\d+(\.\d+)? [kMG]?B\b|\b\d+%", "<size>"),
-    # What is left of a lease, and times that a client measured.
-    (rf"\b(?:{TTL_S}|{TTL_S - 10}|{TTL_S // 10 - 1}\d)(?=s?\b)", "<ttl>"),
-    (r"\b\d[\d.]*(?:ns|µs|ms|s)\b|\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-][\d:]+)", "<time>"),
     (r"(\"(?:dbSize|dbSizeInUse|DBSize|DBSizeInUse)\" ?: ?)\d+", r"\1<size>"),
     # Raft's own figures.
     (r"(\"(?:raft_term|raftTerm|RaftTerm|raftIndex|RaftIndex|raftAppliedIndex|RaftAppliedIndex)\" ?: ?)\d+", r"\1<n>"),
     # Of them in `endpoint status`: after whether it leads and whether it learns.
     (r"(?:true|false)(, | \| +)(?:true|false)\1\d+\1\d+\1\d+", r"<leads>\1<learns>\1<n>\1<n>\1<n>"),
+    # What is left of a lease. The same digits before or after a decimal point belong to a measured time.
+    (rf"(?<![\w.])(?:{TTL_S}|{TTL_S - 10}|{TTL_S // 10 - 1}\d)(?=s?\b)(?!\.\d)", "<ttl>"),
+    (r"\b\d[\d.]*(?:ns|µs|ms|s)\b|\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-][\d:]+)", "<time>"),
     # The patch release.
     (r"\b3\.6\.[1-9]\d*\b", "3.6.x"),
 ]
@@ -65,12 +65,17 @@ class Normaliser:
         # A subcommand of etcdctl's that panics tells on which stack.
         text = re.sub(r"\[signal SIG.*|goroutine \d+ \[running\].*", "<stack>", text, flags=re.DOTALL)
         text = "".join(f"{_untable(line)}\n" for line in text.splitlines() if not re.match(DROPPED, line))
-        for pattern, replacement in RULES:
-            text = re.sub(pattern, replacement, text)
-        return text
+        return hide_figures(text)
 
     def _label(self, found: re.Match[str]) -> str:
         return self._labels.setdefault(found[0], f"<id {len(self._labels) + 1}>")
+
+
+def hide_figures(text: str) -> str:
+    """Replaces the sizes, times and counters that differ between any two servers."""
+    for pattern, replacement in RULES:
+        text = re.sub(pattern, replacement, text)
+    return text
 
 
 def _untable(line: str) -> str:
