@@ -18,6 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree
 
+import pytest
+
 from integration.packaging import run_environment
 from integration.packaging.wheels import Form
 from integration.peers.requirements import NO_PEERS_VARIABLE, is_ci
@@ -89,6 +91,8 @@ def run_part(part: Part, factor: float | None, workers: int | None, pytest_argum
         report = Path(folder) / "report.xml"
         command = [*pytest_command(part, workers), f"--junitxml={report}", *pytest_arguments]
         status = subprocess.run(command, cwd=ROOT, env=environment).returncode
+        if status == pytest.ExitCode.NO_TESTS_COLLECTED and pytest_arguments:
+            status = 0  # The caller's selection may match in another part only.
         cases = list(ElementTree.parse(report).iter("testcase")) if report.exists() else []
     failed_count = sum(case.find("failure") is not None or case.find("error") is not None for case in cases)
     skipped_count = sum(case.find("skipped") is not None for case in cases)
@@ -110,15 +114,21 @@ def print_summary(tier: str, results: Sequence[Result]) -> None:
     )
 
 
+def scale_argument(text: str) -> float:
+    """argparse shows the text of an ArgumentTypeError only."""
+    try:
+        return scale.parse_scale(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from error
+
+
 def main(arguments: list[str]) -> int:
     """Returns the exit status."""
     split = arguments.index("--") if "--" in arguments else len(arguments)
     parser = argparse.ArgumentParser(prog="python -m tests.run_tier", description=__doc__)
     parser.add_argument("tier", choices=TIERS)
     parser.add_argument("parts", nargs="*", metavar="PART", help="run only these parts of the tier")
-    parser.add_argument(
-        "--scale", type=scale.parse_scale, help="factor for seeds, kills and operations; 1 is full size"
-    )
+    parser.add_argument("--scale", type=scale_argument, help="factor for seeds, kills and operations; 1 is full size")
     parser.add_argument("--workers", type=int, help="number of pytest processes")
     options = parser.parse_args(arguments[:split])
     by_name = {part.name: part for part in TIERS[options.tier]}
@@ -131,7 +141,8 @@ def main(arguments: list[str]) -> int:
         print(f"\n{options.tier}: running the part {part.name}", flush=True)
         results.append(run_part(part, options.scale, options.workers, arguments[split + 1 :]))
     print_summary(options.tier, results)
-    return 0 if all(result.is_ok for result in results) else 1
+    has_run_tests = any(result.passed_count or result.skipped_count for result in results)
+    return 0 if has_run_tests and all(result.is_ok for result in results) else 1
 
 
 if __name__ == "__main__":

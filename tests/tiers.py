@@ -129,8 +129,8 @@ LONG = (
         _in("integration", "docs start bench peers"),
         peers=["zookeeper", "kafka", "curator", "etcd", "go-tools", "system-tools"],
     ),
-    # These tests build and install both wheels themselves.
-    Part("packaging", ["integration/packaging"], peers=["kafka", "etcd", "system-tools"], is_compiled=False, workers=2),
+    # These tests build and install both wheels themselves. One worker keeps their compiler away from their servers.
+    Part("packaging", ["integration/packaging"], peers=["kafka", "etcd", "system-tools"], is_compiled=False, workers=1),
 )
 
 TIERS: Mapping[str, Sequence[Part]] = {"check": CHECK, "test": TEST, "compat": COMPAT, "long": LONG}

@@ -82,6 +82,16 @@ def test_the_runner_fails_unless_every_test_passes(body, status, totals, tmp_pat
     assert capsys.readouterr().out.splitlines()[-1] == f"one: {totals}"
 
 
+@pytest.mark.parametrize(("selection", "status"), [("test_first", 0), ("test_missing", 1)])
+def test_a_selection_must_match_in_some_part_but_not_in_each(selection, status, tmp_path, monkeypatch):
+    parts = []
+    for name in ("first", "second"):
+        (tmp_path / f"{name}.py").write_text(f"def test_{name}():\n    assert True\n")
+        parts.append(Part(name, [str(tmp_path / f"{name}.py")], is_compiled=False, workers=0))
+    monkeypatch.setitem(TIERS, "two", parts)
+    assert run_tier.main(["two", "--", "-k", selection]) == status
+
+
 def test_the_nightly_workflow_runs_every_part_of_the_long_tier():
     workflow = yaml.safe_load((ROOT / ".github/workflows/tests.yml").read_text())
     assert workflow["jobs"]["long"]["strategy"]["matrix"]["part"] == [part.name for part in LONG]
