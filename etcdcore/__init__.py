@@ -6,6 +6,7 @@ without listeners does not load gRPC, HTTP or TLS.
 """
 
 from importlib import import_module
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -186,10 +187,13 @@ _HOMES: Final = {
 
 
 def __getattr__(name: str) -> object:
-    module = _HOMES.get(name)
-    if module is None:
+    if name in _HOMES:
+        found = getattr(import_module(_HOMES[name]), name)
+    elif name.isidentifier() and not name.startswith("_") and find_spec(f"{__name__}.{name}"):
+        # Programs may use `etcdcore.errors.NoSpace` after a plain `import etcdcore`.
+        found = import_module(f"{__name__}.{name}")
+    else:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    found = getattr(import_module(module), name)
     globals()[name] = found
     return found
 

@@ -2,7 +2,8 @@
 
 This table is the only list: the start's lines, the refusals, `zkbridge config check` and docs/settings.md are made from
 it. A key works, has no effect (the log says why), or is refused because the server would be unsafe without the feature.
-A line with which a released version started is never refused, even if ZooKeeper refuses it.
+A line with which a released version started is accepted even if ZooKeeper refuses it. CHANGELOG.md lists the
+exceptions under "Upgrading".
 
 Sources: ZooKeeper 3.9's administrator's guide; QuorumPeerConfig.parseProperties, which turns each key that it does not
 know into the system property `zookeeper.<key>`; the classes that read those properties.
@@ -198,11 +199,11 @@ _WORKING: Final = (
     _works("version", "The version in /zookeeper/config until the first `reconfig`.", default="0"),
     _works("dynamicConfigFile", "Where the server.N lines stand. The file is read; it is never rewritten."),
     _lenient("multiAddress.enabled", "Several addresses in a server.N line.", Kind.BOOL, "false"),
-    _works("datadir.autocreate", "`false`: the data directory must be there already.", Kind.TRUE, "true"),
+    _works("datadir.autocreate", "`false`: the data directory must be there already.", Kind.TRUE_OR_YES, "true"),
     _works(
         "db.autocreate",
         "`false`: a data directory that holds nothing ends the start, unless a file `initialize` is in it.",
-        Kind.TRUE,
+        Kind.TRUE_OR_YES,
         "true",
     ),
     _works("readonlymode.enabled", "Who asks for no more may read while no leader is known.", Kind.TRUE, "false"),

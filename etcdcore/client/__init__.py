@@ -10,7 +10,7 @@ Imports rpc, pb, errors; knows no member and no server. grpcio is loaded when so
 
 from typing import TYPE_CHECKING
 
-from etcdcore.client import admin, requests
+from etcdcore.client import admin, concurrency, errors, requests
 from etcdcore.client.certificates import ClientTls
 from etcdcore.client.client import Client
 from etcdcore.client.concurrency import Election
@@ -36,8 +36,10 @@ __all__ = [
     "Watch",
     "WatchCompacted",
     "admin",
+    "concurrency",
     "connect",
     "connect_http2",
+    "errors",
     "requests",
 ]
 

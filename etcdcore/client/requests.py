@@ -27,6 +27,7 @@ __all__ = [
     "interval_of",
     "lease",
     "mod_revision",
+    "prefix_end",
     "put",
     "txn",
     "value",

@@ -95,7 +95,7 @@ def pure(tmp_path_factory: pytest.TempPathFactory) -> Installed:
 def compiled(tmp_path_factory: pytest.TempPathFactory) -> Installed:
     """The compiled wheel, installed."""
     if not wheels.has_compiler():
-        refuse("no C compiler or no Python headers (apt-get install gcc python3-dev, or `make test` as root does it)")
+        refuse("no C compiler or no Python headers (apt-get install gcc python3-dev, or `make peers` as root does it)")
     return install(Form.COMPILED, tmp_path_factory.mktemp("compiled") / "venv")
 
 

@@ -11,6 +11,7 @@ import pytest
 from etcdcore import MemberConfig
 from etcdcore.member.applied_state import read_applied_index
 from etcdcore.member.recovery import open_parts
+from etcdcore.storage import wal
 from etcdcore.storage.datadir import FORMAT
 from integration.peers.build import our_python
 from integration.releases.deployments import ARCHIVES, Deployment, running
@@ -68,3 +69,4 @@ def test_an_archive_has_the_formats_that_are_written_now():
             expected = json.load(archive.extractfile("./expected.json"))
             formats.add((archive.extractfile("./m1/member/format").read(), expected.get("keyspace_format")))
     assert (FORMAT, FORMAT_VERSION) in formats
+    assert wal.FORMAT_VERSION == 1, "the archives hold logs of format 1 only"

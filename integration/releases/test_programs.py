@@ -43,6 +43,15 @@ def test_a_star_import_gives_the_lazy_names_too():
     assert "Member" in run("-c", program).stdout
 
 
+def test_submodules_are_reached_without_their_own_import():
+    program = (
+        "import etcdcore; from etcdcore.client import *; from etcdcore.client.requests import *;"
+        "print(etcdcore.errors.NoSpace.__name__, etcdcore.config.MemberConfig.__name__,"
+        "errors.LeaseLost.__name__, concurrency.Election.__name__, prefix_end(b'a'), hasattr(etcdcore, 'missing'))"
+    )
+    assert run("-c", program).stdout == "NoSpace MemberConfig LeaseLost Election b'b' False\n"
+
+
 def test_importing_the_packages_stays_lazy():
     program = (
         "import sys, etcdcore; print([name for name in sys.modules if name.startswith('etcdcore.')]);"

@@ -482,3 +482,11 @@ def test_a_dynamic_file_holds_members_and_nothing_else(
     with pytest.raises(ConfigError) as caught:
         load_config({"config": str(tmp_path / "zoo.cfg")})
     assert named in str(caught.value)
+
+
+@pytest.mark.parametrize("key", ["datadir.autocreate", "db.autocreate"])
+def test_autocreate_yes_allows_a_new_data_directory(key: str, tmp_path: Path) -> None:
+    """Release 7274204 started with these lines."""
+    path = tmp_path / "zoo.cfg"
+    path.write_text(f"clientPort=1\n{key}=yes\ndataDir={tmp_path}/new\n")
+    assert load_config({"config": str(path)}).data_dir == tmp_path / "new"
