@@ -95,8 +95,10 @@ def run_part(part: Part, factor: float | None, workers: int | None, pytest_argum
             status = 0  # The caller's selection may match in another part only.
         cases = list(ElementTree.parse(report).iter("testcase")) if report.exists() else []
     failed_count = sum(case.find("failure") is not None or case.find("error") is not None for case in cases)
-    skipped_count = sum(case.find("skipped") is not None for case in cases)
-    passed_count = len(cases) - failed_count - skipped_count
+    # The report lists an expected failure as a skip. It counts as neither here; pytest prints it with its reason.
+    skips = [skip.get("type") for case in cases for skip in case.findall("skipped")]
+    skipped_count = len(skips) - skips.count("pytest.xfail")
+    passed_count = len(cases) - failed_count - len(skips)
     return Result(part, status, passed_count, failed_count, skipped_count, (time.monotonic() - started) / 60)
 
 

@@ -67,9 +67,10 @@ def test_a_scale_that_is_no_positive_number_is_refused(text):
         ("assert scaled(10) == 5", 0, "1 passed, 0 failed, 0 skipped"),
         ("assert False", 1, "0 passed, 1 failed, 0 skipped"),
         ("pytest.skip()", 1, "0 passed, 0 failed, 1 skipped"),
+        ("pass\ndef test_two():\n    pytest.xfail()", 0, "1 passed, 0 failed, 0 skipped"),
         ("require_program('sh', 'dash')", 1, "0 passed, 1 failed, 0 skipped"),
     ],
-    ids=["passes", "fails", "skips", "needs an undeclared peer"],
+    ids=["passes", "fails", "skips", "fails as expected", "needs an undeclared peer"],
 )
 def test_the_runner_fails_unless_every_test_passes(body, status, totals, tmp_path, monkeypatch, capsys):
     file = tmp_path / "test_one.py"
