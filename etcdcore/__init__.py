@@ -32,8 +32,11 @@ if TYPE_CHECKING:
         RangeResult,
         TxnResult,
     )
-    from etcdcore.bootstrap import member_settings, own_settings
-    from etcdcore.config import ConfigError, MemberConfig, ServerConfig, TlsConfig
+    from etcdcore.bootstrap.differences import roster_differences
+    from etcdcore.bootstrap.join import find_place, roster_of
+    from etcdcore.bootstrap.static import member_settings, own_settings
+    from etcdcore.config.initial_cluster import Roster
+    from etcdcore.config.settings import ConfigError, MemberConfig, ServerConfig, TlsConfig
     from etcdcore.embed import Etcd, start_etcd
     from etcdcore.errors import (
         CoreError,
@@ -48,20 +51,17 @@ if TYPE_CHECKING:
         ServerStopped,
         is_outcome_unknown,
     )
-    from etcdcore.founding import Roster
-    from etcdcore.listening import StartError
-    from etcdcore.log_output import LogOutput
+    from etcdcore.logs.output import LogOutput
     from etcdcore.member.member import Member
     from etcdcore.member.proposals import OrderListener, Proposal, RevisionListener
-    from etcdcore.member.recovery import RecoveryReport
-    from etcdcore.peer_port import PeerPort
-    from etcdcore.roster.differences import roster_differences
-    from etcdcore.roster.newcomer import find_place, roster_of
+    from etcdcore.member.state.recovery import RecoveryReport
+    from etcdcore.rpc.listening import StartError
     from etcdcore.rpc.secure_port import HandshakeWitness, SecurePort
-    from etcdcore.server import EtcdServer
+    from etcdcore.server.peer_port import PeerPort
+    from etcdcore.server.server import EtcdServer
     from etcdcore.storage.datadir import check_data_dir
     from etcdcore.storage.errors import StorageError
-    from etcdcore.tls_context import TellingContext
+    from etcdcore.tls.context import TellingContext
     from etcdcore.types import KeyEvent, KeyValue, MemberId, Term, prefix_end
 
 __all__ = [
@@ -146,17 +146,17 @@ _HOMES: Final = {
     "PutResult": "etcdcore.apply.results",
     "RangeResult": "etcdcore.apply.results",
     "TxnResult": "etcdcore.apply.results",
-    "own_settings": "etcdcore.bootstrap",
-    "Roster": "etcdcore.founding",
+    "own_settings": "etcdcore.bootstrap.static",
+    "Roster": "etcdcore.config.initial_cluster",
     "check_data_dir": "etcdcore.storage.datadir",
-    "find_place": "etcdcore.roster.newcomer",
-    "roster_of": "etcdcore.roster.newcomer",
-    "roster_differences": "etcdcore.roster.differences",
-    "member_settings": "etcdcore.bootstrap",
-    "ConfigError": "etcdcore.config",
-    "MemberConfig": "etcdcore.config",
-    "ServerConfig": "etcdcore.config",
-    "TlsConfig": "etcdcore.config",
+    "find_place": "etcdcore.bootstrap.join",
+    "roster_of": "etcdcore.bootstrap.join",
+    "roster_differences": "etcdcore.bootstrap.differences",
+    "member_settings": "etcdcore.bootstrap.static",
+    "ConfigError": "etcdcore.config.settings",
+    "MemberConfig": "etcdcore.config.settings",
+    "ServerConfig": "etcdcore.config.settings",
+    "TlsConfig": "etcdcore.config.settings",
     "Etcd": "etcdcore.embed",
     "start_etcd": "etcdcore.embed",
     "CoreError": "etcdcore.errors",
@@ -174,15 +174,15 @@ _HOMES: Final = {
     "OrderListener": "etcdcore.member.proposals",
     "Proposal": "etcdcore.member.proposals",
     "RevisionListener": "etcdcore.member.proposals",
-    "RecoveryReport": "etcdcore.member.recovery",
-    "StartError": "etcdcore.listening",
-    "LogOutput": "etcdcore.log_output",
-    "PeerPort": "etcdcore.peer_port",
+    "RecoveryReport": "etcdcore.member.state.recovery",
+    "StartError": "etcdcore.rpc.listening",
+    "LogOutput": "etcdcore.logs.output",
+    "PeerPort": "etcdcore.server.peer_port",
     "HandshakeWitness": "etcdcore.rpc.secure_port",
     "SecurePort": "etcdcore.rpc.secure_port",
-    "EtcdServer": "etcdcore.server",
+    "EtcdServer": "etcdcore.server.server",
     "StorageError": "etcdcore.storage.errors",
-    "TellingContext": "etcdcore.tls_context",
+    "TellingContext": "etcdcore.tls.context",
     "KeyEvent": "etcdcore.types",
     "KeyValue": "etcdcore.types",
     "MemberId": "etcdcore.types",

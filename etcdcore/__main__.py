@@ -39,7 +39,7 @@ def main() -> None:
         if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
             signal.signal(signal.SIGINT, _interrupted)
         try:
-            from etcdcore.cli import main as run
+            from etcdcore.cli.main import main as run
 
             run()
         finally:

@@ -4,7 +4,7 @@
         await etcd.client.put("key", "value")
 
 Any number of them in one process, on any loop (uvloop or asyncio's own). Nothing global is touched: no signal handlers,
-no logging set-up; `etcdcore.logger` says where events go. If the server fails the body is cancelled, and `async with`
+no logging set-up (see `etcdcore.logs.logger`). If the server fails the body is cancelled, and `async with`
 raises what made it fail.
 """
 
@@ -16,11 +16,11 @@ from typing import Final, final
 
 from etcdcore.client.caller import Caller
 from etcdcore.client.client import Client
-from etcdcore.config import ServerConfig
-from etcdcore.logger import SERVER_LOGGER
-from etcdcore.logs import embedded_logger
+from etcdcore.config.settings import ServerConfig
+from etcdcore.logs.logger import SERVER_LOGGER
+from etcdcore.logs.setup import embedded_logger
 from etcdcore.rpc.local import LocalChannel
-from etcdcore.server import EtcdServer, ServerLife
+from etcdcore.server.server import EtcdServer, ServerLife
 
 
 @final

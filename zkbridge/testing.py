@@ -88,7 +88,7 @@ class RunningServer:
         for name, value in self._flags.items():
             command += [f"--{name}", value] if value else [f"--{name}"]
         # Settings of the caller's own environment are not this server's.
-        from zkbridge.launch.jvm_flags import VARIABLES
+        from zkbridge.config.launch.jvm_flags import VARIABLES
 
         settings = ("ZKBRIDGE_", "ZOO", "ALLOW_", *VARIABLES)
         environment = {name: value for name, value in os.environ.items() if not name.startswith(settings)}

@@ -9,25 +9,18 @@ import asyncio
 from random import Random
 from typing import Final, final
 
-from etcdcore.api.admin_calls import AdminCalls
-from etcdcore.api.auth import AuthService
-from etcdcore.api.cluster import ClusterService
-from etcdcore.api.contest_services import add_contests
-from etcdcore.api.gate import Gate
-from etcdcore.api.gated import add_gated
-from etcdcore.api.header import Headers
-from etcdcore.api.health import HealthService, add_health
-from etcdcore.api.kv import add_kv
-from etcdcore.api.kv_jobs import KvContext
-from etcdcore.api.leader_watch import LeaderWatch
-from etcdcore.api.lease import LeaseService, add_lease
-from etcdcore.api.maintenance import MaintenanceService
-from etcdcore.api.range_stream import RANGE_STREAM, RangeStreamService
-from etcdcore.api.reflection import add_reflection
-from etcdcore.api.response_queue import ResponseQueue
-from etcdcore.api.settings import ApiSettings
-from etcdcore.api.snapshot import SNAPSHOT_PATH, SnapshotService
-from etcdcore.api.tasks import (
+from etcdcore.api.admin.auth import AuthService
+from etcdcore.api.admin.cluster import ClusterService
+from etcdcore.api.admin.health import HealthService, add_health
+from etcdcore.api.admin.maintenance import MaintenanceService
+from etcdcore.api.admin.reflection import add_reflection
+from etcdcore.api.admin.snapshot import SNAPSHOT_PATH, SnapshotService
+from etcdcore.api.calls.admin_calls import AdminCalls
+from etcdcore.api.calls.gate import Gate
+from etcdcore.api.calls.gated import add_gated
+from etcdcore.api.calls.leader_watch import LeaderWatch
+from etcdcore.api.calls.response_queue import ResponseQueue
+from etcdcore.api.calls.tasks import (
     CallTasks,
     ServerStreamHandler,
     StreamHandler,
@@ -36,11 +29,18 @@ from etcdcore.api.tasks import (
     TaskStreamMethod,
     UnaryHandler,
 )
-from etcdcore.api.token_wait import TokenWait
+from etcdcore.api.calls.token_wait import TokenWait
+from etcdcore.api.calls.write_call import time_out_all
+from etcdcore.api.codec.header import Headers
+from etcdcore.api.concurrency.services import add_contests
+from etcdcore.api.kv.jobs import KvContext
+from etcdcore.api.kv.range_stream import RANGE_STREAM, RangeStreamService
+from etcdcore.api.kv.service import add_kv
+from etcdcore.api.lease.service import LeaseService, add_lease
+from etcdcore.api.settings import ApiSettings
 from etcdcore.api.watch import WatchService, add_watch
-from etcdcore.api.write_call import time_out_all
 from etcdcore.errors import CoreError, ServerStopped
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.member.member import Member
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.local import LocalChannel

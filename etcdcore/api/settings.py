@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from etcdcore.config import ConfigError
+from etcdcore.config.settings import ConfigError
 from etcdcore.rpc.response_memory import RESPONSE_BYTES_MAX
 
 OVERHEAD_BYTES: Final = 512 * 1024
@@ -14,7 +14,7 @@ LEASE_TTL_MIN_S: Final = 1
 
 @dataclass(frozen=True, slots=True)
 class ApiSettings:
-    """etcd's names are in the comments of `etcdcore.flags`; its defaults are these. Raises ConfigError."""
+    """etcd's names are in the comments of `etcdcore.config.flags`; its defaults are these. Raises ConfigError."""
 
     request_bytes_max: int = 1_572_864
     transaction_operations_max: int = 128

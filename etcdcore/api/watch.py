@@ -15,12 +15,12 @@ from functools import partial
 from random import Random
 from typing import Final, final
 
-from etcdcore.api.convert_slow import INTERNAL, MessageInvalid, parse
-from etcdcore.api.convert_watch import WatchEncoder
-from etcdcore.api.gate import Gate, Identity
-from etcdcore.api.header import Headers
-from etcdcore.api.leader_watch import LeaderWatch
-from etcdcore.api.refused_stream import REFUSED
+from etcdcore.api.calls.gate import Gate, Identity
+from etcdcore.api.calls.leader_watch import LeaderWatch
+from etcdcore.api.calls.refused_stream import REFUSED
+from etcdcore.api.codec.generated import INTERNAL, MessageInvalid, parse
+from etcdcore.api.codec.header import Headers
+from etcdcore.api.codec.watch import WatchEncoder
 from etcdcore.api.settings import OVERHEAD_BYTES, ApiSettings
 from etcdcore.errors import CoreError, ServerStopped, TooManyRequests
 from etcdcore.member.member import Member

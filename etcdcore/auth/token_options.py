@@ -6,7 +6,7 @@ Source: etcd server/auth/options.go.
 from dataclasses import dataclass
 from typing import Final
 
-from etcdcore.config import ConfigError, parse_duration
+from etcdcore.config.settings import ConfigError, parse_duration
 
 SIGN_METHODS: Final = (
     *(family + size for family in ("RS", "PS", "ES", "HS") for size in ("256", "384", "512")),

@@ -23,7 +23,7 @@ from etcdcore.backup.snapshot_file import SnapshotRefused, check_digest, open_sn
 from etcdcore.bbolt.layout import BboltCorrupt
 from etcdcore.bbolt.reader import Database, FileSource
 from etcdcore.errors import EngineCorrupt, EngineError
-from etcdcore.member.identity import Identity
+from etcdcore.member.state.identity import Identity
 from etcdcore.mvcc.compaction import SCHEDULED
 from etcdcore.mvcc.engine import KEY, MEMBERS, MEMBERS_REMOVED, META, TABLE_NAMES, Engine
 from etcdcore.mvcc.revision import decode_record, decode_record_key, record_key

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar, final
 
-from etcdcore.pem import Credentials, read_credentials
+from etcdcore.tls.pem import Credentials, read_credentials
 
 Loaded = TypeVar("Loaded")
 

@@ -19,7 +19,7 @@ from etcdcore.errors import CANCELED, INTERNAL, PERMISSION_DENIED, UNAUTHENTICAT
 from etcdcore.http2.client_connection import ClientConnection, ResponseAudience
 from etcdcore.http2.codes import CANCEL, REFUSED_STREAM
 from etcdcore.http2.stream import Stream
-from etcdcore.rpc.grpc_messages import MessageReader, encode_message
+from etcdcore.rpc.h2.grpc_messages import MessageReader, encode_message
 from etcdcore.rpc.status import EtcdError
 
 MESSAGE_BYTES_MAX: Final = 0x7FFFFFFF

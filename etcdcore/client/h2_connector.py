@@ -25,7 +25,7 @@ from etcdcore.client.link_channel import LinkChannel
 from etcdcore.client.probe import EndpointCheck, Login, Probe
 from etcdcore.errors import UNAVAILABLE, UNIMPLEMENTED
 from etcdcore.rpc.status import EtcdError
-from etcdcore.tls_context import make_context
+from etcdcore.tls.context import make_context
 
 CHECK_TIMEOUT_S: Final = 5.0
 HEAD_START_S: Final = 0.2

@@ -10,7 +10,7 @@ from etcdcore.client.h2_link import H2Link
 from etcdcore.errors import UNAVAILABLE
 from etcdcore.http2.header_encoder import ResponseFields
 from etcdcore.rpc.channel import Channel, Stream
-from etcdcore.rpc.grpc_messages import encode_status_text
+from etcdcore.rpc.h2.grpc_messages import encode_status_text
 from etcdcore.rpc.status import EtcdError, cut_off
 
 HEADS_MAX: Final = 256

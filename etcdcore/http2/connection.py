@@ -14,7 +14,6 @@ Invariants:
 
 from typing import Final, final
 
-from etcdcore.http2.audience import ConnectionAudience
 from etcdcore.http2.codes import (
     CONTINUATION,
     DATA,
@@ -63,6 +62,7 @@ from etcdcore.http2.frames import (
     u32,
 )
 from etcdcore.http2.header_decoder import HEADER_LIST_BYTES_MAX, HeaderDecoder
+from etcdcore.http2.listener import ConnectionAudience
 from etcdcore.http2.output import Output
 from etcdcore.http2.request_head import check_trailers
 from etcdcore.http2.stream import STREAM_WINDOW, Stream

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import Final, final
 
-from etcdcore.member.contact import MajorityContact
-from etcdcore.member.driver import Driver
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.driver.quorum_contact import MajorityContact
 from etcdcore.member.leader_calls import LeaderCalls
-from etcdcore.member.life import Life
-from etcdcore.member.routine import TimedWork
+from etcdcore.member.lifecycle import Life
+from etcdcore.member.periodic import TimedWork
 from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE, Message
 from etcdcore.types import MemberId
 

@@ -24,7 +24,7 @@ from mypy_extensions import mypyc_attr
 
 from etcdcore import errors
 from etcdcore.apply.results import Outcome
-from etcdcore.config import MemberConfig
+from etcdcore.config.settings import MemberConfig
 from etcdcore.errors import (
     CoreError,
     LeaderChanged,
@@ -34,7 +34,7 @@ from etcdcore.errors import (
     ServerStopped,
     TooManyRequests,
 )
-from etcdcore.member.driver import Driver
+from etcdcore.member.driver.driver import Driver
 from etcdcore.member.ports import PeersPort
 from etcdcore.member.proposals import Proposal
 from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE, NO_INDEX, NO_MEMBER, Message

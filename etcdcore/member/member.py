@@ -12,27 +12,27 @@ from random import Random
 from typing import Final, final
 
 from etcdcore.auth.tokens import SimpleTokens
-from etcdcore.config import MemberConfig
+from etcdcore.config.settings import MemberConfig
 from etcdcore.errors import CoreError, EngineError, EngineSwapFailed, RequestTimedOut, ServerStopped
-from etcdcore.logger import get_logger
-from etcdcore.member.administration import Administration
-from etcdcore.member.applied_state import AppliedState
-from etcdcore.member.authentication import Authentication
-from etcdcore.member.checkpoint import Checkpoints
+from etcdcore.logs.logger import get_logger
+from etcdcore.member.admin.administration import Administration
+from etcdcore.member.admin.authentication import Authentication
+from etcdcore.member.admin.membership_changes import MembershipChanges
 from etcdcore.member.clock import MonotonicClock
-from etcdcore.member.contact import MajorityContact
-from etcdcore.member.departure import Departure
-from etcdcore.member.driver import Driver
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.driver.quorum_contact import MajorityContact
 from etcdcore.member.inbox import PeerInbox
 from etcdcore.member.leader_calls import LeaderCalls
-from etcdcore.member.life import Life, LifeState
-from etcdcore.member.log import WalLog
-from etcdcore.member.lone_start import go_on_alone, was_always_alone
-from etcdcore.member.membership_changes import MembershipChanges
+from etcdcore.member.lifecycle import Life, LifeState
+from etcdcore.member.periodic import Routine, TimedWork
 from etcdcore.member.ports import Clock, Host, PeersPort
-from etcdcore.member.recovery import OpenedParts, check_applied, open_parts
-from etcdcore.member.routine import Routine, TimedWork
+from etcdcore.member.shutdown import Departure
 from etcdcore.member.snapshots import Snapshots
+from etcdcore.member.state.applied_state import AppliedState
+from etcdcore.member.state.checkpoint import Checkpoints
+from etcdcore.member.state.force_new_cluster import go_on_alone, was_always_alone
+from etcdcore.member.state.recovery import OpenedParts, check_applied, open_parts
+from etcdcore.member.state.wal_port import WalLog
 from etcdcore.member.view import MemberView
 from etcdcore.mvcc.engine import Engine
 from etcdcore.raft.messages import NO_MEMBER, Message, Snapshot

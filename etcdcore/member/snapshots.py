@@ -22,13 +22,13 @@ from collections.abc import Callable
 from typing import Final, final
 
 from etcdcore.errors import CoreError, EngineError
-from etcdcore.logger import get_logger
-from etcdcore.member.applied_state import AppliedState, LoadedState
-from etcdcore.member.checkpoint import Checkpoints
+from etcdcore.logs.logger import get_logger
 from etcdcore.member.clock import MonotonicClock
-from etcdcore.member.driver import Driver
-from etcdcore.member.recovery import OpenedParts
-from etcdcore.member.routine import TimedWork
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.periodic import TimedWork
+from etcdcore.member.state.applied_state import AppliedState, LoadedState
+from etcdcore.member.state.checkpoint import Checkpoints
+from etcdcore.member.state.recovery import OpenedParts
 from etcdcore.raft.messages import MSG_SNAPSHOT, Message, Snapshot
 from etcdcore.snapshot.pace import CopyPace
 from etcdcore.snapshot.ports import SnapshotBroken, SnapshotPort, SnapshotSink, SnapshotSource

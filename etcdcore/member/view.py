@@ -13,21 +13,21 @@ from etcdcore.apply.permissions import Permissions
 from etcdcore.apply.reads import read_range
 from etcdcore.apply.results import RangeResult
 from etcdcore.apply.written_keys import written_intervals
-from etcdcore.config import MemberConfig
+from etcdcore.config.settings import MemberConfig
 from etcdcore.deprecation import warn_deprecated
 from etcdcore.errors import CoreError, NoSpace, ServerStopped
 from etcdcore.lease.lessor import Lessor
-from etcdcore.member.applied_state import AppliedState
-from etcdcore.member.contact import MajorityContact
-from etcdcore.member.driver import Driver
-from etcdcore.member.life import Life
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.driver.quorum_contact import MajorityContact
+from etcdcore.member.driver.submissions import Submissions
+from etcdcore.member.lifecycle import Life
 from etcdcore.member.listener_adapter import ListenerAdapter, adapt_listener
-from etcdcore.member.log import WalLog
+from etcdcore.member.periodic import Routine
 from etcdcore.member.ports import PeersPort
 from etcdcore.member.proposals import OrderListener, Proposal, RevisionListener
-from etcdcore.member.recovery import OpenedParts, RecoveryReport
-from etcdcore.member.routine import Routine
-from etcdcore.member.submissions import Submissions
+from etcdcore.member.state.applied_state import AppliedState
+from etcdcore.member.state.recovery import OpenedParts, RecoveryReport
+from etcdcore.member.state.wal_port import WalLog
 from etcdcore.mvcc.store import Store
 from etcdcore.mvcc.watchers import WatchHub
 from etcdcore.raft.messages import NO_MEMBER, ConfChangeV2

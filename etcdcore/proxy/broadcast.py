@@ -14,7 +14,7 @@ from abc import ABC, abstractmethod
 from typing import Final, final
 
 from etcdcore.api.watch import WATCH
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.mvcc.revision import varint
 from etcdcore.pb import kv_pb2, rpc_pb2
 from etcdcore.proxy.counts import ProxyCounts

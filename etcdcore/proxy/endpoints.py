@@ -7,7 +7,7 @@ import asyncio
 from typing import Final
 
 from etcdcore.client.remote import RemoteChannel
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.status import EtcdError
 

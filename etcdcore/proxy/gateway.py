@@ -13,7 +13,7 @@ import contextlib
 from collections.abc import Sequence
 from typing import Final, final
 
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.proxy.discovery import FoundEndpoint
 
 _log = get_logger()

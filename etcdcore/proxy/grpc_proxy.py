@@ -9,13 +9,13 @@ import time
 from dataclasses import dataclass
 from typing import Final, final
 
-from etcdcore.api.contest_services import add_contests
-from etcdcore.api.health import HealthService, add_health
-from etcdcore.api.kv import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
-from etcdcore.api.lease import KEEP_ALIVE, REVOKE, TIME_TO_LIVE
-from etcdcore.api.range_stream import RANGE_STREAM
-from etcdcore.api.reflection import add_reflection
-from etcdcore.api.tasks import CallStream, CallTasks, TaskMethod, TaskServerStreamMethod, TaskStreamMethod
+from etcdcore.api.admin.health import HealthService, add_health
+from etcdcore.api.admin.reflection import add_reflection
+from etcdcore.api.calls.tasks import CallStream, CallTasks, TaskMethod, TaskServerStreamMethod, TaskStreamMethod
+from etcdcore.api.concurrency.services import add_contests
+from etcdcore.api.kv.range_stream import RANGE_STREAM
+from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
+from etcdcore.api.lease.service import KEEP_ALIVE, REVOKE, TIME_TO_LIVE
 from etcdcore.api.watch import WATCH
 from etcdcore.pb import rpc_pb2
 from etcdcore.proxy.counts import ProxyCounts

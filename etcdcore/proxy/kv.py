@@ -4,10 +4,10 @@ from typing import Final, final
 
 from google.protobuf.message import Message
 
-from etcdcore.api.convert_slow import parse
-from etcdcore.api.kv import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
-from etcdcore.api.range_stream import RANGE_STREAM
-from etcdcore.api.tasks import CallStream
+from etcdcore.api.calls.tasks import CallStream
+from etcdcore.api.codec.generated import parse
+from etcdcore.api.kv.range_stream import RANGE_STREAM
+from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
 from etcdcore.pb import rpc_pb2
 from etcdcore.proxy.namespace import Namespace
 from etcdcore.proxy.range_cache import RangeCache

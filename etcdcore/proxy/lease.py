@@ -7,9 +7,9 @@ more time than the lease has.
 import asyncio
 from typing import Final, final
 
-from etcdcore.api.convert_slow import parse
-from etcdcore.api.lease import KEEP_ALIVE, TIME_TO_LIVE
-from etcdcore.api.tasks import CallStream
+from etcdcore.api.calls.tasks import CallStream
+from etcdcore.api.codec.generated import parse
+from etcdcore.api.lease.service import KEEP_ALIVE, TIME_TO_LIVE
 from etcdcore.pb import rpc_pb2
 from etcdcore.proxy.counts import ProxyCounts
 from etcdcore.proxy.namespace import Namespace

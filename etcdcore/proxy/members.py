@@ -8,9 +8,9 @@ import json
 import socket
 from typing import Final, final
 
-from etcdcore.api.kv import PUT, RANGE
-from etcdcore.api.lease import GRANT, KEEP_ALIVE
-from etcdcore.logger import get_logger
+from etcdcore.api.kv.service import PUT, RANGE
+from etcdcore.api.lease.service import GRANT, KEEP_ALIVE
+from etcdcore.logs.logger import get_logger
 from etcdcore.pb import rpc_pb2
 from etcdcore.proxy.upstream import Upstream
 from etcdcore.rpc.calls import Call

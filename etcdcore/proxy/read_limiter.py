@@ -9,13 +9,13 @@ from collections.abc import Callable
 from typing import Final, final
 from weakref import WeakValueDictionary
 
-from etcdcore.api.convert_kv import decode_delete_range, decode_put, decode_range
-from etcdcore.api.convert_slow import parse
-from etcdcore.api.convert_txn import decode_txn
-from etcdcore.api.kv import DELETE_RANGE, PUT, RANGE, TXN
-from etcdcore.api.lease import TIME_TO_LIVE
-from etcdcore.api.response_queue import POLL_S, wait_for_memory
-from etcdcore.api.tasks import UnaryHandler
+from etcdcore.api.calls.response_queue import POLL_S, wait_for_memory
+from etcdcore.api.calls.tasks import UnaryHandler
+from etcdcore.api.codec.generated import parse
+from etcdcore.api.codec.kv import decode_delete_range, decode_put, decode_range
+from etcdcore.api.codec.txn import decode_txn
+from etcdcore.api.kv.service import DELETE_RANGE, PUT, RANGE, TXN
+from etcdcore.api.lease.service import TIME_TO_LIVE
 from etcdcore.apply.demands import MANY_PAIRS, count_read_pairs
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call

@@ -17,9 +17,9 @@ import asyncio
 from collections.abc import Coroutine, Mapping
 from typing import Final, final
 
-from etcdcore.api.convert_slow import parse
-from etcdcore.api.kv import RANGE
-from etcdcore.api.tasks import CallStream
+from etcdcore.api.calls.tasks import CallStream
+from etcdcore.api.codec.generated import parse
+from etcdcore.api.kv.service import RANGE
 from etcdcore.errors import INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED
 from etcdcore.mvcc.store import OPEN_END
 from etcdcore.pb import rpc_pb2

@@ -15,7 +15,7 @@ from typing import Any, Final, final
 import grpc
 
 from etcdcore.errors import CANCELED, INTERNAL, OK
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 from etcdcore.rpc.limits import RpcLimits
 from etcdcore.rpc.refusals import unknown_path_text

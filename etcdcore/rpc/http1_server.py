@@ -8,7 +8,7 @@ from typing import Final, cast, final
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.peer_names import common_name_of, peer_of
 from etcdcore.rpc.websocket import carry_websocket, is_upgrade

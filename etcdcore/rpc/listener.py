@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, Final, Protocol, cast, final
 from etcdcore.http2.codes import PREFACE
 from etcdcore.http2.request_head import RequestHead
 from etcdcore.http2.stream import Stream
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import MethodTable
-from etcdcore.rpc.h2_exchange import H2Exchange
-from etcdcore.rpc.h2_protocol import H2Owner, H2Protocol, PlainExchange
+from etcdcore.rpc.h2.exchange import H2Exchange
+from etcdcore.rpc.h2.protocol import H2Owner, H2Protocol, PlainExchange
 from etcdcore.rpc.http import HttpHandler
 from etcdcore.rpc.limits import RpcLimits
 from etcdcore.rpc.peer_names import common_name_of, peer_of

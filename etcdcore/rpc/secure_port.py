@@ -25,9 +25,9 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Final, final
 
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.peer_names import peer_of_address
-from etcdcore.tls_context import expect_last_words
+from etcdcore.tls.context import expect_last_words
 
 _log = get_logger()
 

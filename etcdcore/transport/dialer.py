@@ -5,7 +5,7 @@ import socket
 import ssl
 from typing import Final, cast, final
 
-from etcdcore.config import ConfigError, TlsConfig, Url, parse_url
+from etcdcore.config.settings import ConfigError, TlsConfig, Url, parse_url
 from etcdcore.rpc.listener import CERTIFICATE_REFUSED
 
 UNSENT_BYTES: Final = 131_072
@@ -47,7 +47,9 @@ class Dialer:
 
     def _context(self) -> ssl.SSLContext:
         """Made for each connection: files may have changed, and connections are few."""
-        from etcdcore.tls import client_context  # cryptography takes long to load, and few clusters need it
+        from etcdcore.tls.certificates import (
+            client_context,  # cryptography takes long to load, and few clusters need it
+        )
 
         return client_context(self._tls)
 
@@ -62,7 +64,7 @@ class _NameCheck(asyncio.Protocol):
         self.refusal = ""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        from etcdcore.tls import TlsRefused, check_names
+        from etcdcore.tls.certificates import TlsRefused, check_names
 
         try:
             check_names(self._tls, transport.get_extra_info("ssl_object"))

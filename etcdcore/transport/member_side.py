@@ -4,7 +4,7 @@ from collections.abc import Callable, Container, Sequence
 from typing import Final, final
 
 from etcdcore.apply.members import ClusterMember
-from etcdcore.founding import Roster
+from etcdcore.config.initial_cluster import Roster
 from etcdcore.member.member import Member
 from etcdcore.raft.messages import Message
 from etcdcore.snapshot.ports import SnapshotPort

@@ -15,7 +15,7 @@ import asyncio
 from random import Random
 from typing import Final, cast, final
 
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.raft.messages import Message
 from etcdcore.transport.batches import Encoder
 from etcdcore.transport.counts import PeerCounts

@@ -17,7 +17,7 @@ from typing import Final, final
 from google_crc32c import extend
 
 from etcdcore.errors import DecodeError
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.raft.encoding import decode_message, encode_message
 from etcdcore.raft.messages import Message
 from etcdcore.snapshot.ports import SnapshotBroken, SnapshotSink, SnapshotSource

@@ -10,7 +10,7 @@ from contextlib import suppress
 from random import Random
 from typing import Final, final
 
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.member.ports import PeersPort
 from etcdcore.raft.messages import MSG_SNAPSHOT, Message
 from etcdcore.transport.batches import Encoder

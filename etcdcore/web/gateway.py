@@ -22,7 +22,7 @@ from etcdcore.errors import (
     UNAUTHENTICATED,
     UNIMPLEMENTED,
 )
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import CallListener, MethodTable, StreamMethod, UnaryMethod
 from etcdcore.rpc.http import HttpRequest, HttpResponse
 from etcdcore.rpc.refusals import unknown_path_text

@@ -11,17 +11,17 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final, final
 
-from etcdcore.config import ServerConfig
+from etcdcore.config.settings import ServerConfig
 from etcdcore.member.member import Member
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.limits import GRPC_OVERHEAD_BYTES
 from etcdcore.transport.transport import PeerTransport
 from etcdcore.web import pages
-from etcdcore.web.facts import ServerFacts
 from etcdcore.web.gateway import Gateway
 from etcdcore.web.health import CHECKS, HealthPages
 from etcdcore.web.metrics import MetricsPage
+from etcdcore.web.status import ServerFacts
 
 _GATEWAY_PREFIX: Final = "/v3/"
 _BETA_PREFIX: Final = "/v3beta/"

@@ -9,11 +9,11 @@ Differs: etcd ends on a full disk. Here writes are refused as under the alarm NO
 from collections.abc import Sequence
 from typing import Final, final
 
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.http import HttpRequest, HttpResponse
-from etcdcore.web.facts import ALARM_CORRUPT, ALARM_NOSPACE, ServerFacts
 from etcdcore.web.json_write import quote
 from etcdcore.web.pages import TEXT, method_not_allowed, not_found, plain_error
+from etcdcore.web.status import ALARM_CORRUPT, ALARM_NOSPACE, ServerFacts
 
 _log = get_logger()
 

@@ -9,18 +9,18 @@ Source: docs/etcd-api.md#health.
 import asyncio
 from typing import Final, final
 
-from etcdcore.config import ETCD_VERSION, FEATURE_GATES, ServerConfig
+from etcdcore.config.settings import ETCD_VERSION, FEATURE_GATES, ServerConfig
 from etcdcore.member.member import Member
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpResponse
 from etcdcore.transport.transport import PeerTransport
-from etcdcore.web.facts import ServerFacts
+from etcdcore.web.constant_metrics import add_still_metrics
 from etcdcore.web.grpc_metrics import add_grpc_metrics, is_stream
 from etcdcore.web.health import HealthCounts
 from etcdcore.web.metrics_text import CONTENT_TYPE, MetricsText
 from etcdcore.web.peer_metrics import add_peer_metrics
 from etcdcore.web.process_metrics import add_process_metrics, wall_s
-from etcdcore.web.still_metrics import add_still_metrics
+from etcdcore.web.status import ServerFacts
 
 _BETA_GATES: Final = frozenset({"TxnModeWriteWithSharedBuffer"})
 _ALARM_NAMES: Final = {1: "NOSPACE", 2: "CORRUPT"}

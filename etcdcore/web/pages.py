@@ -7,10 +7,10 @@ import resource
 import sys
 from typing import Final
 
-from etcdcore.config import ETCD_VERSION
-from etcdcore.flags.table import MASKER
+from etcdcore.config.flags.table import MASKER
+from etcdcore.config.settings import ETCD_VERSION
 from etcdcore.rpc.http import HttpRequest, HttpResponse
-from etcdcore.web.facts import ServerFacts
+from etcdcore.web.status import ServerFacts
 
 TEXT: Final = "text/plain; charset=utf-8"
 

@@ -13,12 +13,13 @@ import grpc
 import psutil
 import pytest
 
-from etcdcore.api import kv, watch
+from etcdcore.api import watch
+from etcdcore.api.kv import service as kv
 from etcdcore.errors import ResponseTooLarge
 from etcdcore.http2.codes import DATA, FLAG_END_HEADERS, FLAG_END_STREAM, HEADERS, PREFACE
 from etcdcore.http2.frames import encode_frame, encode_settings
 from etcdcore.pb import rpc_pb2 as pb
-from etcdcore.rpc.grpc_messages import encode_message
+from etcdcore.rpc.h2.grpc_messages import encode_message
 from integration.peers.build import our_python
 from integration.peers.etcd import OurEtcd
 from integration.peers.process import free_port, wait_until

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import grpc
 
-from etcdcore.api.kv import PUT, RANGE, TXN
+from etcdcore.api.kv.service import PUT, RANGE, TXN
 from etcdcore.pb import rpc_pb2 as pb
 from integration.bench.rounds import parse_seconds
 from integration.peers.build import build_name

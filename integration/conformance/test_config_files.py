@@ -13,7 +13,7 @@ from integration.conformance.config_files import ConfigFile, Started, Written, z
 from integration.conformance.raw_client import RawClient, path_watch, ttl_body
 from integration.conformance.test_traps_four_letter import value_of
 from integration.peers.servers import START_TIMEOUT_S
-from zkbridge.config import ALL_WORDS, ConfigError, load_config
+from zkbridge.config.load import ALL_WORDS, ConfigError, load_config
 
 UNIMPLEMENTED, NO_AUTH = -6, -102
 BASE = (

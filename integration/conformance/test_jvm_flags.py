@@ -15,7 +15,7 @@ from integration.conformance.raw_client import RawClient, create_body
 from integration.peers import maven
 from integration.peers.requirements import require_java
 from integration.peers.servers import ZOOKEEPER_JARS
-from zkbridge.config import read_settings
+from zkbridge.config.load import read_settings
 
 LAUNCHER = """
 ZOOCFGDIR=$1 java=$2

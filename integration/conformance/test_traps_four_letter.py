@@ -12,7 +12,7 @@ from integration.conformance.conftest import TICK_MS, Connect, FreshServer
 from integration.conformance.raw_client import EPHEMERAL, RawClient
 from integration.peers.process import ask_four_letters
 from integration.peers.servers import ZooKeeperServer
-from zkbridge.server.meters import NEVER_HAPPENS
+from zkbridge.server.monitoring.metrics import NEVER_HAPPENS
 
 ENVIRONMENT = [
     "zookeeper.version",

@@ -26,7 +26,7 @@ from integration.etcd.kubernetes.api_server import ApiServer
 from integration.faults.network import CLIENTS, Host, Network, run
 from integration.peers.build import our_python
 from integration.peers.process import ChildProcess
-from zkbridge import image
+from zkbridge.commands import image
 
 PATIENCE_S: Final = 240.0
 STEP_S: Final = 0.2

@@ -9,7 +9,7 @@ import pytest
 
 from integration.peers.build import our_python
 from integration.peers.requirements import refuse
-from zkbridge.config import ConfigError, load_config
+from zkbridge.config.load import ConfigError, load_config
 
 USER = 4321
 SHOW_USER = 'JVMFLAGS="-Dzookeeper.maxCnxns=$(id -u) -Dzookeeper.superUser=$(id -G | tr " " +)"\n'

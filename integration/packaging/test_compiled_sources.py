@@ -55,7 +55,7 @@ def test_what_compiles_well_is_let_through(source: str) -> None:
     assert find_unsafe_constants(source) == []
 
 
-ASKED_ALONE = "zkbridge.server.four_letter_facts:"
+ASKED_ALONE = "zkbridge.server.monitoring.four_letter:"
 """All watchers of znodes are clients, and nobody else asks of what class they are: nothing wrong can be remembered."""
 
 

@@ -13,7 +13,7 @@ import pytest
 from kazoo.client import KazooClient
 from packaging.requirements import Requirement
 
-from etcdcore.subcommands import commands as etcdcore_commands
+from etcdcore.cli.subcommands import commands as etcdcore_commands
 from integration.packaging.flag_groups import (
     ANSWER_TIMEOUT_S,
     GROUPS,
@@ -44,16 +44,16 @@ SUITES = (
     "tests/unit/etcdcore/auth",
     "tests/unit/etcdcore/backup",
     "tests/unit/etcdcore/client",
-    "tests/unit/etcdcore/flags",
+    "tests/unit/etcdcore/config/flags",
     "tests/unit/etcdcore/http2",
-    "tests/unit/etcdcore/member/test_authentication.py",
+    "tests/unit/etcdcore/member/admin/test_authentication.py",
     "tests/unit/etcdcore/proxy",
     "tests/unit/etcdcore/rpc",
     "tests/unit/etcdcore/storage/test_engines.py",
-    "tests/unit/etcdcore/test_discovery.py",
-    "tests/unit/etcdcore/test_logs.py",
-    "tests/unit/etcdcore/test_subcommands.py",
-    "tests/unit/etcdcore/test_tls.py",
+    "tests/unit/etcdcore/bootstrap/test_discovery.py",
+    "tests/unit/etcdcore/logs/test_setup.py",
+    "tests/unit/etcdcore/cli/test_subcommands.py",
+    "tests/unit/etcdcore/tls/test_certificates.py",
     "tests/unit/etcdcore/web",
     "tests/unit/zkbridge/admin",
     "tests/unit/zkbridge/commands",

@@ -18,7 +18,7 @@ import psutil
 import pytest
 from kazoo.client import KazooClient
 
-from etcdcore.flags.table import FLAGS, WORKS
+from etcdcore.config.flags.table import FLAGS, WORKS
 from integration.packaging import run_environment, wheels
 from integration.packaging.compiled_modules import compiled_by_configuration, unit_suites
 from integration.packaging.flag_groups import (
@@ -39,7 +39,7 @@ from integration.peers.kafka import KafkaBroker, KafkaCommands
 from integration.peers.process import ask_four_letters, wait_until
 from integration.peers.requirements import refuse
 from integration.peers.servers import Bridge
-from zkbridge.flags import FLAGS as BRIDGE_FLAGS
+from zkbridge.config.flags import FLAGS as BRIDGE_FLAGS
 
 # One file, so one worker builds, once (--dist loadfile); a busy machine compiles for minutes.
 pytestmark = pytest.mark.timeout(3600)

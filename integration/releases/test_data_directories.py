@@ -9,8 +9,8 @@ import tarfile
 import pytest
 
 from etcdcore import MemberConfig
-from etcdcore.member.applied_state import read_applied_index
-from etcdcore.member.recovery import open_parts
+from etcdcore.member.state.applied_state import read_applied_index
+from etcdcore.member.state.recovery import open_parts
 from etcdcore.storage import wal
 from etcdcore.storage.datadir import FORMAT
 from integration.peers.build import our_python

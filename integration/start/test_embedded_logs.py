@@ -11,7 +11,7 @@ from integration.peers.build import our_python
 HOST = """
 import asyncio, logging, structlog
 from etcdcore import ServerConfig, start_etcd
-from etcdcore.logger import get_logger
+from etcdcore.logs.logger import get_logger
 
 async def serve(name, **settings):
     config = ServerConfig(name=name, data_dir=FOLDER + name, listen_client_urls=("http://127.0.0.1:0",), **settings)
@@ -70,7 +70,7 @@ assert not structlog.is_configured()
     for name in ("one", "two"):
         events = [json.loads(line) for line in (tmp_path / f"{name}.log").read_text().splitlines()]
         [ready] = [event for event in events if event["msg"].startswith("ready to serve")]
-        assert not ready["caller"].startswith("etcdcore/logger.py")
+        assert not ready["caller"].startswith("logs/logger.py")
 
 
 def test_the_test_server_leaves_its_host_alone(tmp_path):
@@ -88,4 +88,6 @@ assert set_up() == before
 def test_no_module_of_the_core_takes_its_logger_from_structlog():
     sources = Path(etcdcore.__file__).parent.rglob("*.py")
     direct = re.compile(r"^\w+(: Final)? = structlog\.get_logger\(", re.MULTILINE)
-    assert [path.name for path in sources if direct.search(path.read_text())] == [], "use etcdcore.logger.get_logger"
+    assert [path.name for path in sources if direct.search(path.read_text())] == [], (
+        "use etcdcore.logs.logger.get_logger"
+    )

@@ -94,5 +94,5 @@ def test_a_question_about_the_command_loads_no_server(command: str, flag: str) -
     )
     assert done.returncode == 0
     found = set(IMPORTED.findall(done.stderr))
-    assert not {"asyncio", "structlog", "lmdb", "etcdcore.member.member", "zkbridge.config"} & found
+    assert not {"asyncio", "structlog", "lmdb", "etcdcore.member.member", "zkbridge.config.load"} & found
     assert not {name.partition(".")[0] for name in found} & HEAVY

@@ -9,9 +9,9 @@ import urllib.request
 import pytest
 from click.testing import CliRunner
 
-from etcdcore import cli as etcd_cli
-from etcdcore.flags import table
-from etcdcore.subcommands import commands
+from etcdcore.cli import main as etcd_cli
+from etcdcore.cli.subcommands import commands
+from etcdcore.config.flags import table
 from integration.conformance import wire
 from integration.conformance.raw_client import RawClient
 from integration.peers.build import our_python
@@ -20,9 +20,9 @@ from integration.peers.tls import Stores
 from tests.digest_md5 import answer
 from zkbridge.admin.commands import COMMANDS
 from zkbridge.cli import main
-from zkbridge.config import ALL_WORDS, load_config
-from zkbridge.flags import FLAGS
-from zkbridge.zoo_keys import KEYS, find_key
+from zkbridge.config.flags import FLAGS
+from zkbridge.config.load import ALL_WORDS, load_config
+from zkbridge.config.zoo_keys import KEYS, find_key
 
 CANARY = "c4n4ry"
 SECRET = f"u:{CANARY}"

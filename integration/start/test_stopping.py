@@ -6,7 +6,7 @@ import signal
 import grpc
 import pytest
 
-from etcdcore.api.kv import PUT, RANGE
+from etcdcore.api.kv.service import PUT, RANGE
 from etcdcore.pb import rpc_pb2
 from integration.peers.etcd import OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster

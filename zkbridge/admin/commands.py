@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final, final
 
-from zkbridge.admin.facts import AdminFacts
 from zkbridge.admin.json_text import Entries, Items, Value, json_pieces
 from zkbridge.admin.pages import METHODS, PageAnswer, PageRequest, Pages, not_found, page, unserved_method
+from zkbridge.admin.status import AdminFacts
 from zkbridge.protocol.four_letter import (
     FULL_VERSION,
     NOT_SERVING,

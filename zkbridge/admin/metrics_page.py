@@ -6,8 +6,8 @@ Differs: whole numbers are written without a point; HELP explains the name inste
 from collections.abc import Iterator
 from typing import Final, final
 
-from zkbridge.admin.facts import AdminFacts
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, not_found, unserved_method
+from zkbridge.admin.status import AdminFacts
 from zkbridge.protocol.four_letter import gauges_of
 from zkbridge.protocol.monitor import Metric, prometheus_page
 

@@ -3,12 +3,12 @@
 from typing import Final
 
 from zkbridge.admin.commands import AdminPages
-from zkbridge.admin.facts import AdminFacts
 from zkbridge.admin.http_port import HttpPort
 from zkbridge.admin.metrics_page import MetricsPages
 from zkbridge.admin.pages import Pages
 from zkbridge.admin.probes import ProbePages
-from zkbridge.config import AdminSettings, MetricsSettings
+from zkbridge.admin.status import AdminFacts
+from zkbridge.config.load import AdminSettings, MetricsSettings
 from zkbridge.sessions.credentials import AuthRules
 
 METRICS_IDLE_S: Final = 30.0

@@ -8,8 +8,8 @@
 
 from typing import Final, final
 
-from zkbridge.admin.facts import AdminFacts
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, page, unserved_method
+from zkbridge.admin.status import AdminFacts
 
 LIVE: Final = "/live"
 READY: Final = "/ready"

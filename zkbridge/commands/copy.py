@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from zkbridge import cli
-from zkbridge.external_etcd import ExternalEtcd, endpoints_of
+from zkbridge.config.external_etcd import ExternalEtcd, endpoints_of
 
 if TYPE_CHECKING:
-    from zkbridge.backend.remote.copying import Place
+    from zkbridge.backend.external.copying import Place
 
 _HELP: Final = f"""{cli.SUBCOMMANDS["copy"][1]}
 
@@ -41,8 +41,8 @@ def COMMAND(
     etcd_key: str,
 ) -> None:
     # Late, so that --help doesn't wait for the store.
+    from zkbridge.backend.external.copying import Place, copy_tree
     from zkbridge.backend.interface import BackendError
-    from zkbridge.backend.remote.copying import Place, copy_tree
     from zkbridge.commands.serve import refusal_of_data
     from zkbridge.keyspace.keys import FORMAT_VERSION
     from zkbridge.keyspace.records import KeyspaceError, encode_format

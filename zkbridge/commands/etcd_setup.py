@@ -5,7 +5,7 @@ import asyncio
 import click
 
 from zkbridge import cli
-from zkbridge.external_etcd import ExternalEtcd
+from zkbridge.config.external_etcd import ExternalEtcd
 
 
 @click.command("etcd-setup", help=cli.SUBCOMMANDS["etcd-setup"][1])
@@ -32,8 +32,8 @@ def COMMAND(
     endpoints = tuple(endpoint.strip() for endpoint in etcd_endpoints.split(","))
     settings = ExternalEtcd(endpoints, etcd_user, etcd_password, etcd_cacert, etcd_cert, etcd_key)
     # Late, so that --help doesn't wait for the library.
+    from zkbridge.backend.external.permissions import set_up_user
     from zkbridge.backend.interface import BackendError
-    from zkbridge.backend.remote.permissions import set_up_user
 
     admin = (etcd_user, etcd_password)
     try:

@@ -13,9 +13,9 @@ import click
 from etcdcore.spelling import closest, did_you_mean
 from zkbridge import __version__, cli
 from zkbridge.build import HOW_TO_COMPILE, build_name, is_compiled
-from zkbridge.config import FLAGS, Config, ConfigError, Flag, load_config
-from zkbridge.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER
-from zkbridge.quorum import wait_own_addresses
+from zkbridge.config.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER
+from zkbridge.config.load import FLAGS, Config, ConfigError, Flag, load_config
+from zkbridge.config.quorum import wait_own_addresses
 
 _ZOOKEEPER_DATA: Final = "version-2"
 _ZOOKEEPER_EPOCHS: Final = frozenset(("acceptedEpoch", "currentEpoch"))
@@ -164,7 +164,7 @@ def refusal_of_users(config: Config) -> str:
     """What is wrong with the file of SASL's users; empty if nothing is, or if there is none."""
     if config.sasl is None:
         return ""
-    from zkbridge.sasl.user_file import read_users
+    from zkbridge.config.sasl_users import read_users
 
     try:
         read_users(config.sasl)

@@ -6,7 +6,7 @@
 
 from typing import Final, final
 
-from zkbridge.backend.shared import is_bridge_name
+from zkbridge.backend.external.interface import is_bridge_name
 
 FORMAT_VERSION: Final = 1
 

@@ -14,10 +14,10 @@ from typing import Final, final
 from zkbridge import opcodes
 from zkbridge.errors import BAD_ARGUMENTS, BAD_VERSION, MARSHALLING_ERROR, NO_AUTH
 from zkbridge.jute.records import ReconfigRequest
-from zkbridge.membership import Membership, MembershipError, ServerLine, members_of, parse_server_line
 from zkbridge.plan.plan import Plan, PlanContext
 from zkbridge.plan.puts import encode_pending
-from zkbridge.properties import parse_properties
+from zkbridge.protocol.properties import parse_properties
+from zkbridge.protocol.server_lines import Membership, MembershipError, ServerLine, members_of, parse_server_line
 from zkbridge.tree.acl import WRITE, Credentials, check_acl
 from zkbridge.tree.changes import DataSet
 from zkbridge.tree.overlay import IN_FLIGHT, Overlay

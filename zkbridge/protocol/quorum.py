@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Final
 
-from zkbridge.membership import ServerLine
 from zkbridge.protocol.monitor import Metric, gauge
+from zkbridge.protocol.server_lines import ServerLine
 
 LEADER: Final = "leader"
 FOLLOWER: Final = "follower"

@@ -23,35 +23,35 @@ import uvloop
 
 from zkbridge.backend.embedded.opening import open_embedded
 from zkbridge.backend.interface import Backend, BackendError, Ensemble
-from zkbridge.config import Config, ConfigError, TlsSettings
+from zkbridge.config.load import Config, ConfigError, TlsSettings
 from zkbridge.keyspace.changes import ReplicaLoader
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import KeyspaceError
 from zkbridge.server.availability import Availability
 from zkbridge.server.clock import monotonic_ms, wall_ms
-from zkbridge.server.connections import OpenConnections
-from zkbridge.server.dispatcher import Dispatcher
+from zkbridge.server.connection.pipeline import Intake
+from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.drain import drain
+from zkbridge.server.ensemble.leader import PlanRules
+from zkbridge.server.ensemble_mode import quorum_rooms
 from zkbridge.server.feed import RevisionFeed
 from zkbridge.server.flag_names import with_own_flags
-from zkbridge.server.format_mark import FormatMark
-from zkbridge.server.forwarded_writes import PlanRules
-from zkbridge.server.four_letter_facts import LiveDesk, LiveFacts
-from zkbridge.server.listener import Listener
+from zkbridge.server.frontend.dispatcher import Dispatcher
+from zkbridge.server.frontend.listener import Listener
+from zkbridge.server.frontend.read_requests import ReadRequests
+from zkbridge.server.frontend.sasl import SaslDesk
 from zkbridge.server.loading import load_tree
-from zkbridge.server.pauses import note_pauses
-from zkbridge.server.pipeline import Intake
-from zkbridge.server.quorum_rooms import quorum_rooms
-from zkbridge.server.read_requests import ReadRequests
-from zkbridge.server.reaper import Reaper
-from zkbridge.server.sasl_desk import SaslDesk
-from zkbridge.server.session_closer import SessionCloser
-from zkbridge.server.session_keeper import SessionKeeper
+from zkbridge.server.modes import write_side_of
+from zkbridge.server.monitoring.four_letter import LiveDesk, LiveFacts
+from zkbridge.server.monitoring.pauses import note_pauses
+from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.sessions.tracker import SessionKeeper
 from zkbridge.server.start_report import WaitReport, report_wait
 from zkbridge.server.statistics import ServerStatistics
 from zkbridge.server.stopping import unless_stopped, unless_stranded
-from zkbridge.server.write_requests import WriteRequests
-from zkbridge.server.write_sides import write_side_of
+from zkbridge.server.writer.format_mark import FormatMark
+from zkbridge.server.writer.reaper import Reaper
+from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.replica import Replica
@@ -59,7 +59,7 @@ from zkbridge.watches.table import WatchTable
 
 if TYPE_CHECKING:
     from zkbridge.admin.http_port import HttpPort
-    from zkbridge.server.secure_door import SecureDoor
+    from zkbridge.server.frontend.tls_listener import SecureDoor
 
 _log = structlog.get_logger()
 
@@ -382,7 +382,7 @@ class Bridge:
 
 def _secure_door(config: Config, tls: TlsSettings, statistics: ServerStatistics) -> SecureDoor:
     """Late: a bridge without TLS does not wait for its libraries."""
-    from zkbridge.server.secure_door import SecureDoor
+    from zkbridge.server.frontend.tls_listener import SecureDoor
 
     return SecureDoor(tls, config.auth_rules(), statistics)
 
@@ -418,7 +418,7 @@ async def _serve(config: Config) -> None:
     for name in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(name, stop.set)
     if config.external_etcd is not None:
-        from zkbridge.server.external_store import open_external
+        from zkbridge.server.external.open import open_external
 
         await Bridge(config, open_external(config.external_etcd, config.prefix)).serve(stop)
         return

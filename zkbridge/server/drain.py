@@ -13,10 +13,10 @@ from typing import Final
 import structlog
 
 from zkbridge.commit.committer import Committer
-from zkbridge.server.connection import LINGER_S, Connection
-from zkbridge.server.connections import OpenConnections
-from zkbridge.server.dispatcher import Dispatcher
+from zkbridge.server.connection.connection import LINGER_S, Connection
+from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.feed import RevisionFeed
+from zkbridge.server.frontend.dispatcher import Dispatcher
 
 _log = structlog.get_logger()
 

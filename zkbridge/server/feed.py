@@ -26,14 +26,14 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.replacement import Replacement
 from zkbridge.plan.plan import Plan
 from zkbridge.server.availability import Availability
-from zkbridge.server.connection import Connection
-from zkbridge.server.connections import OpenConnections
-from zkbridge.server.dispatcher import Dispatcher
-from zkbridge.server.session_closer import SessionCloser
-from zkbridge.server.session_keeper import SessionKeeper
+from zkbridge.server.connection.connection import Connection
+from zkbridge.server.connection.registry import OpenConnections
+from zkbridge.server.frontend.dispatcher import Dispatcher
+from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.sessions.tracker import SessionKeeper
 from zkbridge.server.statistics import ServerStatistics
-from zkbridge.server.writer import WriterRole, writer_of
-from zkbridge.server.writer_link import WriterLink
+from zkbridge.server.writer.link import WriterLink
+from zkbridge.server.writer.role import WriterRole, writer_of
 from zkbridge.tree.changes import Change
 from zkbridge.tree.replica import Replica
 from zkbridge.types import hex_of

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from zkbridge.sources import ConfigError
-from zkbridge.tls_settings import SUITES_OF_TLS_13
+from zkbridge.config.sources import ConfigError
+from zkbridge.config.tls import SUITES_OF_TLS_13
 
 __all__ = ["CipherChoice", "choose_ciphers"]
 

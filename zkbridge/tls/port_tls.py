@@ -19,12 +19,12 @@ import structlog
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
-from etcdcore.pem import Credentials
-from etcdcore.tls_context import make_context
-from zkbridge.sources import ConfigError
+from etcdcore.tls.context import make_context
+from etcdcore.tls.pem import Credentials
+from zkbridge.config.sources import ConfigError
+from zkbridge.config.tls import StoreFile, TlsSettings
 from zkbridge.tls.cipher_suites import CipherChoice, choose_ciphers
 from zkbridge.tls.stores import read_key_store, read_trust_store
-from zkbridge.tls_settings import StoreFile, TlsSettings
 from zkbridge.tree.x500 import name_of_subject
 
 __all__ = ["PortTls"]

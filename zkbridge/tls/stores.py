@@ -26,10 +26,10 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 from cryptography.hazmat.primitives.serialization import pkcs12
 
-from etcdcore.pem import decode_pem, plain_certificates
 from etcdcore.text_files import decode_text, read_bytes
-from zkbridge.sources import ConfigError
-from zkbridge.tls_settings import StoreFile
+from etcdcore.tls.pem import decode_pem, plain_certificates
+from zkbridge.config.sources import ConfigError
+from zkbridge.config.tls import StoreFile
 
 __all__ = ["KeyEntry", "read_key_store", "read_trust_store"]
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from etcdcore.client import Client, connect, connect_http2
-from etcdcore.config import ServerConfig
+from etcdcore.config.settings import ServerConfig
 from etcdcore.embed import start_etcd
 from integration.peers.etcd import TARGETS, target_names
 

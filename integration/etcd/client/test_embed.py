@@ -9,7 +9,7 @@ import uvloop
 
 from etcdcore import StartError, start_etcd
 from etcdcore.client import EtcdError, connect
-from etcdcore.config import ServerConfig
+from etcdcore.config.settings import ServerConfig
 from etcdcore.errors import EngineError, PermissionDenied, UserNameEmpty
 
 ANY_PORT = ("http://127.0.0.1:0",)

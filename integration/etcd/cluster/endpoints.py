@@ -8,14 +8,14 @@ from contextlib import asynccontextmanager
 from random import Random
 
 from etcdcore.apply.members import ClusterMember
-from etcdcore.config import TlsConfig
+from etcdcore.config.settings import TlsConfig
 from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Entry, Message
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.limits import RpcLimits
 from etcdcore.rpc.listener import Doorkeeper, Listener
 from etcdcore.snapshot.ports import SnapshotPort
-from etcdcore.tls import ServerTls
+from etcdcore.tls.certificates import ServerTls
 from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.hello import Identity
 from etcdcore.transport.own_member import OwnMember

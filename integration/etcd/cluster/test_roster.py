@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from etcdcore import Member, PeerPort, ServerConfig, find_place, roster_of
-from etcdcore.bootstrap import LOG_PATH
+from etcdcore.bootstrap.messages import PLACE_PATH, Refused, ask
+from etcdcore.bootstrap.previous_id import read_former_place, write_former_place
+from etcdcore.bootstrap.static import LOG_PATH
+from etcdcore.config.initial_cluster import KnownMember
 from etcdcore.errors import MemberNotFound, RequestTimedOut
-from etcdcore.founding import KnownMember
-from etcdcore.listening import peer_tls_of
-from etcdcore.member.identity import new_identity
-from etcdcore.roster.former_place import read_former_place, write_former_place
-from etcdcore.roster.questions import PLACE_PATH, Refused, ask
+from etcdcore.member.state.identity import new_identity
+from etcdcore.rpc.listening import peer_tls_of
 from etcdcore.transport.dialer import Dialer
 from integration.peers.process import free_port
 

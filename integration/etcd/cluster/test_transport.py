@@ -14,10 +14,10 @@ import structlog
 import uvloop
 
 from etcdcore.apply.members import ClusterMember
-from etcdcore.config import TlsConfig
+from etcdcore.config.settings import TlsConfig
 from etcdcore.raft.messages import MSG_SNAPSHOT, ConfState, Message, Snapshot, SnapshotMeta
 from etcdcore.snapshot.ports import SnapshotBroken, SnapshotPort, SnapshotSink, SnapshotSource
-from etcdcore.tls import self_signed
+from etcdcore.tls.certificates import self_signed
 from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.hello import PREFACE, Answer, encode_answer
 from etcdcore.transport.outgoing import WAITING_BYTES_MAX

@@ -10,7 +10,7 @@ import aetcd
 from aetcd.rpc import rpc_pb2 as theirs
 
 from etcdcore import start_etcd
-from etcdcore.config import ServerConfig
+from etcdcore.config.settings import ServerConfig
 from etcdcore.pb import rpc_pb2 as ours
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from etcdcore.flags.table import FLAGS, REFUSED
-from etcdcore.flags.values import DURATION, SIGNED, UNSIGNED
+from etcdcore.config.flags.table import FLAGS, REFUSED
+from etcdcore.config.flags.values import DURATION, SIGNED, UNSIGNED
 from integration.peers.etcd import Etcdctl, OurEtcd, RealEtcd
 
 # etcd bounds the first two itself. It crashes or cannot serve with the others at some extremes.

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.flags.command_line import parse_command_line
-from etcdcore.flags.settings import build_settings
-from etcdcore.flags.table import FLAGS, REFUSED
-from etcdcore.flags.values import DURATION, SWITCH, parse_value
+from etcdcore.config.flags.command_line import parse_command_line
+from etcdcore.config.flags.settings import build_settings
+from etcdcore.config.flags.table import FLAGS, REFUSED
+from etcdcore.config.flags.values import DURATION, SWITCH, parse_value
 from integration.peers import golang
 from integration.peers.build import our_python
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.flags.table import FLAGS
+from etcdcore.config.flags.table import FLAGS
 from integration.etcd.life.test_config_files import READY, START_S
 from integration.peers import golang
 from integration.peers.build import our_python

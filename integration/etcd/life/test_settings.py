@@ -8,7 +8,7 @@ import pytest
 from etcdcore import start_etcd
 from etcdcore.client import Client, EtcdError
 from etcdcore.client.requests import put
-from etcdcore.config import ServerConfig
+from etcdcore.config.settings import ServerConfig
 from etcdcore.errors import NoSpace, RequestTooLarge, RevisionCompacted, TooManyOperations
 
 PATIENCE_S = 60

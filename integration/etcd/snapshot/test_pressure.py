@@ -12,7 +12,7 @@ import grpc
 import psutil
 import pytest
 
-from etcdcore.api.snapshot import SNAPSHOTS_MAX
+from etcdcore.api.admin.snapshot import SNAPSHOTS_MAX
 from etcdcore.bbolt.reader import Database, FileSource
 from etcdcore.mvcc.revision import decode_record
 from etcdcore.pb import rpc_pb2

@@ -9,7 +9,7 @@ from pathlib import Path
 from random import Random
 
 from etcdcore import ConfigError, Member, MemberConfig, Proposal, Put, RevisionListener, ServerConfig, Txn
-from etcdcore.member.recovery import open_parts
+from etcdcore.member.state.recovery import open_parts
 from etcdcore.raft.messages import CHANGE_ADD_LEARNER, ConfChange, ConfChangeV2
 
 

@@ -12,7 +12,7 @@ from unittest.mock import patch
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge import opcodes
-from zkbridge.config import Config
+from zkbridge.config.load import Config
 from zkbridge.jute.records import ACL, ConnectRequest, CreateRequest, GetDataRequest, Id, SetDataRequest
 from zkbridge.server.app import Bridge
 

@@ -8,7 +8,7 @@ from tests.simulation.bridge.harness import World, run_world
 from zkbridge import opcodes
 from zkbridge.errors import OK
 from zkbridge.jute.records import SyncRequest
-from zkbridge.server.pipeline import HELD_BYTES_MAX, PENDING_REQUESTS_MAX
+from zkbridge.server.connection.pipeline import HELD_BYTES_MAX, PENDING_REQUESTS_MAX
 
 
 def test_past_the_outstanding_limit_who_waits_is_not_read_and_who_does_not_is(tmp_path: Path) -> None:

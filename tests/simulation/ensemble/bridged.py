@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from etcdcore.founding import Founder
+from etcdcore.config.initial_cluster import Founder
 from tests.simulation.ensemble.client import Client
 from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
@@ -27,8 +27,8 @@ from tests.simulation.system.server import REAPING_MS, tree_of
 from tests.simulation.system.traffic import Traffic
 from tests.simulation.system.world import World
 from zkbridge.backend.embedded.store import EmbeddedBackend
-from zkbridge.config import Config
-from zkbridge.ensemble_settings import EnsembleSettings
+from zkbridge.backend.ensemble_settings import EnsembleSettings
+from zkbridge.config.load import Config
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import decode_znode
 from zkbridge.server.app import Bridge

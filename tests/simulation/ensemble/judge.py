@@ -14,7 +14,7 @@ from typing import Final
 from unittest.mock import patch
 
 from etcdcore import CoreError, KeyEvent, Member, Proposal, RevisionListener
-from etcdcore.member.committed_entries import CommittedEntries
+from etcdcore.member.driver.committed_entries import CommittedEntries
 from etcdcore.raft.messages import Entry
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import LogIndex, MemberId

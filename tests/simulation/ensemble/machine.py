@@ -7,8 +7,8 @@ from collections.abc import Coroutine
 from pathlib import Path
 from typing import Any, Final
 
-from etcdcore.config import MemberConfig
-from etcdcore.founding import Founder, JoinedCluster
+from etcdcore.config.initial_cluster import Founder, JoinedCluster
+from etcdcore.config.settings import MemberConfig
 from etcdcore.member.inbox import PeerInbox
 from etcdcore.member.member import Member
 from etcdcore.member.ports import PeersPort

@@ -9,9 +9,9 @@ from unittest.mock import patch
 
 from etcdcore.apply.commands import GREATER, TARGET_MOD, Command, Compare, Put, Txn
 from etcdcore.errors import CoreError, LeaderChanged
-from etcdcore.member.driver import Driver
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.driver.submissions import Submissions
 from etcdcore.member.proposals import Proposal
-from etcdcore.member.submissions import Submissions
 from etcdcore.mvcc.engine import KEY
 from etcdcore.raft.messages import Message
 from etcdcore.raft.raw_node import Ready
@@ -20,7 +20,7 @@ from etcdcore.types import Term
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import Fence
 from zkbridge.commit.bridge_messages import HeardNoted, SessionsHeard, encode_message
-from zkbridge.server.heard_sessions import HeardSessions
+from zkbridge.server.sessions.touches import HeardSessions
 
 
 @contextmanager

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from etcdcore.config.initial_cluster import JoinedCluster, KnownMember
 from etcdcore.errors import CoreError
-from etcdcore.founding import JoinedCluster, KnownMember
 from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.client import Client
 from tests.simulation.ensemble.machine import MemberMachine

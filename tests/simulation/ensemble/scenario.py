@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from etcdcore.apply.commands import Compaction
+from etcdcore.config.initial_cluster import Founder
 from etcdcore.errors import CoreError, EngineError
-from etcdcore.founding import Founder
 from etcdcore.mvcc.hashing import KvHash
 from etcdcore.storage.errors import StorageError
 from etcdcore.types import MemberId

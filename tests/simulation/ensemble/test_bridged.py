@@ -22,7 +22,7 @@ from tests.simulation.system.checkers import check_refused
 from tests.simulation.system.history import OK, Broken, History, Kind
 from tests.simulation.system.run import quiet
 from zkbridge.errors import NO_NODE, SYSTEM_ERROR
-from zkbridge.server import write_sides
+from zkbridge.server import modes as write_sides
 
 SEEDS_PER_CHUNK = 10
 CHUNKS = scaled(14)

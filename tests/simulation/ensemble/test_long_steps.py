@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from etcdcore.apply.commands import LeaseGrant
-from etcdcore.member import grace
 from etcdcore.member.clock import MonotonicClock
-from etcdcore.member.committed_entries import CommittedEntries
+from etcdcore.member.driver import grace
+from etcdcore.member.driver.committed_entries import CommittedEntries
 from etcdcore.member.leader_calls import RENEW, LeaderReply, pack_numbers
 from tests.scale import scaled
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario

@@ -12,7 +12,7 @@ from tests.simulation.ensemble.follower import PAUSE_S, WatchedFollower
 from tests.simulation.ensemble.reach import ELECTION_S, WatchedServers
 from tests.simulation.system.disk import LATENCY_S
 from tests.simulation.system.run import quiet
-from zkbridge.server.leader_reach import PATIENCE_ELECTIONS
+from zkbridge.server.ensemble.quorum_monitor import PATIENCE_ELECTIONS
 
 BOUND_S = 9 * ELECTION_S
 """As docs/members.md says it."""

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from random import Random
 from typing import Final
 
-from etcdcore.member.applied_state import read_applied_index
 from etcdcore.member.ports import LogPort
+from etcdcore.member.state.applied_state import read_applied_index
 from etcdcore.raft.messages import ConfState, Entry, HardState, Snapshot, SnapshotMeta
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.storage.memory_engine import MemoryEngine

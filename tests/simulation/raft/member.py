@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Final
 
 from etcdcore.apply.commands import Range
 from etcdcore.apply.reads import read_range
-from etcdcore.config import MemberConfig
+from etcdcore.config.settings import MemberConfig
 from etcdcore.errors import CoreError
-from etcdcore.member.applied_state import AppliedState
-from etcdcore.member.driver import Driver
-from etcdcore.member.life import Life, LifeState
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.lifecycle import Life, LifeState
 from etcdcore.member.ports import Clock, Host, PeersPort
 from etcdcore.member.proposals import Proposal, RevisionListener
+from etcdcore.member.state.applied_state import AppliedState
 from etcdcore.mvcc.engine import TABLE_NAMES
 from etcdcore.raft.messages import MSG_SNAPSHOT, Message, Snapshot, SnapshotMeta
 from etcdcore.raft.raw_node import RawNode

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from typing import Any, Final
 from unittest.mock import patch
 
-from etcdcore.member.checkpoint import Checkpoints
-from etcdcore.member.driver import Driver
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.state.checkpoint import Checkpoints
 from etcdcore.raft.messages import SnapshotMeta
 from etcdcore.raft.raw_node import Ready
 from etcdcore.storage.wal import WalGroup, _WalReader
@@ -20,8 +20,8 @@ from etcdcore.storage.wal_writer import WalWriter
 from tests.simulation.system.disk import SimDisk
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.errors import OK
-from zkbridge.server import read_requests
 from zkbridge.server.feed import RevisionFeed
+from zkbridge.server.frontend import read_requests
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.overlay import Overlay
 from zkbridge.watches import table

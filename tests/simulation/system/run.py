@@ -26,7 +26,7 @@ from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.far_behind import BridgedFarBehind, FarBehind
 from tests.simulation.ensemble.replaced import BridgedReplacing, ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario as EnsembleScenario
-from tests.simulation.shared.scenario import SharedScenario
+from tests.simulation.external.scenario import SharedScenario
 from tests.simulation.system.scenario import Scenario
 
 KINDS: Final[dict[str, Callable[[int, int | None], Any]]] = {

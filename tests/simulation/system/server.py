@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 from unittest.mock import patch
 
-from etcdcore.config import MemberConfig
+from etcdcore.config.settings import MemberConfig
 from etcdcore.member.member import Member
 from tests.simulation.system.disk import SimDisk, SimEngine, SimFileOps
 from tests.simulation.system.loop import SimLoop
@@ -19,7 +19,7 @@ from tests.simulation.system.network import SimNetwork
 from tests.simulation.system.threads import SimExecutor, SimpleQueue, SimThread, SimThreads
 from tests.simulation.system.world import World
 from zkbridge.backend.embedded.store import EmbeddedBackend
-from zkbridge.config import Config
+from zkbridge.config.load import Config
 from zkbridge.server.app import Bridge
 from zkbridge.tree.znode import is_session_owner
 
@@ -185,10 +185,10 @@ def simulated_system(world: World) -> Iterator[None]:
     replaced: dict[str, object] = {
         "etcdcore.member.clock.monotonic": now_s,
         "etcdcore.slicing.monotonic": now_s,
-        "etcdcore.member.applied_state.perf_counter": now_s,
-        "etcdcore.member.checkpoint.perf_counter": now_s,
-        "etcdcore.member.routine.perf_counter": now_s,
-        "etcdcore.member.routine.thread_time": now_s,
+        "etcdcore.member.state.applied_state.perf_counter": now_s,
+        "etcdcore.member.state.checkpoint.perf_counter": now_s,
+        "etcdcore.member.periodic.perf_counter": now_s,
+        "etcdcore.member.periodic.thread_time": now_s,
         "etcdcore.storage.wal_writer.perf_counter": now_s,
         "etcdcore.storage.wal_writer.threading.Thread": thread,
         "etcdcore.storage.wal_writer.SimpleQueue": lambda: SimpleQueue(_threads()),

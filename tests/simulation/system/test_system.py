@@ -46,9 +46,9 @@ def test_no_seed_breaks_a_promise(chunk: int) -> None:
 
 def test_no_seed_breaks_a_promise_when_every_request_waits_for_the_slicer(monkeypatch) -> None:
     monkeypatch.setattr("etcdcore.slicing.SLICE_S", 0.0)
-    monkeypatch.setattr("zkbridge.server.connection.STEP_COST", 1)
-    monkeypatch.setattr("zkbridge.server.dispatcher.STEP_COST", 1)
-    monkeypatch.setattr("zkbridge.server.forwarded_writes.SMALL_REQUEST_BYTES", 1)
+    monkeypatch.setattr("zkbridge.server.connection.connection.STEP_COST", 1)
+    monkeypatch.setattr("zkbridge.server.frontend.dispatcher.STEP_COST", 1)
+    monkeypatch.setattr("zkbridge.server.ensemble.leader.SMALL_REQUEST_BYTES", 1)
     assert sum(len(Scenario(seed).run().faults) for seed in range(1, 1 + scaled(30))) > 0
 
 

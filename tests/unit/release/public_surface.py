@@ -10,15 +10,15 @@ from pathlib import Path
 
 import click
 
-from etcdcore.flags import command_line, table
-from etcdcore.subcommands import commands
+from etcdcore.cli.subcommands import commands
+from etcdcore.config.flags import command_line, table
 from etcdcore.web.health import CHECKS
 from etcdcore.web.routes import ROUTES
 from zkbridge.admin import metrics_page, probes
 from zkbridge.admin.commands import COMMANDS
 from zkbridge.cli import main
-from zkbridge.config import ALL_WORDS, AdminSettings
-from zkbridge.zoo_keys import KEYS
+from zkbridge.config.load import ALL_WORDS, AdminSettings
+from zkbridge.config.zoo_keys import KEYS
 
 LISTED = Path(__file__).with_suffix(".txt")
 MODULES = (
@@ -32,7 +32,7 @@ MODULES = (
 PROTOCOL_METHODS = ("__aenter__", "__aexit__", "__aiter__", "__anext__", "__enter__", "__exit__")
 HANDLERS = {
     "client port": "etcdcore.web.handler",
-    "peer port": "etcdcore.peer_port",
+    "peer port": "etcdcore.server.peer_port",
     "grpc-proxy": "etcdcore.proxy.grpc_proxy",
 }
 """Modules that compare a request's path with string literals instead of looking it up in a table."""

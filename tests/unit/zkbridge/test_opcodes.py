@@ -1,9 +1,9 @@
 """The numbers of opcodes, against the tables that answer them."""
 
 from zkbridge import opcodes
-from zkbridge.server.read_requests import ReadRequests
+from zkbridge.server.frontend.read_requests import ReadRequests
 from zkbridge.server.statistics import Namespaces
-from zkbridge.server.write_requests import PLANNERS
+from zkbridge.server.writes.planners import PLANNERS
 from zkbridge.tree.replica import Replica
 from zkbridge.watches.table import WatchTable
 

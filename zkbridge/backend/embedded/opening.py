@@ -12,8 +12,8 @@ import structlog
 
 from etcdcore import ConfigError, EngineError, Member, MemberConfig, ServerConfig, StorageError, TlsConfig
 from zkbridge.backend.embedded.store import EmbeddedBackend
+from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.backend.interface import BackendError
-from zkbridge.ensemble_settings import EnsembleSettings
 
 if TYPE_CHECKING:
     from etcdcore import PeerPort, Roster

@@ -18,9 +18,9 @@ from etcdcore import (
 )
 from zkbridge.backend.barriers import reach_barrier
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
-from zkbridge.backend.embedded.facts import MemberFacts, OpeningFact
 from zkbridge.backend.embedded.listener import ForeignWrites, StoreListener
 from zkbridge.backend.embedded.pages import Pages
+from zkbridge.backend.embedded.statistics import MemberFacts, OpeningFact
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import (
     BackendError,

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.api import kv, watch
+from etcdcore.api import watch
+from etcdcore.api.kv import service as kv
 from etcdcore.api.settings import OVERHEAD_BYTES, ApiSettings
 from etcdcore.mvcc.watch_stream import RESPONSES_MAX
 from etcdcore.pb import kv_pb2

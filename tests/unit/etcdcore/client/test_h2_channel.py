@@ -12,13 +12,13 @@ import pytest
 from etcdcore.client import h2_connector, h2_dial
 from etcdcore.client.h2_channel import H2Channel
 from etcdcore.errors import CANCELED, INVALID_ARGUMENT, UNAVAILABLE
-from etcdcore.http2.audience import ConnectionAudience
 from etcdcore.http2.codes import CANCEL, REFUSED_STREAM
 from etcdcore.http2.connection import Connection
 from etcdcore.http2.header_encoder import ResponseFields
+from etcdcore.http2.listener import ConnectionAudience
 from etcdcore.http2.request_head import RequestHead
 from etcdcore.http2.stream import STREAM_WINDOW, Stream
-from etcdcore.rpc.grpc_messages import encode_message
+from etcdcore.rpc.h2.grpc_messages import encode_message
 from etcdcore.rpc.status import EtcdError
 
 HEAD = ResponseFields([(b":status", b"200"), (b"content-type", b"application/grpc")], True)

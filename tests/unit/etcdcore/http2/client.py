@@ -4,7 +4,6 @@ from typing import Final
 
 from hpack import Decoder, Encoder
 
-from etcdcore.http2.audience import ConnectionAudience
 from etcdcore.http2.codes import (
     FLAG_ACK,
     FLAG_END_HEADERS,
@@ -15,6 +14,7 @@ from etcdcore.http2.codes import (
 )
 from etcdcore.http2.connection import Connection
 from etcdcore.http2.frames import encode_frame, encode_settings
+from etcdcore.http2.listener import ConnectionAudience
 from etcdcore.http2.request_head import RequestHead
 from etcdcore.http2.stream import Stream
 

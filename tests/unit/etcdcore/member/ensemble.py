@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from etcdcore import Member
-from etcdcore.founding import Founder
+from etcdcore.config.initial_cluster import Founder
 from etcdcore.member.ports import PeersPort
 from etcdcore.raft.encoding import decode_message, encode_message
 from etcdcore.raft.messages import Message

@@ -7,7 +7,7 @@ import pytest
 
 from etcdcore import LeaseGrant, Member
 from etcdcore.errors import MemberNotFound, RequestTimedOut, ServerStopped, TooManyLearners, UnhealthyCluster
-from etcdcore.member.administration import HEALTHY_S
+from etcdcore.member.admin.administration import HEALTHY_S
 from etcdcore.member.leader_calls import LEASE_TIMES, RENEW, LeaderReply, pack_numbers, unpack_numbers
 from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE
 from tests.unit.etcdcore.member.ensemble import PATIENT, Ensemble, ensemble

@@ -28,7 +28,7 @@ from etcdcore import (
     TxnResult,
 )
 from etcdcore.errors import LeaseNotFound
-from etcdcore.member.life import LifeState
+from etcdcore.member.lifecycle import LifeState
 from etcdcore.storage.errors import WalWriteFailed
 from etcdcore.storage.file_ops import OsFileOps
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME

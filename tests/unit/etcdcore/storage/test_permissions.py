@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.config import TlsConfig
-from etcdcore.founding import KnownMember
+from etcdcore.bootstrap.previous_id import write_former_place
+from etcdcore.config.initial_cluster import KnownMember
+from etcdcore.config.settings import TlsConfig
 from etcdcore.mvcc.engine import META
-from etcdcore.roster.former_place import write_former_place
 from etcdcore.storage.datadir import DataDir
 from etcdcore.storage.lmdb_engine import LmdbEngine
-from etcdcore.tls import self_signed
+from etcdcore.tls.certificates import self_signed
 
 
 @pytest.fixture(autouse=True)

@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequenc
 from typing import Any
 from urllib.parse import parse_qs
 
-from etcdcore.config import ServerConfig
+from etcdcore.config.settings import ServerConfig
 from etcdcore.errors import CoreError
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 from etcdcore.rpc.http import HttpRequest, HttpResponse
-from etcdcore.web.facts import ServerFacts
 from etcdcore.web.handler import WebHandler
+from etcdcore.web.status import ServerFacts
 
 
 class SettableFacts(ServerFacts):

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from etcdcore.config import ServerConfig
+from etcdcore.config.settings import ServerConfig
 from etcdcore.errors import InvalidAuthToken, LeaseNotFound, NoLeader
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call, MethodTable

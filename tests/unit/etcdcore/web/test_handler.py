@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from etcdcore.config import ServerConfig, TlsConfig
+from etcdcore.config.settings import ServerConfig, TlsConfig
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.web.handler import WebHandler
 from tests.unit.etcdcore.web.fakes import SettableFacts, body_of, make_request, with_handler

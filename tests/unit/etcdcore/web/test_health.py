@@ -5,8 +5,8 @@ import pytest
 from etcdcore.errors import CoreError, NoLeader
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpResponse
-from etcdcore.web.facts import ALARM_CORRUPT, ALARM_NOSPACE
 from etcdcore.web.handler import WebHandler
+from etcdcore.web.status import ALARM_CORRUPT, ALARM_NOSPACE
 from tests.unit.etcdcore.web.fakes import SettableFacts, body_of, make_request, with_handler
 
 GOOD = (200, b'{"health":"true","reason":""}')

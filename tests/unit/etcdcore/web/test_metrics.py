@@ -9,12 +9,12 @@ import pytest
 
 from etcdcore import CoreError, Outcome, Proposal
 from etcdcore.apply.commands import LeaseGrant, Put, Range
-from etcdcore.config import MemberConfig, ServerConfig
+from etcdcore.config.settings import MemberConfig, ServerConfig
 from etcdcore.errors import NotLearner
 from etcdcore.member.member import Member
 from etcdcore.rpc.calls import MethodTable
-from etcdcore.web.facts import ALARM_CORRUPT
 from etcdcore.web.handler import WebHandler
+from etcdcore.web.status import ALARM_CORRUPT
 from tests.unit.etcdcore.web.fakes import Answering, SettableFacts, body_of, make_request
 
 NAMES = """

@@ -2,9 +2,9 @@
 
 from typing import cast
 
-from zkbridge.admin.facts import AdminFacts
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, not_found
 from zkbridge.admin.probes import ProbePages
+from zkbridge.admin.status import AdminFacts
 
 
 class Others(Pages):

@@ -8,7 +8,7 @@ from click.testing import CliRunner, Result
 
 from zkbridge.cli import main
 from zkbridge.commands.serve import GROUPS, default_data_dir
-from zkbridge.config import FLAGS
+from zkbridge.config.load import FLAGS
 
 
 def run(*arguments: str, **environment: str) -> Result:

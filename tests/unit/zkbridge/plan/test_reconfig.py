@@ -8,9 +8,9 @@ from zkbridge.jute.records import ReconfigRequest
 from zkbridge.keyspace.changes import changes_from_events
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.replacement import Replacement
-from zkbridge.membership import Membership
 from zkbridge.plan.plan import Plan, PlanContext, encode_answer
 from zkbridge.plan.reconfig import ConfigRefused, judge_reconfig, plan_reconfig, read_config
+from zkbridge.protocol.server_lines import Membership
 from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.paths import CONFIG_PATH

@@ -15,7 +15,7 @@ from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.backend.interface import REFUSED_NO_SPACE, BackendError
 from zkbridge.commit.ordered import TakeOver
-from zkbridge.config import Config
+from zkbridge.config.load import Config
 from zkbridge.server import app
 from zkbridge.server.app import Bridge
 

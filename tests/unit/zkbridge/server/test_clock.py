@@ -17,11 +17,11 @@ WALL_CLOCKS_OF_THE_CORE: Final = {
     "admission.py",  # part of a new member's id, as in etcd
     "authentication.py",  # how long a JWT is good is a date in it
     "cluster.py",  # part of a new member's id, as in etcd
-    "log_file.py",  # the name of a file that is set aside
+    "rotation.py",  # the name of a file that is set aside
     "peer_port.py",  # which of two processes that claim to be one member began later
     "process_metrics.py",  # when the process started, and the last compaction ended
-    "snapshot_commands.py",  # the stamp of a line of etcdutl's, for people
-    "tls.py",  # from when to when a self-signed certificate is good
+    "snapshot.py",  # the stamp of a line of etcdutl's, for people
+    "certificates.py",  # from when to when a self-signed certificate is good
 }
 WALL_TAKERS: Final = {"PlanContext", "server_context", "SessionIds"}
 """What a wall time may be given to: the times that znodes show, and a part of session ids."""
@@ -53,7 +53,7 @@ def test_the_bridge_looks_at_the_wall_clock_in_one_place() -> None:
     assert [use.partition(":")[0] for use in sorted(uses)] == ["clock.py", "ensemble.py"], uses
 
 
-@pytest.mark.parametrize("name", ["session_keeper.py", "session_closer.py", "listener.py"])
+@pytest.mark.parametrize("name", ["sessions/tracker.py", "sessions/expirer.py", "frontend/listener.py"])
 def test_whoever_ends_sessions_and_connections_gives_wall_time_to_nothing_that_times_out(name: str) -> None:
     path = BRIDGE / "server" / name
     tree = ast.parse(path.read_text())

@@ -9,7 +9,7 @@ from tests.simulation.bridge.harness import World, run_world
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.backend.interface import StoreEvent
 from zkbridge.commit.ordered import TakeOver
-from zkbridge.config import Config
+from zkbridge.config.load import Config
 from zkbridge.errors import NO_NODE
 from zkbridge.keyspace.changes import ReplicaLoader
 from zkbridge.keyspace.keys import Keyspace

@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from tests.unit.etcdcore.member.fakes import on_loop, until
 from tests.unit.zkbridge.server.test_feed import znode
-from zkbridge.config import Config
+from zkbridge.config.load import Config
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.server.app import Bridge
 from zkbridge.server.loading import load_tree

@@ -34,7 +34,7 @@ def _assigned_to_others(path: Path) -> list[str]:
 ALLOWED = ("context.", "self._statistics.")
 
 
-@pytest.mark.parametrize("path", sorted(SERVER.glob("*.py")), ids=lambda path: path.name)
+@pytest.mark.parametrize("path", sorted(SERVER.rglob("*.py")), ids=lambda path: path.name)
 def test_no_attribute_of_another_object_is_set(path: Path) -> None:
     assert [line for line in _assigned_to_others(path) if not line.split()[1].startswith(ALLOWED)] == []
 

@@ -4,7 +4,7 @@ import ssl
 
 import pytest
 
-from zkbridge.sources import ConfigError
+from zkbridge.config.sources import ConfigError
 from zkbridge.tls.cipher_suites import CipherChoice, choose_ciphers
 
 TLS_12, TLS_13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.certificates import Authority, Pair
-from zkbridge.sources import ConfigError
+from zkbridge.config.sources import ConfigError
+from zkbridge.config.tls import StoreFile, TlsSettings
 from zkbridge.tls.port_tls import PortTls
-from zkbridge.tls_settings import StoreFile, TlsSettings
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 
 from tests.certificates import Authority, Pair
-from zkbridge.sources import ConfigError
+from zkbridge.config.sources import ConfigError
+from zkbridge.config.tls import StoreFile
 from zkbridge.tls.stores import KeyEntry, read_key_store, read_trust_store
-from zkbridge.tls_settings import StoreFile
 
 NOW = datetime.datetime.now(datetime.UTC)
 KEY, TRUST = "ssl.keyStore.location", "ssl.trustStore.location"

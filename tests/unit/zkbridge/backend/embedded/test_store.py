@@ -10,7 +10,7 @@ from typing import Final
 import pytest
 
 from etcdcore import Compaction, Member, Put
-from etcdcore.founding import Founder
+from etcdcore.config.initial_cluster import Founder
 from tests.unit.etcdcore.member.fakes import decide, on_loop, quick_config, until
 from zkbridge.backend.embedded.opening import open_embedded
 from zkbridge.backend.embedded.store import EmbeddedBackend

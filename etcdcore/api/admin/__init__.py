@@ -1,0 +1,1 @@
+"""The services for operators: Auth, Cluster, Maintenance, health and reflection."""

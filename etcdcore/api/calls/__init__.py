@@ -1,0 +1,1 @@
+"""What all services share: admission of a call, its task, its timeout and the queue for large responses."""

@@ -1,0 +1,48 @@
+"""The gate before methods that know of none: gRPC's own, and Lock and Election, which ask the server as its clients do.
+
+Source: etcd server/etcdserver/api/v3rpc/interceptor.go, which stands before every method.
+"""
+
+from typing import Final, final
+
+from etcdcore.api.calls.gate import Gate
+from etcdcore.api.calls.refused_stream import REFUSED
+from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
+
+
+@final
+class _GatedMethod(UnaryMethod):
+    def __init__(self, method: UnaryMethod, gate: Gate) -> None:
+        super().__init__(method.path)
+        self._method: Final = method
+        self._gate: Final = gate
+
+    def call(self, request: bytes, call: Call) -> None:
+        error = self._gate.check_call(call)
+        if error is None:
+            self._method.call(request, call)
+        else:
+            call.refuse(error)
+
+
+@final
+class _GatedStreamMethod(StreamMethod):
+    def __init__(self, method: StreamMethod, gate: Gate) -> None:
+        super().__init__(method.path)
+        self._method: Final = method
+        self._gate: Final = gate
+
+    def open(self, call: Call) -> CallListener:
+        error = self._gate.check_call(call)
+        if error is None:
+            return self._method.open(call)
+        call.refuse(error)
+        return REFUSED
+
+
+def add_gated(table: MethodTable, gate: Gate, methods: MethodTable) -> None:
+    """Puts all methods of one table into another, behind the gate."""
+    for method in methods.unary.values():
+        table.add(_GatedMethod(method, gate))
+    for stream in methods.streams.values():
+        table.add(_GatedStreamMethod(stream, gate))

@@ -1,0 +1,216 @@
+"""Builds large responses in steps: within the slicer's time, the server's memory and the pace of each client.
+
+A response that is complete after one small step is sent at once and never enters the queue.
+
+Invariants:
+1. At most ACTIVE_JOBS_MAX jobs of one connection hold memory; its others wait in order.
+2. A job takes no step while its connection is backlogged, or while the server is full (`rpc.response_memory`).
+3. A job is reset when it leaves the queue, however its call has ended.
+"""
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections import deque
+from typing import Final, final
+
+from etcdcore.errors import INTERNAL, ServerStopped, TooManyRequests
+from etcdcore.logs.logger import get_logger
+from etcdcore.rpc.calls import Call
+from etcdcore.rpc.response_memory import Holder, ResponseMemory
+from etcdcore.slicing import current_slicer
+
+FIRST_STEP_BYTES: Final = 96 * 1024
+"""The budget of a small response (`apply.scans`): about 200 pairs of 256 bytes."""
+STEP_BYTES: Final = 256 * 1024
+ACTIVE_JOBS_MAX: Final = 4
+WAITING_BYTES_MAX: Final = 64 << 20
+"""The requests of one connection that wait here. A further one is refused, unless it was applied."""
+JOB_BYTES: Final = 1024
+"""What a waiting request counts beside its length."""
+POLL_S: Final = 0.005
+"""How often a blocked job checks for memory."""
+
+_log = get_logger()
+
+
+class ResponseJob(ABC):
+    """The work of answering one call."""
+
+    __slots__ = ("call",)
+
+    def __init__(self, call: Call) -> None:
+        self.call: Final = call
+
+    @abstractmethod
+    def step(self, budget: int) -> int:
+        """Does a bounded piece of the work; the last one ends the call. Returns the bytes that the job holds."""
+
+    @abstractmethod
+    def reset(self) -> None:
+        """Releases all that the job holds. The next step starts from the beginning."""
+
+    @abstractmethod
+    def request_bytes(self) -> int:
+        """The size of the request."""
+
+    def is_done(self) -> bool:
+        return self.call.is_done
+
+    def is_applied(self) -> bool:
+        """Whether the request has changed the store, so that it must not be refused."""
+        return False
+
+    def delays_compaction(self) -> bool:
+        """Whether a compaction waits for this job."""
+        return False
+
+
+@final
+class _Entry:
+    __slots__ = ("holder", "job", "request_bytes")
+
+    def __init__(self, job: ResponseJob, holder: Holder) -> None:
+        self.job: Final = job
+        self.holder: Final = holder
+        self.request_bytes: Final = JOB_BYTES + job.request_bytes()
+
+
+@final
+class _Lane:
+    """The jobs of one connection."""
+
+    __slots__ = ("active_count", "request_bytes", "waiting")
+
+    def __init__(self) -> None:
+        self.active_count = 0
+        self.request_bytes = 0
+        self.waiting: Final[deque[_Entry]] = deque()
+
+
+@final
+class ResponseQueue:
+    """One for all services of a member. Active jobs take turns, one step each."""
+
+    __slots__ = ("_blocked", "_is_serving", "_lanes", "_memory", "_poll", "_ready")
+
+    def __init__(self, memory: ResponseMemory) -> None:
+        self._memory: Final = memory
+        self._lanes: Final[dict[int, _Lane]] = {}
+        self._ready: Final[deque[_Entry]] = deque()
+        self._blocked: Final[list[_Entry]] = []
+        self._is_serving = False
+        self._poll: asyncio.TimerHandle | None = None
+
+    def answer(self, job: ResponseJob) -> None:
+        """Answers the job's call now if the response is small, else later."""
+        if not job.call.is_backlogged():
+            _step(job, FIRST_STEP_BYTES)
+            job.reset()
+        if not job.is_done():
+            self._add(_Entry(job, Holder(self._memory)))
+
+    def _add(self, entry: _Entry) -> None:
+        job = entry.job
+        lane = self._lanes.setdefault(job.call.connection_id(), _Lane())
+        if job.is_applied():
+            _step(job, 0)  # This pins its revision.
+        elif lane.request_bytes >= WAITING_BYTES_MAX:
+            job.call.refuse(TooManyRequests())
+            return
+        lane.request_bytes += entry.request_bytes
+        if lane.active_count == ACTIVE_JOBS_MAX:  # I1
+            lane.waiting.append(entry)
+            return
+        lane.active_count += 1
+        self._ready.append(entry)
+        self._serve_soon()
+
+    def _serve_soon(self) -> None:
+        if not self._is_serving:
+            self._is_serving = True
+            current_slicer().defer(self._serve)
+
+    def _serve(self) -> None:
+        slicer = current_slicer()
+        ready = self._ready
+        while ready:
+            if not slicer.has_time():
+                slicer.defer(self._serve)
+                return
+            entry = ready.popleft()
+            if not entry.job.is_done():
+                if not self._may_step(entry):
+                    self._blocked.append(entry)
+                    self._poll_soon()
+                    continue
+                entry.holder.hold(_step(entry.job, STEP_BYTES))
+            if entry.job.is_done():
+                self._remove(entry)
+            else:
+                ready.append(entry)
+        self._is_serving = False
+
+    def _may_step(self, entry: _Entry) -> bool:
+        return not entry.job.call.is_backlogged() and self._memory.may_grow(entry.holder)  # I2
+
+    def _remove(self, entry: _Entry) -> None:
+        entry.job.reset()  # I3
+        entry.holder.close()
+        connection_id = entry.job.call.connection_id()
+        lane = self._lanes[connection_id]
+        lane.request_bytes -= entry.request_bytes
+        if lane.waiting:
+            self._ready.append(lane.waiting.popleft())
+            return
+        lane.active_count -= 1
+        if not lane.active_count:
+            del self._lanes[connection_id]
+
+    def _poll_soon(self) -> None:
+        if self._poll is None:
+            self._poll = asyncio.get_running_loop().call_later(POLL_S, self._check_blocked)
+
+    def _check_blocked(self) -> None:
+        self._poll = None
+        if self._memory.is_full or any(self._delays_compaction(entry) for entry in self._blocked):
+            self._memory.relieve(asyncio.get_running_loop().time())
+        self._ready.extend(self._blocked)
+        self._blocked.clear()
+        self._serve_soon()
+
+    def _delays_compaction(self, entry: _Entry) -> bool:
+        """Whether this job does, or the oldest applied one that waits behind it."""
+        if entry.job.delays_compaction():
+            return True
+        for waiting in self._lanes[entry.job.call.connection_id()].waiting:
+            if waiting.job.is_applied():
+                return waiting.job.delays_compaction()
+        return False
+
+    def close(self) -> None:
+        """Ends all calls, since the server stops."""
+        if self._poll is not None:
+            self._poll.cancel()
+            self._poll = None
+        self._ready.extend(self._blocked)
+        self._blocked.clear()
+        while self._ready:
+            entry = self._ready.popleft()
+            entry.job.call.refuse(ServerStopped())
+            self._remove(entry)
+
+
+def _step(job: ResponseJob, budget: int) -> int:
+    try:
+        return job.step(budget)
+    except Exception:  # This is the outer boundary of a call, as in the transports.
+        _log.exception("call_failed", peer=job.call.peer)
+        job.call.fail(INTERNAL, "internal error")
+        return 0
+
+
+async def wait_for_memory(memory: ResponseMemory) -> None:
+    """Waits until the server can take another large response."""
+    while memory.is_full:
+        memory.relieve(asyncio.get_running_loop().time())
+        await asyncio.sleep(10 * POLL_S)

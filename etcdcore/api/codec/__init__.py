@@ -1,0 +1,1 @@
+"""Converts etcd's protobuf requests to commands, and results to responses."""

@@ -1,0 +1,1 @@
+"""The KV service. Start with `service`."""

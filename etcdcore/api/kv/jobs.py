@@ -1,0 +1,306 @@
+"""The KV responses that read pairs, as jobs of the response queue.
+
+Invariants:
+1. A response shows one revision. While a job runs it pins that revision, so a compaction removes nothing under it.
+2. If a snapshot replaces the store and lacks that revision, a read starts again, and an applied write says that its
+   response is lost.
+3. No response is larger than `response_bytes_max`. A write is measured before it is proposed and refused then; if it
+   has outgrown the limit when it is applied, its error says that it was applied.
+"""
+
+from abc import abstractmethod
+from collections.abc import Callable
+from typing import Final, final
+
+from etcdcore.api.calls.gate import Gate, Identity
+from etcdcore.api.calls.response_queue import ResponseJob, ResponseQueue
+from etcdcore.api.codec.header import Headers
+from etcdcore.api.kv.response_builder import ResponseBuilder
+from etcdcore.api.kv.write_pacer import WritePacer
+from etcdcore.api.settings import ApiSettings
+from etcdcore.apply.commands import DeleteRange, Op, Put, Range, Txn
+from etcdcore.apply.demands import has_changed
+from etcdcore.apply.results import OpResult
+from etcdcore.apply.scans import KEY_COST, CompareScan
+from etcdcore.apply.txn import Path, check
+from etcdcore.errors import AppliedResponseLost, AppliedResponseTooLarge, CoreError, ResponseTooLarge, RevisionInFuture
+from etcdcore.member.member import Member
+from etcdcore.mvcc.store import Store
+from etcdcore.rpc.calls import Call
+
+
+@final
+class KvContext:
+    """What the jobs of one member share."""
+
+    __slots__ = ("gate", "headers", "member", "pacer", "queue", "settings")
+
+    def __init__(
+        self, member: Member, gate: Gate, headers: Headers, settings: ApiSettings, queue: ResponseQueue
+    ) -> None:
+        self.member: Final = member
+        self.gate: Final = gate
+        self.headers: Final = headers
+        self.settings: Final = settings
+        self.queue: Final = queue
+        self.pacer: Final = WritePacer()
+
+
+class _KvJob(ResponseJob):
+    """Pins a revision, evaluates what the response depends on, and builds the response."""
+
+    __slots__ = ("_store", "builder", "context", "revision")
+
+    def __init__(self, context: KvContext, call: Call) -> None:
+        super().__init__(call)
+        self.context: Final = context
+        self.revision = 0
+        self.builder: ResponseBuilder | None = None
+        self._store: Store | None = None
+
+    @abstractmethod
+    def prepare(self, store: Store, budget: int) -> int:
+        """Works towards setting `builder`, or ends the call. Returns what is left of the budget."""
+
+    def begin(self) -> None:
+        """Called before the first `prepare` at a new revision. It may end the call."""
+        return
+
+    def keeps_pairs(self) -> bool:
+        return True
+
+    def finish(self, builder: ResponseBuilder) -> None:
+        self.call.reply_in_parts(builder.parts())
+
+    def step(self, budget: int) -> int:
+        store = self.context.member.store
+        if store is not self._store:
+            self._move_to(store)
+        if self.builder is None and not self.call.is_done:
+            budget = self.prepare(store, budget)
+        builder = self.builder
+        if builder is None or self.call.is_done:
+            return 0
+        store.pins[self] = builder.oldest_revision  # I1
+        builder.step(store, budget, self.keeps_pairs())
+        if max(builder.size_bytes, builder.sort_bytes) > self.context.settings.response_bytes_max:  # I3
+            self.call.refuse(AppliedResponseTooLarge() if self.is_applied() else ResponseTooLarge())
+        elif builder.is_done:
+            self.finish(builder)
+        return builder.sort_bytes + (builder.size_bytes if self.keeps_pairs() else 0)
+
+    def _move_to(self, store: Store) -> None:
+        former = self._store
+        if former is not None:
+            pinned = former.pins[self]
+            if store.compacted_revision <= pinned and self.revision <= store.current_revision:
+                store.pins[self] = former.pins.pop(self)
+                self._store = store
+                return
+            self.reset()  # I2
+            if self.is_applied():
+                self.call.refuse(AppliedResponseLost())
+                return
+        self._store = store
+        self.revision = store.current_revision
+        store.pins[self] = self.revision
+        self.begin()
+
+    def reset(self) -> None:
+        if self._store is not None:
+            del self._store.pins[self]
+        self._store = None
+        self.builder = None
+
+    def delays_compaction(self) -> bool:
+        store = self._store
+        return store is not None and store.compaction is not None and store.pins[self] < store.compacted_revision
+
+    def new_builder(self) -> ResponseBuilder:
+        builder = self.builder = ResponseBuilder(self.context.headers.encode(self.revision), self.revision)
+        return builder
+
+
+@final
+class RangeJob(_KvJob):
+    __slots__ = ("_identity", "_wanted")
+
+    def __init__(self, context: KvContext, call: Call, identity: Identity, wanted: Range) -> None:
+        super().__init__(context, call)
+        self._identity: Final = identity
+        self._wanted: Final = wanted
+
+    def prepare(self, store: Store, budget: int) -> int:
+        gate = self.context.gate
+        error = gate.check_range(gate.identify_again(self.call, self._identity), self._wanted)
+        if error is None and self._wanted.revision > 0:
+            error = store.check_revision(self._wanted.revision)
+        if error is None:
+            self.new_builder().add_range(self._wanted)
+        else:
+            self.call.refuse(error)
+        return budget
+
+    def request_bytes(self) -> int:
+        return len(self._wanted.key) + len(self._wanted.range_end)
+
+
+class _TxnJob(_KvJob):
+    """Finds the reads on the path that a transaction takes at the job's revision."""
+
+    __slots__ = ("_compared_count", "_ops", "_scan", "reads", "succeeded", "txn")
+
+    def __init__(self, context: KvContext, call: Call, txn: Txn) -> None:
+        super().__init__(context, call)
+        self.txn: Final = txn
+        self.succeeded = False
+        self.reads: Final[list[Range]] = []
+        self._ops: Final[list[Op]] = []
+        """The operations that are left, the next one last."""
+        self._compared_count = 0
+        self._scan: CompareScan | None = None
+
+    @abstractmethod
+    def describe(self, store: Store) -> None:
+        """Sets `builder` from `reads`, or ends the call."""
+
+    def begin(self) -> None:
+        self.reads.clear()
+        self._ops.clear()
+        self._ops.append(self.txn)
+        self._compared_count = 0
+        self._scan = None
+
+    def prepare(self, store: Store, budget: int) -> int:
+        ops = self._ops
+        while ops:
+            op = ops[-1]
+            if not isinstance(op, Txn):
+                wanted = _read_of(ops.pop())
+                if wanted is not None:
+                    self.reads.append(wanted)
+            elif self._compared_count == len(op.compares):
+                self._choose_branch(op, True)
+            elif budget <= 0:
+                return budget
+            else:
+                budget = self._compare(store, op, budget)
+        self.describe(store)
+        return budget
+
+    def _compare(self, store: Store, txn: Txn, budget: int) -> int:
+        scan = self._scan
+        if scan is None:
+            scan = self._scan = CompareScan(txn.compares[self._compared_count], self.revision)
+        budget = scan.step(store, budget) - KEY_COST
+        if scan.is_done:
+            self._scan = None
+            self._compared_count += 1
+            if not scan.holds:
+                self._choose_branch(txn, False)
+        return budget
+
+    def _choose_branch(self, txn: Txn, succeeded: bool) -> None:
+        if txn is self.txn:
+            self.succeeded = succeeded
+        self._compared_count = 0
+        self._ops.pop()
+        self._ops.extend(reversed(txn.success if succeeded else txn.failure))
+
+    def request_bytes(self) -> int:
+        return self.txn.encode_into([])
+
+
+@final
+class ReadTxnJob(_TxnJob):
+    """A transaction that only reads."""
+
+    __slots__ = ("_identity",)
+
+    def __init__(self, context: KvContext, call: Call, identity: Identity, txn: Txn) -> None:
+        super().__init__(context, call, txn)
+        self._identity: Final = identity
+
+    def begin(self) -> None:
+        super().begin()
+        gate = self.context.gate
+        error = gate.check_read_txn(gate.identify_again(self.call, self._identity), self.txn)
+        if error is not None:
+            self.call.refuse(error)
+
+    def describe(self, store: Store) -> None:
+        branch = self.txn.success if self.succeeded else self.txn.failure
+        error: CoreError | None = check(store, self.context.member.lessor, Path(self.succeeded, branch, []))
+        if error is None and any(wanted.revision > self.revision for wanted in self.reads):
+            error = RevisionInFuture()
+        if error is None:
+            self.new_builder().add_read_txn(self.succeeded, self.reads)
+        else:
+            self.call.refuse(error)
+
+    def finish(self, builder: ResponseBuilder) -> None:
+        self.context.member.store.counts.range_count += len(self.reads)
+        self.call.reply_in_parts(builder.parts())
+
+
+@final
+class MeasureJob(_TxnJob):
+    """Measures the reads of a write on the present state, and proposes the write if its response fits (I3)."""
+
+    __slots__ = ("_is_proposed", "_propose")
+
+    def __init__(self, context: KvContext, call: Call, op: Op, propose: Callable[[], None]) -> None:
+        super().__init__(context, call, op if isinstance(op, Txn) else Txn((), (op,), ()))
+        self._propose: Final = propose
+        self._is_proposed = False
+
+    def describe(self, store: Store) -> None:
+        # A read at a revision that is not there fails the transaction when it is applied.
+        readable = [
+            wanted
+            for wanted in self.reads
+            if wanted.revision <= 0 or store.compacted_revision <= wanted.revision <= self.revision
+        ]
+        self.new_builder().add_read_txn(True, readable)
+
+    def keeps_pairs(self) -> bool:
+        return False
+
+    def finish(self, builder: ResponseBuilder) -> None:
+        self._is_proposed = True
+        self._propose()
+
+    def is_done(self) -> bool:
+        return self._is_proposed or self.call.is_done
+
+
+@final
+class AppliedJob(_KvJob):
+    """A write that was applied without its reads. Its first step comes before anything else is applied."""
+
+    __slots__ = ("_op", "_result")
+
+    def __init__(self, context: KvContext, call: Call, op: Op, result: OpResult) -> None:
+        super().__init__(context, call)
+        self._op: Final = op
+        self._result: Final = result
+
+    def prepare(self, store: Store, budget: int) -> int:
+        revision_before = self.revision - 1 if has_changed(self._result) else self.revision
+        self.new_builder().add_applied(self._op, self._result, revision_before)
+        return budget
+
+    def is_applied(self) -> bool:
+        return True
+
+    def request_bytes(self) -> int:
+        return len(self._op.encode())
+
+
+def _read_of(op: Op) -> Range | None:
+    """What an operation other than a transaction reads for its response."""
+    if isinstance(op, Put):
+        return Range(op.key) if op.prev_kv else None
+    if isinstance(op, DeleteRange):
+        return Range(op.key, op.range_end) if op.prev_kv else None
+    return op if isinstance(op, Range) else None

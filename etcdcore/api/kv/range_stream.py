@@ -1,0 +1,139 @@
+"""KV.RangeStream of etcd 3.7: a range in pieces, all of one revision, so that nobody holds a large answer whole.
+
+The pieces merge into the answer that Range would have given: pairs are in every piece, the header, `more` and the count
+in the last one. Each piece holds twice as many pairs as the one before until it has about a request's size.
+Source: etcd server/etcdserver/v3_server.go (rangeStream).
+"""
+
+from functools import partial
+from typing import Final, final
+
+from etcdcore.api.calls.admin_calls import AdminCalls, checked
+from etcdcore.api.calls.response_queue import STEP_BYTES, wait_for_memory
+from etcdcore.api.calls.tasks import CallStream
+from etcdcore.api.codec.generated import slow_range
+from etcdcore.api.codec.kv import encode_pair
+from etcdcore.apply.checks import check_range
+from etcdcore.apply.commands import SORT_ASCEND, SORT_BY_KEY, SORT_NONE, Range
+from etcdcore.apply.scans import RangeScan
+from etcdcore.errors import UNIMPLEMENTED, CoreError
+from etcdcore.mvcc.revision import decode_record, varint
+from etcdcore.rpc.response_memory import ResponseMemory
+from etcdcore.slicing import current_slicer
+from etcdcore.types import KeyValue
+
+RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
+FIRST_PIECE_PAIRS: Final = 10
+PIECE_PAIRS_MAX: Final = 5120
+PIECE_BYTES_MAX: Final = 8 << 20
+"""A piece ends with the pair that reaches this, whatever its number of pairs."""
+_MORE: Final = b"\x18\x01"
+
+
+@final
+class RangeStreamService:
+    """`serve_call` is the handler of each call."""
+
+    def __init__(self, calls: AdminCalls, piece_bytes: int, memory: ResponseMemory) -> None:
+        self._memory: Final = memory
+        self._calls: Final = calls
+        self._piece_bytes: Final = piece_bytes
+
+    async def serve_call(self, request: bytes, stream: CallStream) -> None:
+        """Refuses as Range does, and what cannot be told piece by piece."""
+        wanted = slow_range(request)
+        calls = self._calls
+        fault = check_range(wanted) or _order_fault(wanted)
+        identity = checked(calls.gate.admit(stream.call, fault, wanted.serializable))
+        if not wanted.serializable and not calls.member.is_current():
+            await calls.admin.read_index()
+        refusal = calls.gate.check_range(identity, wanted)
+        if refusal is not None:
+            raise refusal
+        await self._send_pieces(wanted, stream)
+
+    async def _send_pieces(self, wanted: Range, stream: CallStream) -> None:
+        store = self._calls.member.store
+        store.counts.range_count += 1
+        header_revision = store.visible_revision
+        revision = wanted.revision if wanted.revision > 0 else header_revision
+        # As on etcd, a sort target without an order has no effect.
+        unsorted = Range(
+            wanted.key, wanted.range_end, wanted.limit, keys_only=wanted.keys_only, count_only=wanted.count_only
+        )
+        scan = RangeScan(unsorted, revision)
+        records: list[bytes] = []
+        pairs_max = FIRST_PIECE_PAIRS
+        while True:
+            # One pair beyond the piece shows that it is not the last.
+            while not scan.is_done and self._count_piece(records, pairs_max) == len(records):
+                await stream.wait_writable()
+                await wait_for_memory(self._memory)
+                await current_slicer().run(partial(self._read, scan, revision, records))
+            count = self._count_piece(records, pairs_max)
+            body = b"".join([_pair(record, wanted.keys_only) for record in records[:count]])
+            del records[:count]
+            if scan.is_done and not records:
+                header = self._calls.headers.encode(header_revision)
+                await stream.send(_piece(header + body + (_MORE if scan.more else b"") + _count(scan.count)))
+                return
+            await stream.send(_piece(body))
+            if len(body) < self._piece_bytes // 2:
+                pairs_max = min(pairs_max * 2, PIECE_PAIRS_MAX)
+            elif len(body) > self._piece_bytes * 2:
+                pairs_max = max(pairs_max // 2, 1)
+
+    def _read(self, scan: RangeScan, revision: int, records: list[bytes]) -> None:
+        """The stream goes at its client's pace, so it does not pin its revision; the store may be another one too."""
+        store = self._calls.member.store
+        refusal = store.check_revision(revision)
+        if refusal is not None:
+            raise refusal
+        scan.step(store, records, STEP_BYTES)
+
+    def _count_piece(self, records: list[bytes], pairs_max: int) -> int:
+        """How many of the records belong to the next piece."""
+        size = 0
+        for count, record in enumerate(records[:pairs_max]):
+            if size >= PIECE_BYTES_MAX:
+                return count
+            size += len(record)
+        return min(len(records), pairs_max)
+
+
+class OrderUnsupported(CoreError):
+    """Pieces come in the order of the keys, before the others are known."""
+
+    text = "RangeStream does not support custom sort orders"
+    grpc_code = UNIMPLEMENTED
+
+
+class FiltersUnsupported(CoreError):
+    """As etcd."""
+
+    text = "RangeStream does not support revision filters"
+    grpc_code = UNIMPLEMENTED
+
+
+def _order_fault(wanted: Range) -> CoreError | None:
+    if wanted.sort_order != SORT_NONE and not (wanted.sort_target == SORT_BY_KEY and wanted.sort_order == SORT_ASCEND):
+        return OrderUnsupported()
+    bounds = (wanted.min_mod_revision, wanted.max_mod_revision, wanted.min_create_revision, wanted.max_create_revision)
+    return FiltersUnsupported() if any(bounds) else None
+
+
+def _pair(record: bytes, keys_only: bool) -> bytes:
+    """With its tag in the response. Keys alone come without their lease, as etcd 3.7 reads them from its index."""
+    if keys_only:
+        pair = decode_record(record)
+        record = encode_pair(KeyValue(pair.key, pair.create_revision, pair.mod_revision, pair.version, b"", 0))
+    return b"\x12" + varint(len(record)) + record
+
+
+def _count(count: int) -> bytes:
+    return b"\x20" + varint(count) if count else b""
+
+
+def _piece(body: bytes) -> bytes:
+    """A RangeStreamResponse, whose one field is a RangeResponse."""
+    return b"\x0a" + varint(len(body)) + body

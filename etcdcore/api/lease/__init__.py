@@ -1,0 +1,1 @@
+"""The Lease service. Start with `service`."""

@@ -1,0 +1,79 @@
+"""The response of LeaseTimeToLive with keys, as a job of the response queue."""
+
+from typing import Final, final
+
+from etcdcore.api.calls.gate import Identity
+from etcdcore.api.calls.response_queue import FIRST_STEP_BYTES, ResponseJob
+from etcdcore.api.kv.jobs import KvContext
+from etcdcore.apply.scans import KEY_COST
+from etcdcore.errors import ResponseTooLarge
+from etcdcore.mvcc.revision import varint
+from etcdcore.pb import rpc_pb2
+from etcdcore.rpc.calls import Call
+
+SORTED_KEYS_MAX: Final = 10_000
+"""More keys than this come in no particular order, as they always do on etcd."""
+_REFERENCE_BYTES: Final = 8
+
+
+@final
+class LeaseKeysJob(ResponseJob):
+    """Lists the keys that the lease has at the job's first step."""
+
+    __slots__ = ("_context", "_granted_s", "_identity", "_keys", "_lease_id", "_left_s", "_parts", "_size_bytes")
+
+    def __init__(
+        self, context: KvContext, call: Call, identity: Identity, lease_id: int, left_s: int, granted_s: int
+    ) -> None:
+        super().__init__(call)
+        self._context: Final = context
+        self._identity: Final = identity
+        self._lease_id: Final = lease_id
+        self._left_s: Final = left_s
+        self._granted_s: Final = granted_s
+        self._keys: list[bytes] = []
+        """Those that are left, the next one last."""
+        self._parts: list[bytes] = []
+        self._size_bytes = 0
+
+    def step(self, budget: int) -> int:
+        context = self._context
+        if not self._parts and not self._begin(budget):
+            return 0
+        keys: list[bytes] = []
+        while self._keys and budget > 0:
+            keys.append(self._keys.pop())
+            budget -= KEY_COST + len(keys[-1])
+        self._parts.append(b"".join([b"\x2a" + varint(len(key)) + key for key in keys]))
+        self._size_bytes += len(self._parts[-1])
+        error = context.gate.check_keys(self._identity, keys)
+        if error is not None:
+            self.call.refuse(error)
+        elif self._size_bytes > context.settings.response_bytes_max:
+            self.call.refuse(ResponseTooLarge())
+        elif not self._keys:
+            self.call.reply_in_parts(self._parts)
+        return self._size_bytes + _REFERENCE_BYTES * len(self._keys)
+
+    def _begin(self, budget: int) -> bool:
+        """False if the keys are too many to be copied outside the slicer."""
+        times = rpc_pb2.LeaseTimeToLiveResponse(ID=self._lease_id, TTL=-1)
+        lease = self._context.member.lessor.leases.get(self._lease_id)
+        if lease is not None and self._granted_s:
+            if budget <= FIRST_STEP_BYTES < len(lease.keys) * KEY_COST:
+                return False
+            times.TTL = self._left_s
+            times.grantedTTL = self._granted_s
+            self._keys = list(lease.keys)
+            if len(self._keys) <= SORTED_KEYS_MAX:
+                self._keys.sort(reverse=True)
+        self._parts.append(self._context.headers.now() + times.SerializeToString())
+        return True
+
+    def reset(self) -> None:
+        self._keys = []
+        self._parts = []
+        self._size_bytes = 0
+
+    def request_bytes(self) -> int:
+        return 0

@@ -1,0 +1,93 @@
+"""A running member gives a newcomer its place. If the newcomer has served before, the place gets a new member id.
+
+    remove the old id -> add a member with the same URLs and role -> give it the name
+
+Invariants:
+1. A newcomer gets a place only if it answers at that place's address. So the old process is gone, and a server of
+   another cluster that asks by mistake gets nothing.
+2. An id that has served is never given out: its votes and its log are forgotten.
+3. Each step is skipped if the table of members shows it as done, so any member can finish what another has begun.
+"""
+
+import asyncio
+import time
+from contextlib import suppress
+from typing import Final, final
+
+from etcdcore.apply.admin_commands import member_attributes
+from etcdcore.bootstrap.messages import NEWCOMER_PATH, Fields, Refused, ask, decode_place
+from etcdcore.config.initial_cluster import KnownMember, Roster
+from etcdcore.errors import CoreError
+from etcdcore.logs.logger import get_logger
+from etcdcore.member.member import Member
+from etcdcore.transport.dialer import Dialer
+from etcdcore.types import MemberId
+
+_log = get_logger()
+
+
+@final
+class Admission:
+    """Answers PLACE_PATH for a member that has a roster."""
+
+    def __init__(self, member: Member, roster: Roster, dialer: Dialer) -> None:
+        self._member: Final = member
+        self._roster: Final = roster
+        self._dialer: Final = dialer
+        self._replacing: Final = asyncio.Lock()
+
+    async def give_place(self, question: Fields) -> Fields:
+        """Raises Refused."""
+        name, nonce = str(question["name"]), str(question["nonce"])
+        former = None if question["former"] is None else decode_place(question["former"])
+        member_id = None
+        # A place that is there is given without a majority: the cluster may need this newcomer to have one.
+        if former is None or former.member_id in self._member.admin_state.members.removed:
+            member_id = await self._unused_id(name, nonce)
+        if member_id is None and former is not None:
+            try:
+                async with self._replacing:
+                    await self._replace(former, name, nonce)
+            except CoreError as error:
+                raise Refused(error.text) from error
+            member_id = await self._unused_id(name, nonce)
+        if member_id is None:
+            raise Refused(f"no unused place of the cluster has an address at which this {name} answers")
+        return {"member_id": member_id}
+
+    async def _unused_id(self, name: str, nonce: str) -> int | None:
+        unused = [one for one in self._member.admin.members() if one.name in (name, "") and not one.client_urls]  # I2
+        for one in unused:
+            if await self._answers_at(self._roster.urls_of(one.name, one.peer_urls), nonce):  # I1
+                return one.member_id
+        return None
+
+    async def _replace(self, former: KnownMember, name: str, nonce: str) -> None:
+        admin = self._member.admin
+        # This proves that the others have a majority, and brings the table of members up to date.
+        await admin.read_index()
+        old = admin.state.members.members.get(former.member_id)
+        if old is None and former.member_id not in admin.state.members.removed:
+            return  # the place was one of another cluster
+        place = old or former
+        urls = self._roster.urls_of(place.name, place.peer_urls)
+        if not await self._answers_at(urls, nonce):  # I1
+            raise Refused(f"the server that asks does not answer at {','.join(urls)}, where {place.name} is expected")
+        if old is not None:
+            if self._member.is_connected(MemberId(old.member_id)):
+                raise Refused(f"{old.name} is still connected as member {old.member_id:x}")
+            await admin.remove_member(old.member_id)
+            _log.warning("member_without_data_removed", name=old.name, member_id=f"{old.member_id:x}")
+        new = next((one for one in admin.members() if one.peer_urls == place.peer_urls or one.name == name), None)
+        if new is None:
+            new = await admin.add_server(place.peer_urls, place.is_learner, int(time.time()))
+        # The others need the name to look the member up in their rosters. One of two voters can't decide it alone.
+        if not new.name and (new.is_learner or len(admin.state.members.voters()) > 2):
+            await admin.decide(member_attributes(new.member_id, name, ()))
+
+    async def _answers_at(self, urls: tuple[str, ...], nonce: str) -> bool:
+        for url in urls:
+            with suppress(Refused):
+                if (await ask(self._dialer, url, NEWCOMER_PATH, {})).get("nonce") == nonce:
+                    return True
+        return False

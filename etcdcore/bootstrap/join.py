@@ -1,0 +1,209 @@
+"""A member without data finds its place. It listens on its peer port meanwhile, and takes no part in raft.
+
+    nobody runs                        it waits for a majority of newcomers, and they found the cluster
+    the cluster has an unused place    it takes that place
+    its place has been used            it asks for a new member id in that place
+    the cluster has no place for it    it waits until somebody adds it
+
+Invariants:
+1. A newcomer never founds a cluster without a majority, nor after it has seen the cluster run.
+2. It takes no id of which any member has said that it has served.
+3. It asks for nothing unless it has locked its data directory and found no data there: a removal is for good.
+"""
+
+import asyncio
+import random
+from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import asdict, replace
+from typing import Final, final
+
+from etcdcore.apply.members import derive_cluster_id, derive_member_id
+from etcdcore.bootstrap.initial_members import Founding
+from etcdcore.bootstrap.messages import PLACE_PATH, Refused, ask
+from etcdcore.bootstrap.previous_id import FILE_NAME, forget_former_place, read_former_place, write_former_place
+from etcdcore.bootstrap.static import ask_others, has_log
+from etcdcore.config.initial_cluster import SALT_BITS, Founder, JoinedCluster, KnownMember, Roster
+from etcdcore.config.settings import ConfigError, MemberConfig, ServerConfig, check_founders, parse_initial_cluster
+from etcdcore.logs.logger import get_logger
+from etcdcore.rpc.calls import MethodTable
+from etcdcore.rpc.listener import Listener
+from etcdcore.rpc.listening import OpenPorts, StartError, limits_of, peer_tls_of, port_tls
+from etcdcore.storage.datadir import DataDir
+from etcdcore.storage.errors import DataDirUnusable
+from etcdcore.transport.dialer import Dialer
+from etcdcore.transport.hello import PREFACE, refuse_certificate
+
+_log = get_logger()
+
+PAUSE_S: Final = (0.05, 1.0)
+"""The first and the longest pause between two attempts. Each is shortened at random, so that ballots don't collide."""
+PAUSE_GROWTH: Final = 1.2
+PLACE_TIMEOUT_S: Final = 60.0
+"""A member may need several entries of the log for its answer."""
+
+
+def roster_of(config: ServerConfig, learners: frozenset[str], is_own_url_guessed: bool = False) -> Roster:
+    """Takes the initial cluster as a roster. Raises ConfigError."""
+    listed = parse_initial_cluster(config.initial_cluster)
+    members = tuple(replace(one, is_learner=one.name in learners) for one in listed)
+    return Roster(config.name, members, is_own_url_guessed)
+
+
+async def find_place(config: ServerConfig, roster: Roster) -> MemberConfig:
+    """Returns the member's settings; without data, only once it has a place.
+
+    Raises ConfigError, OSError, StorageError.
+    """
+    if has_log(config) or not roster.others:
+        return config.member()
+    check_founders(config, roster.members)
+    with closing(DataDir.open(config.data_path)) as data_dir:
+        _check_empty(data_dir)  # I3
+        return await _listen_and_wait(config, roster)
+
+
+def _check_empty(data_dir: DataDir) -> None:
+    if any(data_dir.db_path.glob("*.mdb")) or any(data_dir.snapshot_path.glob("*.snap")):
+        raise DataDirUnusable(
+            f"{data_dir.member_path} holds data, but {data_dir.wal_path} holds no log: put the log back, or remove "
+            f"{data_dir.member_path} so that this member gets its data from the others"
+        )
+
+
+async def _listen_and_wait(config: ServerConfig, roster: Roster) -> MemberConfig:
+    newcomer, ports = _Newcomer(config, roster), OpenPorts(config)
+    tls = port_tls(config, config.peer_tls, config.listen_peer_urls, "peer")
+    try:
+        async with asyncio.TaskGroup() as group:
+            listener = Listener(group, MethodTable(), newcomer.founding, limits_of(config), _NoRaft())
+            try:
+                await ports.listen(listener, config.listen_peer_urls, tls, "listen-peer-urls")
+                settings = await newcomer.wait_place()
+            finally:
+                await ports.stop(0)
+    except* StartError as errors:
+        raise ConfigError(str(errors.exceptions[0])) from None
+    except* (ConfigError, OSError) as errors:
+        raise errors.exceptions[0] from None
+    forget_former_place(config.data_path)
+    return settings
+
+
+@final
+class _NoRaft:
+    """Hangs up on members that dial this address. They try again."""
+
+    @property
+    def preface(self) -> bytes:
+        return PREFACE
+
+    def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
+        transport.abort()
+
+    def turn_away(self, data: bytes) -> bytes:
+        return refuse_certificate(data)
+
+
+@final
+class _Newcomer:
+    def __init__(self, config: ServerConfig, roster: Roster) -> None:
+        self._config: Final = config
+        self._roster: Final = roster
+        self._dialer: Final = Dialer(peer_tls_of(config))
+        self._former = read_former_place(config.data_path)
+        may_found = config.initial_cluster_state == "new" and self._former is None
+        self.founding: Final = Founding(roster, config.cluster_token, self._dialer, may_found)
+        self._served_ids: Final[set[int]] = set() if self._former is None else {self._former.member_id}
+        self._silent_urls: Final[set[str]] = set()
+        self._told: Final[set[tuple[str, str]]] = set()
+
+    async def wait_place(self) -> MemberConfig:
+        pause_s = PAUSE_S[0]
+        while True:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self.founding.look_around(), name="look for newcomers")
+                running = await ask_others(self._dialer, self._roster.others, self._silent_urls)
+            settings = await self._join(running) if running else await self._found()
+            if settings is not None:
+                return settings
+            await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))
+            pause_s = min(pause_s * PAUSE_GROWTH, PAUSE_S[1])
+
+    async def _found(self) -> MemberConfig | None:
+        try:
+            return replace(self._config.member(), founders=await self.founding.found())
+        except Refused as refused:
+            if self._is_news("members_awaited", refused):
+                cure = "start the others"
+                if self._former is not None:
+                    cure += f"; if all have lost their data, remove {self._config.data_path / FILE_NAME} and restart"
+                _log.info("members_awaited", reason=str(refused), cure=cure)
+            return None
+
+    async def _join(self, running: dict[str, JoinedCluster]) -> MemberConfig | None:
+        self.founding.may_found = False  # I1
+        for cluster in running.values():
+            self._served_ids.update(one.member_id for one in cluster.members if one.client_urls)
+        for url, cluster in running.items():
+            try:
+                member_id = await self._ask_id(url, cluster)
+            except Refused as refused:
+                self._tell_refusal(refused)
+                continue
+            # An id that was just made is in the next list of members.
+            if member_id in {one.member_id for one in cluster.members} - self._served_ids:  # I2
+                return self._settings(replace(cluster, member_id=member_id))
+        return None
+
+    async def _ask_id(self, url: str, cluster: JoinedCluster) -> int:
+        """Raises Refused."""
+        name = self._roster.own_name
+        by_url = [one for one in cluster.members if set(one.peer_urls) == set(self._roster.urls_of(name))]
+        place = next(iter([one for one in cluster.members if one.name == name] + by_url), None)
+        if place is not None and place.member_id in self._served_ids:
+            self._note_former(place)
+        elif place is not None and place in by_url and (self._former is None or not place.name):
+            return place.member_id  # members of an earlier release can't be asked
+        former = None if self._former is None else asdict(self._former)
+        question = {"name": name, "nonce": self.founding.nonce, "former": former}
+        member_id = (await ask(self._dialer, url, PLACE_PATH, question, PLACE_TIMEOUT_S)).get("member_id")
+        if not isinstance(member_id, int):
+            raise Refused(f"{url}: expected a member id, got {member_id!r}")
+        return member_id
+
+    def _note_former(self, place: KnownMember) -> None:
+        if self._former is None or self._former.member_id != place.member_id:
+            write_former_place(self._config.data_path, place)
+            self._former = place
+            _log.warning("member_data_lost", member_id=f"{place.member_id:x}", cure="it asks the others for a new id")
+
+    def _settings(self, cluster: JoinedCluster) -> MemberConfig:
+        """While the members are still the founders, this member begins as they did. Otherwise it needs a snapshot."""
+        founders = tuple(Founder(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
+        ids = {one.name: derive_member_id(one.peer_urls, self._config.cluster_token) for one in founders}
+        salt = derive_cluster_id(list(ids.values())) ^ cluster.cluster_id
+        if (
+            salt >> SALT_BITS == 0
+            and list(ids.values()) == [one.member_id for one in cluster.members]
+            and ids.get(self._roster.own_name) == cluster.member_id
+            and _voter_names(founders) == self._roster.voter_names
+        ):
+            return replace(self._config.member(), founders=tuple(replace(one, salt=salt) for one in founders))
+        return replace(self._config.member(), joined=cluster)
+
+    def _tell_refusal(self, refused: Refused) -> None:
+        event, cure = "member_unknown", "the ensemble runs without it: add it there"
+        if self._former is not None:
+            event, cure = "member_not_replaced_yet", "it asks again; the others need a majority without this member"
+        if self._is_news(event, refused):
+            _log.warning(event, name=self._roster.own_name, reason=str(refused), cure=cure)
+
+    def _is_news(self, event: str, refused: Refused) -> bool:
+        is_news = (event, str(refused)) not in self._told
+        self._told.add((event, str(refused)))
+        return is_news
+
+
+def _voter_names(founders: Sequence[Founder]) -> list[str]:
+    return sorted(one.name for one in founders if not one.is_learner)

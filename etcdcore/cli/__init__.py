@@ -1,0 +1,1 @@
+"""The `etcdcore` command and its subcommands. Start with `main`."""

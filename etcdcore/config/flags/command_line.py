@@ -1,0 +1,99 @@
+"""A command line and an environment, as Go's flag package and etcd read them. Pure."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from etcdcore.config.flags.settings import is_switch, parse_flag
+from etcdcore.config.flags.table import FLAGS, MASKER, Flag
+from etcdcore.config.flags.values import SWITCH, Value
+from etcdcore.config.settings import ConfigError
+from etcdcore.spelling import closest, did_you_mean
+
+PREFIX: Final = "ETCD_"
+CONFIG_FILE: Final = Flag("config-file", "string", "", "A YAML or JSON file; flags and environment are ignored then.")
+VERSION: Final = Flag("version", SWITCH, "false", "Print the version.")
+_VERSION_VARIABLE: Final = "ETCDVERSION"
+COMPLETION_VARIABLE: Final = "_ETCDCORE_COMPLETE"
+"""Set by the shell's completion script, which asks click what a word may become."""
+
+
+class UsageError(ConfigError):
+    """A command line that cannot be read: exit code 2."""
+
+
+@dataclass(frozen=True, slots=True)
+class CommandLine:
+    """`values` by flag name, only those that were given."""
+
+    values: Mapping[str, Value]
+    config_file: str
+    wants_help: bool
+    wants_version: bool
+
+
+def parse_command_line(arguments: Sequence[str]) -> CommandLine:
+    """`-name value`, `--name=value`, booleans without a value. Raises UsageError, and ConfigError for stray words."""
+    values: dict[str, Value] = {}
+    rest = list(arguments)
+    while rest:
+        word = rest.pop(0)
+        if word == "--":
+            break
+        if len(word) < 2 or word[0] != "-":
+            rest.insert(0, word)
+            break
+        name, equals, text = word[2 if word.startswith("--") else 1 :].partition("=")
+        if not name or name[0] in "-=":
+            raise UsageError(f"bad flag syntax: {word}")
+        if name in ("h", "help"):
+            return CommandLine(values, "", True, False)
+        flag = CONFIG_FILE if name == "config-file" else VERSION if name == "version" else FLAGS.get(name)
+        if flag is None:
+            hint = did_you_mean(closest(name, (*FLAGS, CONFIG_FILE.name, VERSION.name)), "--")
+            raise UsageError(f"flag provided but not defined: -{MASKER.name(name)}{hint}")
+        if not equals:
+            if is_switch(flag):
+                text = "true"
+            elif rest:
+                text = rest.pop(0)
+            else:
+                raise UsageError(f"flag needs an argument: -{name}")
+        try:
+            values[name] = parse_flag(flag, text, f"flag -{name}")
+        except ConfigError as error:
+            raise UsageError(str(error)) from error
+    if rest:
+        raise ConfigError(f"{rest[0]!r} is not a valid flag; see --help")
+    wants_version = bool(values.pop("version", False))
+    return CommandLine(values, str(values.pop("config-file", "")), False, wants_version)
+
+
+def merge_environment(line: CommandLine, environment: Mapping[str, str], notes: list[str]) -> dict[str, Value]:
+    """The command line's values and those of the environment. Raises ConfigError if both name one flag."""
+    values = dict(line.values)
+    by_variable = {flag.variable: flag for flag in FLAGS.values()}
+    for variable, text in environment.items():
+        if not variable.startswith(PREFIX):
+            continue
+        flag = by_variable.get(variable)
+        name = variable.removeprefix(PREFIX)
+        if variable == _VERSION_VARIABLE:
+            notes.append(f"{variable}={text} is ignored: --version is read from the command line only")
+        elif flag is None:
+            if variable != CONFIG_FILE.variable:
+                hint = did_you_mean(closest(name, (known.removeprefix(PREFIX) for known in by_variable)), PREFIX)
+                notes.append(f"unrecognized environment variable {variable}={MASKER.value(name, text)}{hint}")
+        elif flag.name in line.values:
+            raise ConfigError(
+                f"conflicting environment variable {variable}: --{flag.name} is given too; remove one of the two"
+            )
+        elif text:
+            values[flag.name] = parse_flag(flag, text, variable)
+            notes.append(f"using environment variable {variable}={MASKER.value(name, text)}")
+    return values
+
+
+def config_file_of(line: CommandLine, environment: Mapping[str, str]) -> str:
+    """The file to read instead of everything else; empty for none."""
+    return line.config_file or environment.get(CONFIG_FILE.variable, "")

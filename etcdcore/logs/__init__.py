@@ -1,0 +1,1 @@
+"""Log events and their output. Modules get their logger from `logger`."""

@@ -1,0 +1,1 @@
+"""Operators' requests to a member: alarms, membership changes and authentication."""

@@ -1,0 +1,222 @@
+"""Membership changes: each is made once, whoever leads, and answered where it was asked for.
+
+follower: change 7 --MSG_CALL--> leader: has all that was logged before, makes change 7 unless the log has decided it
+          the follower answers its client when it applies the entry of change 7, and asks again until then
+
+So neither a lost message nor a change of leader leaves a client without an answer.
+
+Invariants:
+1. Every member remembers which changes its log has decided; a leader makes none of them again.
+2. A leader makes a change only once it has applied what leaders before it have logged.
+3. Changes that are asked for here are made one after the other.
+4. A member may never apply its own removal, since the others stop talking to it. Their refusal is its answer then.
+5. A snapshot does not carry the memory of I1. A change that it contains may therefore be checked again and fail
+   against its own effect, so after a snapshot a refusal is reported as a timeout.
+"""
+
+import asyncio
+from typing import Final, final
+
+from etcdcore.apply.admin import (
+    CHANGE_ADD,
+    CHANGE_PROMOTE,
+    CHANGE_REMOVE,
+    CHANGE_UPDATE,
+    MemberChange,
+    decode_change,
+)
+from etcdcore.errors import (
+    ConfChangeRefused,
+    CoreError,
+    LeaderChanged,
+    LearnerNotReady,
+    MemberNotFound,
+    NoLeader,
+    NotEnoughStartedMembers,
+    NotLeader,
+    ProposalDropped,
+    RequestTimedOut,
+    TooManyRequests,
+    is_outcome_unknown,
+)
+from etcdcore.member.driver.driver import Driver
+from etcdcore.member.leader_calls import CHANGE, LeaderCalls, LeaderReply, MembershipDesk
+from etcdcore.member.waiter import Waiter
+from etcdcore.raft.messages import CHANGE_ADD_LEARNER, CHANGE_ADD_VOTER, ConfChange, ConfChangeV2
+from etcdcore.raft.messages import CHANGE_REMOVE as RAFT_REMOVE
+from etcdcore.raft.messages import CHANGE_UPDATE as RAFT_UPDATE
+from etcdcore.types import MemberId
+
+LEARNER_READY: Final = 0.9
+"""How much of the leader's log a learner must have before it may vote."""
+DECIDED_MAX: Final = 256
+"""Decided changes that are remembered. One is asked for again for some seconds at most."""
+PAUSE_S: Final = 0.05
+"""Until a change that found no leader is tried again."""
+_RAFT_KINDS: Final = {CHANGE_PROMOTE: CHANGE_ADD_VOTER, CHANGE_REMOVE: RAFT_REMOVE, CHANGE_UPDATE: RAFT_UPDATE}
+
+
+@final
+class MembershipChanges(MembershipDesk):
+    """`changing` is held by whoever checks and makes one (I3)."""
+
+    __slots__ = (
+        "_asked",
+        "_calls",
+        "_decided",
+        "_driver",
+        "_is_removed",
+        "_is_strict",
+        "_leaving",
+        "_snapshot_count",
+        "_timeout_s",
+        "changing",
+    )
+
+    def __init__(self, driver: Driver, calls: LeaderCalls, is_strict: bool, timeout_s: float) -> None:
+        self._driver: Final = driver
+        self._calls: Final = calls
+        self._is_strict: Final = is_strict
+        self._timeout_s: Final = timeout_s
+        self._asked: Final[dict[int, LeaderReply]] = {}
+        self._decided: Final[dict[int, CoreError | None]] = {}
+        self._snapshot_count = 0
+        self._is_removed = False
+        self._leaving: asyncio.Timeout | None = None
+        """The time limit of this member's own removal, while somebody waits for that here."""
+        self.changing: Final = asyncio.Lock()
+
+    async def make(self, change: MemberChange) -> None:
+        """Returns once it is applied here. Raises its refusal, or RequestTimedOut: then nobody knows."""
+        numbered = change.numbered(self._calls.new_number())
+        is_own_removal = change.kind == CHANGE_REMOVE and change.member.member_id == self._driver.raft.member_id
+        snapshot_count = self._snapshot_count
+        try:
+            async with asyncio.timeout(self._timeout_s) as limit:
+                self._leaving = limit if is_own_removal else None
+                while not await self._is_made(numbered):  # noqa: ASYNC110  # raft tells nobody of a leader
+                    await asyncio.sleep(PAUSE_S)
+        except TimeoutError as error:
+            if is_own_removal and self._is_removed:
+                return  # I4
+            self._driver.state.counts.proposals_failed += 1
+            raise RequestTimedOut from error
+        except CoreError as error:
+            # A repeated request may find the queue full although the first one was applied.
+            may_be_applied = snapshot_count != self._snapshot_count or isinstance(error, TooManyRequests)  # I5
+            if may_be_applied and not is_outcome_unknown(error):
+                raise RequestTimedOut from error
+            raise
+        finally:
+            self._leaving = None
+
+    def note_snapshot(self) -> None:
+        """Records that this member skips log entries by installing a snapshot (I5)."""
+        self._snapshot_count += 1
+
+    def note_removal(self) -> None:
+        """A peer says that this member was removed. Whoever has asked for that here waits no longer (I4)."""
+        self._is_removed = True
+        if self._leaving is not None and not self._leaving.expired():
+            self._leaving.reschedule(0)
+
+    async def wait_removal_answered(self) -> None:
+        """After `note_removal`: returns when it has reached whoever waited, which takes a few turns of the loop."""
+        while self._leaving is not None:  # noqa: ASYNC110  # once in a member's life
+            await asyncio.sleep(0)
+
+    async def _is_made(self, change: MemberChange) -> bool:
+        """False if the leader was lost meanwhile."""
+        try:
+            if self._driver.raft.is_leader:
+                await self._make_here(change)
+            else:
+                await self._ask_leader(change)
+        except (LeaderChanged, NoLeader, NotLeader):
+            return False
+        return True
+
+    async def _ask_leader(self, change: MemberChange) -> None:
+        reply = self._asked[change.number] = LeaderReply()
+        question = self._calls.ask(CHANGE, change.encode(), reply)
+        try:
+            await reply.future
+        finally:
+            self._calls.withdraw(question)
+            del self._asked[change.number]
+
+    async def make_change(self, encoded: bytes) -> None:
+        async with self.changing:
+            await self._make_here(decode_change(encoded))
+
+    async def _make_here(self, change: MemberChange) -> None:
+        """As the leader, who counts promotions."""
+        counts = self._driver.state.counts
+        try:
+            await self._decide(change)
+        except (LeaderChanged, NoLeader, NotLeader):
+            raise
+        except CoreError as error:
+            if change.kind == CHANGE_PROMOTE:
+                counts.promotion_failures[error.text] = counts.promotion_failures.get(error.text, 0) + 1
+            raise
+        if change.kind == CHANGE_PROMOTE:
+            counts.promotion_count += 1
+
+    async def _decide(self, change: MemberChange) -> None:
+        await self._catch_up()  # I2
+        is_decided = change.number in self._decided  # I1
+        error = self._decided[change.number] if is_decided else self._check(change)
+        if error is not None:
+            raise error
+        if is_decided:
+            return
+        kind = _RAFT_KINDS.get(change.kind)
+        if kind is None:
+            assert change.kind == CHANGE_ADD, f"a change of members, not {change.kind!r}"
+            kind = CHANGE_ADD_LEARNER if change.member.is_learner else CHANGE_ADD_VOTER
+        single = ConfChange(kind, MemberId(change.member.member_id))
+        waiter = Waiter()
+        try:
+            self._driver.propose_conf_change(ConfChangeV2((single,), context=change.encode()), waiter)
+        except ConfChangeRefused as refused:
+            # The last voter cannot go; the strict check says so before, where it is on.
+            raise NotEnoughStartedMembers from refused
+        except ProposalDropped as dropped:
+            raise self._driver.write_state.refusal or NotLeader from dropped
+        await waiter.result()
+
+    async def _catch_up(self) -> None:
+        waiter = Waiter()
+        self._driver.read_index(waiter)
+        await waiter.result()
+
+    def _check(self, change: MemberChange) -> CoreError | None:
+        error = self._check_promotion(change.member.member_id) if change.kind == CHANGE_PROMOTE else None
+        return error or self._driver.state.applier.admin.check_change(change)
+
+    def _check_promotion(self, member_id: int) -> CoreError | None:
+        """What only the leader knows."""
+        progress = self._driver.raft.status().progress
+        learner = progress.get(MemberId(member_id))
+        if learner is None:
+            return MemberNotFound()
+        if learner.match < progress[self._driver.raft.member_id].match * LEARNER_READY:
+            return LearnerNotReady()
+        if self._is_strict and not self._driver.state.applier.admin.members.can_promote():
+            return NotEnoughStartedMembers()
+        return None
+
+    def decided(self, encoded: bytes, error: CoreError | None) -> None:
+        """The log has decided a change, on all members alike."""
+        number = decode_change(encoded).number
+        if len(self._decided) >= DECIDED_MAX:
+            del self._decided[next(iter(self._decided))]
+        self._decided[number] = error
+        reply = self._asked.get(number)
+        if reply is None:
+            return
+        if error is None:
+            reply.answered(b"")
+        else:
+            reply.refused(error)

@@ -1,0 +1,1 @@
+"""Drives Raft for one member: submits commands, writes the log and applies entries. Pure."""

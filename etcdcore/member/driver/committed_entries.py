@@ -1,0 +1,170 @@
+"""Committed entries, applied in slices of time; whoever proposed what is in them is answered.
+
+Invariant: applying never waits for a disk, since the log is what is durable.
+"""
+
+from collections import deque
+from collections.abc import Sequence
+from typing import Final, final
+
+from etcdcore.apply.decoding import BatchDecoder
+from etcdcore.config.settings import MemberConfig
+from etcdcore.member.batches import Batch
+from etcdcore.member.driver.grace import Grace
+from etcdcore.member.driver.leadership import Leadership
+from etcdcore.member.driver.membership import Membership
+from etcdcore.member.driver.reads import ReadBarriers
+from etcdcore.member.driver.submissions import Submissions
+from etcdcore.member.driver.write_state import WriteState
+from etcdcore.member.lifecycle import Life
+from etcdcore.member.ports import Clock, Host
+from etcdcore.member.proposals import RevisionListener
+from etcdcore.member.state.applied_state import AppliedState
+from etcdcore.raft.messages import ENTRY_CONF_CHANGE, Entry
+from etcdcore.raft.raw_node import RawNode
+
+APPLY_SLICE_S: Final = 0.02
+"""After so long the apply loop lets others have the loop; an entry is never cut in two."""
+
+
+@final
+class CommittedEntries:
+    """One owner, the driver."""
+
+    __slots__ = (
+        "_clock",
+        "_commit_operations",
+        "_decoder",
+        "_entries",
+        "_grace",
+        "_host",
+        "_is_turn_due",
+        "_leadership",
+        "_life",
+        "_listeners",
+        "_membership",
+        "_raft",
+        "_reads",
+        "_state",
+        "_submissions",
+        "_write_state",
+    )
+
+    def __init__(
+        self,
+        config: MemberConfig,
+        raft: RawNode,
+        state: AppliedState,
+        membership: Membership,
+        submissions: Submissions,
+        reads: ReadBarriers,
+        leadership: Leadership,
+        write_state: WriteState,
+        listeners: list[RevisionListener],
+        life: Life,
+        clock: Clock,
+        host: Host,
+        grace: Grace,
+    ) -> None:
+        self._commit_operations: Final = config.commit_operations
+        self._raft: Final = raft
+        self._state: Final = state
+        self._membership: Final = membership
+        self._submissions: Final = submissions
+        self._reads: Final = reads
+        self._leadership: Final = leadership
+        self._write_state: Final = write_state
+        self._listeners: Final = listeners
+        self._life: Final = life
+        self._clock: Final = clock
+        self._host: Final = host
+        self._grace: Final = grace
+        self._entries: Final[deque[Entry]] = deque()
+        self._decoder: Final = BatchDecoder()
+        self._is_turn_due = False
+
+    def apply_soon(self) -> None:
+        """Asks for a turn, once until it has come."""
+        if not self._is_turn_due:
+            self._is_turn_due = True
+            self._host.want_apply()
+
+    def begin_turn(self) -> None:
+        """The turn has come; the next one may be asked for."""
+        self._is_turn_due = False
+
+    def add(self, entries: Sequence[Entry]) -> None:
+        """These follow those that wait."""
+        self._entries.extend(entries)
+
+    def clear(self) -> None:
+        """They will not be applied here."""
+        self._entries.clear()
+
+    def apply(self) -> bool:
+        """Applies what waits, for one slice of time. True if that was all: raft may have more by now."""
+        entries = self._entries
+        state = self._state
+        if not entries or state.is_paused:
+            return False
+        clock = self._clock
+        began_s = started_s = clock.now_s()
+        deadline_s = started_s + APPLY_SLICE_S
+        raft = self._raft
+        reads = self._reads
+        counts = state.counts
+        while entries:
+            entry = entries.popleft()
+            self._apply_entry(entry)
+            now_s = clock.now_s()
+            if counts.observe_apply(now_s - started_s):
+                self._host.apply_was_slow(entry.index, now_s - started_s)
+            started_s = now_s
+            if not self._life.does_work:
+                return False
+            raft.applied(entry.index)
+            if reads.is_waiting:
+                reads.answer(state.applied_index, state.store.current_revision)
+            if entries and now_s >= deadline_s:
+                self.apply_soon()
+                break
+        for listener in list(self._listeners):  # some leave when what they send cannot be sent
+            listener.batch_applied()
+        ended_s = clock.now_s()
+        if ended_s - began_s >= self._grace.long_step_s:
+            self._grace.begin(began_s, ended_s)
+        self._host.progressed()
+        return not entries
+
+    def _apply_entry(self, entry: Entry) -> None:
+        state = self._state
+        submissions = self._submissions
+        payload = entry.payload
+        if entry.term != submissions.applied_term:
+            submissions.term_applied(entry.term)
+            self._leadership.update()
+        if isinstance(payload, Batch):
+            # Proposed here. The log may keep the entry for long, but nobody needs the decoded form again.
+            entry.payload = None
+            state.apply_batch(payload, self._listeners)
+            submissions.batch_applied(payload)
+        elif entry.kind == ENTRY_CONF_CHANGE:
+            self._membership.apply(entry)
+        elif entry.data:
+            own = submissions.find(entry.data)
+            if own is None:
+                state.apply_batch(Batch(self._decoder.decode(entry.data), [], b""), self._listeners)
+            else:
+                state.apply_batch(own, self._listeners)
+                submissions.batch_applied(own)
+        state.applied_index = entry.index
+        alarms = state.applier.admin.alarms
+        if alarms.is_active or self._write_state.is_alarmed:
+            self._write_state.set_alarm(alarms.refusal(True))
+        if state.uncommitted_count >= self._commit_operations and not state.is_full:
+            self.commit()
+
+    def commit(self) -> None:
+        """Ends the engine's open batch."""
+        self._write_state.set_engine_full(not self._state.commit())
+        self._host.committed()

@@ -1,0 +1,374 @@
+"""The driver of one member: proposals in, Ready carried out in order, committed entries applied. No loop, no thread.
+
+submit -> one flush a turn -> raft entry -> log port -> durable -> committed -> applied -> the proposal is answered
+
+It acts through the ports of `ports` and is called by one owner, the member's loop or a simulator. All methods may raise
+what a listener, the engine or an assertion raises; the owner then calls `fail`, once, and nothing else after it.
+
+Invariants:
+1. The steps of a Ready are done in the order that `raft.raw_node` documents.
+2. Each proposal is answered exactly once: applied, or dropped.
+3. A command is dropped as undecided only when the member stops or installs a snapshot, and then with an error for which
+   `is_outcome_unknown` holds. Any other error means that no member will ever apply the command.
+"""
+
+from typing import Final, final
+
+from etcdcore.apply.commands import Command
+from etcdcore.config.settings import MemberConfig
+from etcdcore.errors import CoreError, LeaderChanged, ProposalDropped, RequestTimedOut, ServerStopped
+from etcdcore.member.driver.committed_entries import CommittedEntries
+from etcdcore.member.driver.grace import Grace
+from etcdcore.member.driver.leadership import Leadership
+from etcdcore.member.driver.log_writes import LogWrites
+from etcdcore.member.driver.membership import Membership
+from etcdcore.member.driver.reads import ReadBarriers
+from etcdcore.member.driver.stall import NO_ROOM, StallWatch
+from etcdcore.member.driver.submissions import Submissions
+from etcdcore.member.driver.write_state import WriteState
+from etcdcore.member.lifecycle import Life
+from etcdcore.member.ports import Clock, Host, LogPort, PeersPort
+from etcdcore.member.proposals import Proposal, RevisionListener
+from etcdcore.member.state.applied_state import AppliedState
+from etcdcore.raft.messages import (
+    MSG_FORWARD,
+    MSG_FORWARD_RESPONSE,
+    NO_INDEX,
+    NO_MEMBER,
+    ConfChangeV2,
+    Message,
+    Snapshot,
+)
+from etcdcore.raft.raw_node import RawNode, Ready
+from etcdcore.raft.storage import MemoryStorage
+from etcdcore.types import MemberId, Term
+
+GROUP_COMMANDS_MANY: Final = 128
+"""So many commands go to the log as soon as it is free, and the disk works while what it has just synced is applied.
+Fewer wait for that: those who are answered send more, and the log's thread, which gets the interpreter only between the
+steps of the loop, costs more than it saves if it is woken for a few."""
+
+
+@final
+class Driver:
+    """`raft` reads from `log`, the log in memory; `state` is what entries are applied to.
+
+    Whatever happens to a member comes in here, each kind by a method of its own. What follows from it is the matter of
+    the owners below: commands on their way (`submissions`), barriers, writes of the log, committed entries.
+    """
+
+    def __init__(
+        self,
+        config: MemberConfig,
+        raft: RawNode,
+        log: MemoryStorage,
+        state: AppliedState,
+        life: Life,
+        disk: LogPort,
+        peers: PeersPort,
+        clock: Clock,
+        host: Host,
+        nonce: int,
+    ) -> None:
+        """`nonce`: of 8 bytes, another one at each start."""
+        self.raft: Final = raft
+        self._log: Final = log
+        self.state: Final = state
+        self._life: Final = life
+        self._peers: Final = peers
+        self._clock: Final = clock
+        self._host: Final = host
+        self.listeners: Final[list[RevisionListener]] = []
+        self.write_state: Final = WriteState(self.listeners, host)
+        self.log_writes: Final = LogWrites(raft, disk, peers)
+        self.membership: Final = Membership(log.initial_state()[1], raft, state, peers, host)
+        applied_term = log.term(state.applied_index) if state.applied_index <= log.last_index() else Term(0)
+        self.submissions: Final = Submissions(
+            config, raft, peers, clock, host, self.write_state, state.counts, nonce, applied_term
+        )
+        self._reads: Final = ReadBarriers(state.counts, int(config.request_timeout_s * 1000) // config.tick_ms, nonce)
+        self._leadership: Final = Leadership(
+            config,
+            raft,
+            state,
+            self.membership,
+            self.submissions,
+            self._reads,
+            self.write_state,
+            self.listeners,
+            clock,
+            host,
+        )
+        self.grace: Final = Grace(config, raft, state, self.membership, peers)
+        self._committed: Final = CommittedEntries(
+            config,
+            raft,
+            state,
+            self.membership,
+            self.submissions,
+            self._reads,
+            self._leadership,
+            self.write_state,
+            self.listeners,
+            life,
+            clock,
+            host,
+            self.grace,
+        )
+        self._stall: Final = StallWatch(config.election_ticks)
+        self._held: Ready | None = None
+        """A Ready with a snapshot: it is carried out, and the next one asked for, when the snapshot is installed."""
+        self._held_token = 0
+        """The token of the snapshot's marker in the log, until that is durable."""
+
+    # --- requests ---
+
+    def submit(self, command: Command, proposal: Proposal | None, leader_only: bool = False) -> None:
+        """Commands are decided in the order in which they come here, whoever leads; without a leader they wait for one.
+
+        What is `leader_only` is dropped unless this member is the writer, and stays it until the command is decided.
+        """
+        self.submissions.submit(command, proposal, leader_only)
+
+    def read_index(self, proposal: Proposal) -> None:
+        """A linearizable barrier: the proposal is applied with the revision, once all that is committed now is."""
+        if not self._life.takes_requests:
+            proposal.dropped(ServerStopped(), True)
+            return
+        self.submissions.flush_soon()
+        self._reads.asked.append(proposal)
+
+    def is_current(self) -> bool:
+        """Whether a linearizable read may be served at once: the read index is known here, and applied.
+
+        So it is on the only voter, but for the moments when what it has committed is not applied yet. Otherwise
+        `read_index` finds out when it is.
+        """
+        index = self.raft.lone_read_index()
+        return NO_INDEX < index <= self.state.applied_index and self._life.takes_requests
+
+    def propose_conf_change(self, change: ConfChangeV2, proposal: Proposal) -> None:
+        """A membership change, answered when it is applied; its context is a `MemberChange`.
+
+        Raises ProposalDropped, ConfChangeRefused: then the proposal hears nothing.
+        """
+        if self.write_state.refusal is not None:
+            raise ProposalDropped(self.write_state.refusal.text)
+        self.membership.propose(change, proposal)
+        self._committed.apply_soon()
+
+    def transfer_leadership(self, target: MemberId) -> None:
+        """Begins to; it is given up after an election timeout."""
+        self.raft.transfer_leadership(target)
+        self._committed.apply_soon()
+
+    # --- what happens ---
+
+    def start(self) -> None:
+        """The only voter need not wait for a leader that might still be there."""
+        # What was asked for before the host could give a turn is asked for again.
+        self._committed.begin_turn()
+        self.submissions.begin_flush()
+        self.submissions.flush_soon()
+        if self._log.initial_state()[1].voters == (self.raft.member_id,):
+            self.raft.campaign()
+        self.process_ready()
+
+    def tick(self) -> None:
+        """One tick of raft's clock."""
+        self.grace.tick()
+        self.raft.tick()
+        if self.raft.take_snapshot_request():
+            # The message that raft sends for it names a position; whoever sends it copies the state of then.
+            self._log.create_snapshot(self.state.applied_index, self.membership.conf_state)
+        self.submissions.tick()
+        self._reads.tick(self.raft)
+        if self._stall.has_stalled(self._held_up_by()):
+            self.hand_over()
+        self.state.tokens.advance(self.now_ms())
+
+    def _held_up_by(self) -> int:
+        """What a leader's disk makes all others wait for: the oldest write under way, or room. 0: nothing."""
+        if not self.raft.is_leader:
+            return 0
+        return self.log_writes.oldest or (NO_ROOM if self.write_state.is_full else 0)
+
+    def hand_over(self) -> MemberId:
+        """Begins to make the most up-to-date connected voter the leader, and returns its id.
+
+        Returns NO_MEMBER if this member does not lead, or is connected to no other voter.
+        """
+        voters = self.membership.conf_state.voters
+        successor = self.raft.successor([voter for voter in voters if not self._peers.is_connected(voter)])
+        if successor != NO_MEMBER:
+            self.transfer_leadership(successor)
+        return successor
+
+    def step(self, message: Message) -> None:
+        """A peer's message, in any order, late, or more than once."""
+        snapshot = message.snapshot
+        is_ahead = snapshot is not None and snapshot.meta.index > self.raft.commit_index
+        if snapshot is not None and is_ahead and not self._host.has_snapshot(snapshot):
+            return  # a repeated one: its state was given up
+        kind = message.kind
+        if kind == MSG_FORWARD:
+            self.submissions.forwarded(message)
+        elif kind == MSG_FORWARD_RESPONSE:
+            self.submissions.answered(message)
+        else:
+            self.raft.step(message)
+        self._committed.apply_soon()
+
+    def peer_unreachable(self, member_id: MemberId) -> None:
+        """A message to the member was not delivered."""
+        self.raft.report_unreachable(member_id)
+
+    def snapshot_sent(self, member_id: MemberId, is_delivered: bool) -> None:
+        """What became of a snapshot message."""
+        self.raft.report_snapshot(member_id, is_delivered)
+
+    def flush_turn(self) -> None:
+        """The turn that `Host.want_flush` asked for."""
+        submissions = self.submissions
+        submissions.begin_flush()
+        has_news = False
+        if self._reads.gathers():
+            submissions.flush_soon()
+            if submissions.is_idle:
+                return
+        elif self._reads.asked:
+            self._reads.propose(self.raft)
+            has_news = True
+        # While a group is being synced the log's thread would not take another one; what comes meanwhile becomes
+        # one entry and one write when that one is done (see durable), instead of one for each turn of the loop.
+        is_log_busy = self.log_writes.is_syncing and self.raft.is_leader
+        if not (is_log_busy or submissions.gathers()):
+            submissions.flush()
+            has_news = True
+        if has_news:
+            self.process_ready()
+
+    def apply_turn(self) -> None:
+        """The turn that `Host.want_apply` asked for."""
+        self._committed.begin_turn()
+        self.process_ready()
+
+    def durable(self, token: int) -> None:
+        """Everything up to this token is on the disk."""
+        log_writes = self.log_writes
+        log_writes.durable(token)
+        if self._held is not None and self._held.snapshot is not None and 0 < self._held_token <= token:
+            self._held_token = 0
+            self._host.install_snapshot(self._held.snapshot)
+        submissions = self.submissions
+        if not log_writes.is_syncing and submissions.count >= GROUP_COMMANDS_MANY:
+            self._flush()
+        self.process_ready()
+        if not log_writes.is_syncing and submissions.count:
+            submissions.flush_soon()
+
+    def set_log_full(self, is_full: bool) -> None:
+        """The log found no room, or has room again."""
+        self.write_state.set_log_full(is_full)
+        if is_full:
+            self._host.progressed()
+
+    def commit(self) -> None:
+        """Ends the engine's open batch."""
+        self._committed.commit()
+
+    def work_resumed(self) -> None:
+        """Applying was paused, and goes on."""
+        self._committed.apply_soon()
+
+    def fail(self, error: BaseException) -> None:
+        """What is in flight is dropped, and the listeners are told. The life has moved before."""
+        self.write_state.stop(ServerStopped())
+        self.drop_all(ServerStopped())
+        for listener in list(self.listeners):  # some leave when they hear of it
+            listener.member_failed(error)
+        self._host.progressed()
+
+    def drop_all(self, error: CoreError) -> None:
+        """Whatever waits: commands (see `Submissions.drop_all`), membership changes (fate unknown), reads."""
+        self._committed.clear()
+        self.membership.drop_waiting(error)
+        self.submissions.drop_all(error)
+        self._reads.drop_all(error)
+
+    def drop_reads(self, error: CoreError) -> None:
+        """Fails the read barriers that are waiting now."""
+        self._reads.drop_all(error)
+
+    def now_ms(self) -> int:
+        return self._clock.now_ms()
+
+    def _flush(self) -> None:
+        self._reads.propose(self.raft)
+        self.submissions.flush()
+
+    # --- Ready ---
+
+    def process_ready(self) -> None:
+        """Carries out what raft has ready, and applies what is committed, for one slice of time."""
+        raft = self.raft
+        while True:
+            while self._held is None and raft.has_ready():
+                ready = raft.ready()
+                if ready.snapshot is None:
+                    self._perform(ready)
+                else:
+                    self._hold(ready, ready.snapshot)
+            if not self._committed.apply():
+                return
+
+    def _hold(self, ready: Ready, snapshot: Snapshot) -> None:
+        """The log says first that the snapshot takes its place: a crash from then on ends with the snapshot's state."""
+        self._held = ready
+        # Raft has the snapshot's configuration already, so that changes before it cannot be applied any more.
+        self._committed.clear()
+        self._held_token = self.log_writes.append_snapshot(snapshot.meta, True)
+
+    def snapshot_installed(self) -> None:
+        """The state is the snapshot's now."""
+        ready = self._held
+        assert ready is not None and ready.snapshot is not None
+        self._held = None
+        meta = ready.snapshot.meta
+        # A change that was skipped may have been applied or not: nobody here knows.
+        self.membership.drop_waiting(LeaderChanged())
+        self._log.apply_snapshot(ready.snapshot)
+        self.raft.persisted(meta.index, meta.term)
+        self.raft.applied(meta.index)
+        self.submissions.state_replaced(meta.term, RequestTimedOut())  # I3
+        self.write_state.set_engine_full(False)
+        self.write_state.set_alarm(self.state.applier.admin.alarms.refusal(True))
+        for listener in list(self.listeners):
+            listener.state_replaced(self.state.store.current_revision)
+        self.membership.replaced(meta.conf_state)
+        self._perform(ready)
+        self._leadership.update()
+        self._host.progressed()
+        self.process_ready()
+
+    def _perform(self, ready: Ready) -> None:
+        if ready.soft_state is not None:
+            self._leadership.role_changed(ready.soft_state)
+        entries = ready.entries
+        hard_state = ready.hard_state
+        if hard_state is not None:
+            self._log.set_hard_state(hard_state)
+            self._leadership.term_changed(hard_state.term)
+        if ready.messages_before_persist:
+            self._peers.send(ready.messages_before_persist)
+        if entries or hard_state is not None:
+            if entries:
+                self._log.append(entries)
+            self.log_writes.append(entries, hard_state, ready.must_sync, ready.messages_after_persist)
+        elif ready.messages_after_persist:
+            self.log_writes.send_behind(ready.messages_after_persist)
+        if ready.read_states:
+            self._reads.take_states(ready.read_states)
+        self._committed.add(ready.committed_entries)
+        if self._reads.is_waiting:
+            self._reads.answer(self.state.applied_index, self.state.store.current_revision)

@@ -1,0 +1,121 @@
+"""The grace period after a long apply step, in which silence is no sign of failure. Pure.
+
+A log entry is applied in one step, and some entries take seconds: the deletion of 500,000 keys, for example. Every
+member pauses for such an entry, each at its own time, and reads neither heartbeats nor renewals meanwhile.
+
+    the step              the wait                                   the margin
+    this member applies   until every connected member has applied   for renewals and reconnects to arrive
+
+During the grace period, raft counts connected members as heard, the transport keeps silent connections, and leases and
+sessions expire by the time at which the step began.
+
+Invariants:
+1. A grace period only delays elections and expiries. No read or write relies on it.
+2. Each step has its own grace period of a bounded number of ticks, so a series of steps cannot stop expiry.
+"""
+
+from collections import deque
+from typing import Final, final
+
+from etcdcore.config.settings import MemberConfig
+from etcdcore.member.driver.membership import Membership
+from etcdcore.member.ports import PeersPort
+from etcdcore.member.state.applied_state import AppliedState
+from etcdcore.raft.raw_node import RawNode
+from etcdcore.types import LogIndex, MemberId
+
+LONG_STEP_ELECTIONS: Final = 0.25
+"""A step is long from this share of an election timeout on, because another member may need several times as long."""
+WAIT_STEPS: Final = 4
+"""The wait lasts at most this many times as long as the step..."""
+WAIT_ELECTIONS_MAX: Final = 60
+"""...and at most this many election timeouts."""
+MARGIN_STEPS: Final = 2
+MARGIN_ELECTIONS_MAX: Final = 4
+
+
+@final
+class _LongStep:
+    """`index` is the last entry that the step applied. The counts are the ticks that remain."""
+
+    __slots__ = ("began_ms", "index", "margin_ticks", "wait_ticks")
+
+    def __init__(self, began_ms: int, index: LogIndex, wait_ticks: int, margin_ticks: int) -> None:
+        self.began_ms: Final = began_ms
+        self.index: Final = index
+        self.wait_ticks = wait_ticks
+        self.margin_ticks = margin_ticks
+
+
+@final
+class Grace:
+    """The driver owns it. `awaited` lists the members that the caller must probe, since their answers end the wait."""
+
+    __slots__ = ("_applied", "_config", "_membership", "_peers", "_raft", "_state", "_steps", "awaited", "long_step_s")
+
+    def __init__(
+        self, config: MemberConfig, raft: RawNode, state: AppliedState, membership: Membership, peers: PeersPort
+    ) -> None:
+        self._config: Final = config
+        self._raft: Final = raft
+        self._state: Final = state
+        self._membership: Final = membership
+        self._peers: Final = peers
+        self._steps: Final[deque[_LongStep]] = deque()
+        self._applied: Final[dict[MemberId, int]] = {}
+        self.awaited: list[MemberId] = []
+        self.long_step_s: Final = LONG_STEP_ELECTIONS * config.tick_ms * config.election_ticks / 1000
+
+    @property
+    def is_active(self) -> bool:
+        return len(self._steps) > 0
+
+    def expiry_delay_ms(self, now_ms: int) -> int:
+        """How far the clock by which leases and sessions expire is behind."""
+        return now_ms - self._steps[0].began_ms if self._steps else 0
+
+    def begin(self, began_s: float, ended_s: float) -> None:
+        """Records a step that took `long_step_s` or more. The caller does so before it reads any renewal."""
+        config = self._config
+        step_ticks = int((ended_s - began_s) * 1000) // config.tick_ms + 1
+        wait_ticks = min(WAIT_STEPS * step_ticks, WAIT_ELECTIONS_MAX * config.election_ticks)
+        margin_ticks = min(MARGIN_STEPS * step_ticks, MARGIN_ELECTIONS_MAX * config.election_ticks)
+        self._steps.append(_LongStep(int(began_s * 1000), self._state.applied_index, wait_ticks, margin_ticks))
+        self._state.lessor.advance(int(ended_s * 1000))
+        self._state.lessor.hold_expiry(self._steps[0].began_ms)
+
+    def note_applied(self, member_id: MemberId, index: int) -> None:
+        """A member has reported its applied index."""
+        if self._steps:
+            self._applied[member_id] = index
+
+    def tick(self) -> None:
+        """Called before raft's tick."""
+        steps = self._steps
+        if not steps:
+            return
+        connected = self._connected_members()
+        for member_id in connected:
+            self._raft.excuse_silence(member_id)
+        awaited: set[MemberId] = set()
+        for step in steps:
+            late = [member_id for member_id in connected if self._applied.get(member_id, 0) < step.index]
+            if late and step.wait_ticks:
+                step.wait_ticks -= 1
+                awaited.update(late)
+            else:
+                step.wait_ticks = 0
+                step.margin_ticks -= 1
+        self.awaited = sorted(awaited)
+        while steps and steps[0].margin_ticks <= 0:
+            steps.popleft()
+        if steps:
+            self._state.lessor.hold_expiry(steps[0].began_ms)
+        else:
+            self._state.lessor.release_expiry()
+            self._applied.clear()
+
+    def _connected_members(self) -> list[MemberId]:
+        conf_state = self._membership.conf_state
+        others = set(conf_state.voters + conf_state.voters_outgoing + conf_state.learners) - {self._raft.member_id}
+        return [member_id for member_id in others if self._peers.is_connected(member_id)]

@@ -1,0 +1,98 @@
+"""What follows for this member when another one leads, or it does itself: leases, barriers, commands, listeners."""
+
+from typing import Final, final
+
+from etcdcore.config.settings import MemberConfig
+from etcdcore.errors import LeaderChanged, NoLeader
+from etcdcore.member.driver.membership import Membership
+from etcdcore.member.driver.reads import ReadBarriers
+from etcdcore.member.driver.submissions import Submissions
+from etcdcore.member.driver.write_state import WriteState
+from etcdcore.member.ports import Clock, Host
+from etcdcore.member.proposals import RevisionListener
+from etcdcore.member.state.applied_state import AppliedState
+from etcdcore.raft.messages import NO_MEMBER
+from etcdcore.raft.raw_node import RawNode, SoftState
+from etcdcore.raft.replicator import ROLE_LEADER
+from etcdcore.types import Term
+
+
+@final
+class Leadership:
+    """One owner, the driver."""
+
+    __slots__ = (
+        "_clock",
+        "_host",
+        "_leader_seen",
+        "_lease_extension_ms",
+        "_listeners",
+        "_membership",
+        "_raft",
+        "_reads",
+        "_state",
+        "_submissions",
+        "_told",
+        "_write_state",
+    )
+
+    def __init__(
+        self,
+        config: MemberConfig,
+        raft: RawNode,
+        state: AppliedState,
+        membership: Membership,
+        submissions: Submissions,
+        reads: ReadBarriers,
+        write_state: WriteState,
+        listeners: list[RevisionListener],
+        clock: Clock,
+        host: Host,
+    ) -> None:
+        self._raft: Final = raft
+        self._state: Final = state
+        self._membership: Final = membership
+        self._submissions: Final = submissions
+        self._reads: Final = reads
+        self._write_state: Final = write_state
+        self._listeners: Final = listeners
+        self._clock: Final = clock
+        self._host: Final = host
+        self._lease_extension_ms: Final = config.tick_ms * config.election_ticks
+        """Clients may have renewed their leases for so long while nobody led."""
+        self._leader_seen = NO_MEMBER
+        self._told = (NO_MEMBER, Term(0), False)
+
+    def role_changed(self, soft_state: SoftState) -> None:
+        """Raft has another leader or role."""
+        if soft_state.leader_id not in (NO_MEMBER, self._leader_seen):
+            self._leader_seen = soft_state.leader_id
+            self._state.counts.leader_changes += 1
+        lessor = self._state.lessor
+        if soft_state.role == ROLE_LEADER:
+            lessor.promote(self._clock.now_ms(), self._lease_extension_ms)
+        elif lessor.is_primary:
+            lessor.demote()
+            self._membership.drop_waiting(LeaderChanged())
+        self._reads.ask_again()
+        self._reads.propose(self._raft)
+        self.update()
+
+    def term_changed(self, term: Term) -> None:
+        """The hard state has been set, with this term or the one of before."""
+        if term != self._told[1]:
+            self.update()
+
+    def update(self) -> None:
+        """A leader is known, or another one, or the first entry of its term was applied: then commands are taken.
+
+        What is the same as last time is not told again.
+        """
+        is_open = self._submissions.is_open
+        self._write_state.set_role(None if is_open else NoLeader(), is_open and self._raft.is_leader)
+        leadership = (self._raft.leader_id, self._raft.term, self._write_state.is_writer)
+        if leadership != self._told:
+            self._told = leadership
+            for listener in list(self._listeners):
+                listener.leadership_changed(*leadership)
+            self._host.progressed()

@@ -1,0 +1,76 @@
+"""Tells a member that is cut off from one that waits for an election: only the second still hears a majority. Pure.
+
+Followers say nothing to each other while they have a leader. So a member that misses its heartbeats probes all voters,
+and they answer without their disks. Silence is counted in ticks, and a pause of this process is one tick.
+"""
+
+from typing import Final, final
+
+from etcdcore.member.driver.membership import Membership
+from etcdcore.member.ports import PeersPort
+from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Message
+from etcdcore.types import MemberId
+
+PROBE_TICKS: Final = 3
+"""Probes begin after so much silence. A heartbeat comes with every tick, so a healthy cluster sends none."""
+
+
+@final
+class MajorityContact:
+    """Knows when each member was heard last. A leader stands for a majority, since it steps down without one."""
+
+    __slots__ = ("_heard", "_member_id", "_membership", "_peers", "_reached_tick", "_tick")
+
+    def __init__(self, member_id: MemberId, membership: Membership, peers: PeersPort) -> None:
+        self._member_id: Final = member_id
+        self._membership: Final = membership
+        self._peers: Final = peers
+        self._tick = 0
+        self._reached_tick = 0
+        self._heard: Final[dict[MemberId, int]] = {}
+
+    def hear(self, message: Message) -> None:
+        self._heard[message.sender] = self._tick
+        if message.kind in (MSG_APPEND, MSG_HEARTBEAT):
+            self._reached_tick = self._tick
+
+    def tick(self) -> list[MemberId]:
+        """Returns the voters that are to be probed now."""
+        self._tick += 1
+        self._heard[self._member_id] = self._tick
+        # A change of the members must not make the past silent.
+        self._reached_tick = self._tick - self.silent_ticks()
+        if self._tick - self._reached_tick < PROBE_TICKS:
+            return []
+        conf_state = self._membership.conf_state
+        return sorted(set(conf_state.voters + conf_state.voters_outgoing) - {self._member_id})
+
+    def silent_ticks(self) -> int:
+        """Counts the ticks since a leader or a majority was heard."""
+        conf_state = self._membership.conf_state
+        heard_tick = min(self._majority_tick(conf_state.voters), self._majority_tick(conf_state.voters_outgoing))
+        return self._tick - max(self._reached_tick, heard_tick)
+
+    def relies_on_survivors(self) -> bool:
+        """Whether a voter's connection has ended, and those that stand still make a majority.
+
+        So it is when a process has died. A cut link ends no connection at first, or ends them all.
+        """
+        voters = self._membership.conf_state.voters
+        return len(voters) // 2 < self._connected_count(voters) < len(voters)
+
+    def is_majority_connected(self) -> bool:
+        """Whether the connected voters, with this member, make a quorum. A process that ends closes its connections."""
+        conf_state = self._membership.conf_state
+        for voters in (conf_state.voters, conf_state.voters_outgoing):
+            if voters and self._connected_count(voters) <= len(voters) // 2:
+                return False
+        return True
+
+    def _connected_count(self, voters: tuple[MemberId, ...]) -> int:
+        return len([voter for voter in voters if voter == self._member_id or self._peers.is_connected(voter)])
+
+    def _majority_tick(self, voters: tuple[MemberId, ...]) -> int:
+        if not voters:
+            return self._tick
+        return sorted([self._heard.get(voter, 0) for voter in voters])[(len(voters) - 1) // 2]

@@ -1,0 +1,140 @@
+"""Linearizable barriers: all that arrive in one turn of the loop, or in a few (`gathering`), share one read index.
+
+asked -> `propose` -> in a round -> `take_states` -> waiting for an index -> `answer`
+
+Raft's answer to a round can be lost, and with it its leader: the barriers are asked for again then. An index that is
+known later than it was asked for does no harm, so an answer serves every barrier that came before its round, however
+late it is. Only time ends a barrier without an answer, or the end of the member.
+
+Invariant: a barrier is answered exactly once.
+"""
+
+from collections import deque
+from struct import Struct
+from typing import Final, final
+
+from etcdcore.errors import CoreError, RequestTimedOut
+from etcdcore.member.driver.batch_delay import Gathering
+from etcdcore.member.proposals import Proposal
+from etcdcore.raft.messages import NO_MEMBER
+from etcdcore.raft.raw_node import RawNode
+from etcdcore.raft.read_index import ReadState
+from etcdcore.statistics import MemberCounts
+from etcdcore.types import LogIndex
+
+RETRY_TICKS: Final = 5
+"""As etcd, which asks again after 500 ms."""
+
+_CONTEXT: Final = Struct(">QQ")
+
+
+@final
+class _Group:
+    """Barriers that were asked for together. The answer to `first_round`, or to any later one, serves them."""
+
+    __slots__ = ("first_round", "proposals", "since_tick")
+
+    def __init__(self, proposals: list[Proposal], since_tick: int, first_round: int) -> None:
+        self.first_round: Final = first_round
+        self.proposals: Final = proposals
+        self.since_tick: Final = since_tick
+
+
+@final
+class ReadBarriers:
+    """`asked` are those that no round was asked for yet."""
+
+    __slots__ = (
+        "_counts",
+        "_gathering",
+        "_groups",
+        "_is_round_due",
+        "_last_round",
+        "_nonce",
+        "_tick",
+        "_ticks_max",
+        "_waiting",
+        "asked",
+    )
+
+    def __init__(self, counts: MemberCounts, ticks_max: int, nonce: int) -> None:
+        """After `ticks_max` without an answer it is RequestTimedOut. `nonce` is another one at each start: a late
+        answer to the process before would be too old an index."""
+        self._nonce: Final = nonce
+        self._counts: Final = counts
+        self._ticks_max: Final = ticks_max
+        self._tick = 0
+        self.asked: list[Proposal] = []
+        self._gathering: Final = Gathering()
+        self._groups: Final[deque[_Group]] = deque()
+        """Those without an index yet, the oldest first."""
+        self._last_round = 0
+        self._is_round_due = False
+        self._waiting: Final[deque[tuple[LogIndex, _Group]]] = deque()
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether an index is waited for."""
+        return len(self._waiting) > 0
+
+    def gathers(self) -> bool:
+        """Whether the index is asked for only in a later turn."""
+        return self._gathering.waits(len(self.asked))
+
+    def propose(self, raft: RawNode) -> None:
+        """Asks for the index, if there is a leader to be asked."""
+        if self.asked:
+            self._gathering.sent(len(self.asked))
+            self._groups.append(_Group(self.asked, self._tick, self._last_round + 1))
+            self.asked = []
+            self._is_round_due = True
+        if self._is_round_due and self._groups and raft.leader_id != NO_MEMBER:
+            self._is_round_due = False
+            self._last_round += 1
+            raft.read_index(_CONTEXT.pack(self._nonce, self._last_round))
+
+    def tick(self, raft: RawNode) -> None:
+        """Ends what has waited too long, and asks again for what may be lost."""
+        groups = self._groups
+        if not groups:
+            return
+        self._tick += 1
+        if self._tick % RETRY_TICKS:
+            return
+        while groups and self._tick - groups[0].since_tick >= self._ticks_max:
+            self._drop(groups.popleft().proposals, RequestTimedOut())
+        self.ask_again()
+        self.propose(raft)
+
+    def ask_again(self) -> None:
+        """The next proposal begins a round though no barrier is new: who was asked before may lead no more."""
+        self._is_round_due = True
+
+    def take_states(self, states: list[ReadState]) -> None:
+        groups = self._groups
+        for state in states:
+            if len(state.context) != _CONTEXT.size:
+                continue
+            nonce, answered_round = _CONTEXT.unpack(state.context)
+            while nonce == self._nonce and groups and groups[0].first_round <= answered_round:
+                self._waiting.append((state.index, groups.popleft()))
+
+    def answer(self, applied: LogIndex, revision: int) -> None:
+        waiting = self._waiting
+        while waiting and waiting[0][0] <= applied:
+            for proposal in waiting.popleft()[1].proposals:
+                proposal.applied(revision)
+
+    def drop_all(self, error: CoreError) -> None:
+        """In the order in which they were asked."""
+        groups = [group for _, group in self._waiting] + list(self._groups)
+        proposals = [proposal for group in groups for proposal in group.proposals] + self.asked
+        self._waiting.clear()
+        self._groups.clear()
+        self.asked = []
+        self._drop(proposals, error)
+
+    def _drop(self, proposals: list[Proposal], error: CoreError) -> None:
+        self._counts.read_indexes_failed += len(proposals)
+        for proposal in proposals:
+            proposal.dropped(error, True)

@@ -1,0 +1,416 @@
+"""What is submitted here, on its way into the log: gathered, packed, and given to the leader of the term.
+
+submit -> one flush a turn -> batches -> raft, if this member leads; else, by message, the leader -> the log -> applied
+
+Invariants:
+1. Commands enter the log in the order in which they were submitted here, each once, whoever leads meanwhile.
+2. A leader is given nothing before an entry of its term was applied here. By then all that was given to earlier leaders
+   is applied, or never will be: terms never decrease along the log. So it is given again, to the new leader.
+3. What only a leader may say (`leader_only`) is dropped in the place of being given to another.
+
+Messages between members may be lost, late or repeated. The follower numbers its batches anew in each term; the leader
+takes each number once and in order, and says what it lacks (`forwarded`). A follower that hears of no progress asks.
+A snapshot hides from a follower what became of its batches: it gives up those, and begins a new stream, after which the
+leader takes nothing of the one before (I1).
+"""
+
+from struct import Struct
+from typing import Final, final
+
+from etcdcore.apply.commands import Command, Compaction, encode_batch
+from etcdcore.apply.decoding import decode_batch
+from etcdcore.config.settings import MemberConfig
+from etcdcore.errors import CoreError, NotLeader, ProposalDropped, TooManyRequests
+from etcdcore.member.batches import Batch, Origin, drop_proposals, pack_batches
+from etcdcore.member.driver.batch_delay import Gathering
+from etcdcore.member.driver.in_flight import InFlight
+from etcdcore.member.driver.write_state import WriteState
+from etcdcore.member.ports import Clock, Host, PeersPort
+from etcdcore.member.proposals import OrderListener, Proposal
+from etcdcore.raft.messages import (
+    ENTRY_NORMAL,
+    MSG_FORWARD,
+    MSG_FORWARD_RESPONSE,
+    NO_MEMBER,
+    Entry,
+    Message,
+)
+from etcdcore.raft.raw_node import RawNode
+from etcdcore.statistics import MemberCounts
+from etcdcore.types import LogIndex, MemberId, Term
+
+FORWARD_BYTES_MAX: Final = 1 << 20
+"""The batches of one message have this size at most, but for one batch that is larger."""
+QUIET_TICKS: Final = 3
+"""After so many ticks without progress a follower asks the leader what it has; a commit takes less than one."""
+STREAMS_MAX: Final = 4096
+"""Starts of other members' processes whose batches a leader takes within one term; it remembers each, so that a late
+message of a dead process is not taken twice. A member that starts more often forwards nothing until the next term."""
+
+SNAPSHOT_BITS: Final = 20
+"""The low bits of a stream's nonce count the snapshots that its process has installed; the others are the process's."""
+
+_UNLIMITED_BYTES: Final = 1 << 60
+_NONCE: Final = Struct(">Q")
+
+
+@final
+class _Stream:
+    """What the leader knows of one process's batches: `taken` of them are in its log. `asked` is what `taken` was when
+    the leader last asked for a batch that it lacks."""
+
+    __slots__ = ("asked", "nonce", "taken")
+
+    def __init__(self, nonce: int) -> None:
+        self.nonce: Final = nonce
+        self.taken = 0
+        self.asked = -1
+
+
+@final
+class Submissions:
+    """One owner, the driver. `applied_term` is that of the last entry applied here."""
+
+    __slots__ = (
+        "_clock",
+        "_commands",
+        "_config",
+        "_counts",
+        "_credit_bytes",
+        "_gathering",
+        "_host",
+        "_is_flush_due",
+        "_is_leader_only",
+        "_nonce",
+        "_order_listeners",
+        "_origin",
+        "_peers",
+        "_proposals",
+        "_quiet_ticks",
+        "_raft",
+        "_streams",
+        "_streams_term",
+        "_waiting_since_s",
+        "_write_state",
+        "applied_term",
+        "in_flight",
+    )
+
+    def __init__(
+        self,
+        config: MemberConfig,
+        raft: RawNode,
+        peers: PeersPort,
+        clock: Clock,
+        host: Host,
+        write_state: WriteState,
+        counts: MemberCounts,
+        nonce: int,
+        applied_term: Term,
+    ) -> None:
+        """`nonce`: of 8 bytes, another one at each start of the process."""
+        self._config: Final = config
+        self._raft: Final = raft
+        self._peers: Final = peers
+        self._clock: Final = clock
+        self._host: Final = host
+        self._write_state: Final = write_state
+        self._counts: Final = counts
+        self._origin: Final = Origin(raft.member_id, nonce)
+        self._nonce = nonce >> SNAPSHOT_BITS << SNAPSHOT_BITS
+        """Marks what is forwarded, which begins anew when a snapshot has hidden what became of the batches before."""
+        self.applied_term = applied_term
+        self.in_flight: Final = InFlight()
+        # Waiting for the next flush; all of one kind.
+        self._commands: list[Command] = []
+        self._proposals: list[Proposal | None] = []
+        self._is_leader_only = False
+        self._waiting_since_s = 0.0
+        """When the first of them came."""
+        self._is_flush_due = False
+        self._gathering: Final = Gathering()
+        self._quiet_ticks = 0
+        self._credit_bytes = _UNLIMITED_BYTES
+        """Batches go to the leader while this is positive. See `grant`."""
+        # The leader's side: the latest stream of each process.
+        self._streams: Final[dict[tuple[MemberId, int], _Stream]] = {}
+        self._streams_term = Term(0)
+        self._order_listeners: Final[list[OrderListener]] = []
+
+    # --- requests ---
+
+    def submit(self, command: Command, proposal: Proposal | None, leader_only: bool) -> None:
+        """See `Driver.submit`."""
+        write_state = self._write_state
+        refusal = write_state.refusal
+        if refusal is None and leader_only and not write_state.is_writer:
+            refusal = NotLeader()
+        if refusal is not None:
+            if proposal is not None:
+                proposal.dropped(refusal, True)
+            return
+        if not self._is_flush_due:
+            self.flush_soon()
+        if leader_only != self._is_leader_only:
+            self._pack()
+            self._is_leader_only = leader_only
+        if not self._commands:
+            self._waiting_since_s = self._clock.now_s()
+        self._commands.append(command)
+        self._proposals.append(proposal)
+        if not leader_only and write_state.is_writer:
+            self._tell_ordered(command)
+
+    def subscribe(self, listener: OrderListener) -> None:
+        """It hears from now on."""
+        self._order_listeners.append(listener)
+
+    def _tell_ordered(self, command: Command) -> None:
+        for listener in self._order_listeners:
+            listener.command_ordered(command)
+
+    @property
+    def count(self) -> int:
+        """Commands that wait for a flush."""
+        return len(self._commands)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether nobody waits for a command."""
+        return not self._commands and not self.in_flight.count
+
+    def overdue(self, age_s: float) -> list[Proposal | None]:
+        """Those who have waited longer than that for what they proposed: the disk has stalled, or there is no leader.
+        They are answered when it goes on, as everybody is; until then this tells them again."""
+        before_s = self._clock.now_s() - age_s
+        waiting = self.in_flight.proposed_before(before_s)
+        if self._commands and self._waiting_since_s < before_s:
+            waiting.extend(self._proposals)
+        return waiting
+
+    # --- on the way to the leader ---
+
+    def flush_soon(self) -> None:
+        if not self._is_flush_due:
+            self._is_flush_due = True
+            self._host.want_flush()
+
+    def grant(self, credit_bytes: int) -> None:
+        """Until the next call, batches wait once so many bytes have gone to the leader. Without a call none waits."""
+        self._credit_bytes = credit_bytes
+        if self.in_flight.next_waiting() is not None:
+            self.flush_soon()
+
+    def propose_ahead(self, compaction: Compaction) -> bool:
+        """On the leader: appends the compaction before all batches that wait. False while it hands leadership over."""
+        try:
+            self._raft.propose(encode_batch([compaction]))
+        except ProposalDropped:
+            return False
+        self.flush_soon()
+        return True
+
+    def begin_flush(self) -> None:
+        """The turn has come; the next one may be asked for."""
+        self._is_flush_due = False
+
+    def gathers(self) -> bool:
+        """Whether the log gets its next entry only in a later turn, which is asked for."""
+        if not self._gathering.waits(len(self._commands)):
+            return False
+        self.flush_soon()
+        return True
+
+    def flush(self) -> None:
+        """Gives the leader what waits; without one it goes on waiting."""
+        count = len(self._commands)
+        if count:
+            excess = self.in_flight.count + count - self._config.pending_commands_max
+            if excess > 0:
+                self._refuse_last(min(excess, count))
+        if self.is_open:
+            self._gathering.sent(count)
+            self._pack()
+            self._give()
+
+    @property
+    def is_open(self) -> bool:
+        """Whether there is a leader that may be given something (I2)."""
+        raft = self._raft
+        return self.applied_term == raft.term and raft.leader_id != NO_MEMBER
+
+    def _refuse_last(self, count: int) -> None:
+        self._counts.proposals_failed += count
+        refused = self._proposals[-count:]
+        del self._commands[-count:]
+        del self._proposals[-count:]
+        drop_proposals(refused, TooManyRequests(), True)
+
+    def _pack(self) -> None:
+        if not self._commands:
+            return
+        commands, proposals = self._commands, self._proposals
+        self._commands, self._proposals = [], []
+        config = self._config
+        now_s = self._clock.now_s()
+        for batch in pack_batches(commands, proposals, config.entry_bytes_max, config.entry_commands_max, self._origin):
+            batch.is_leader_only = self._is_leader_only
+            self.in_flight.add(batch, now_s)
+
+    def _give(self) -> None:
+        in_flight = self.in_flight
+        if not self._raft.is_leader:
+            self._forward()
+            return
+        batch = in_flight.next_waiting()
+        while batch is not None and self._credit_bytes > 0:
+            try:
+                self._raft.propose(batch.data, batch)
+            except ProposalDropped:
+                return  # it hands its leadership over; what comes of that is known within an election timeout
+            self._credit_bytes -= len(batch.data)
+            in_flight.give()
+            batch = in_flight.next_waiting()
+
+    def _forward(self) -> None:
+        in_flight = self.in_flight
+        term = self._raft.term
+        messages: list[Message] = []
+        batch = in_flight.next_waiting()
+        while batch is not None and self._credit_bytes > 0:
+            position = in_flight.end_position
+            entries: list[Entry] = []
+            size = 0
+            while batch is not None and (not entries or size + len(batch.data) <= FORWARD_BYTES_MAX):
+                entries.append(Entry(LogIndex(in_flight.end_position + 1), term, ENTRY_NORMAL, batch.data))
+                size += len(batch.data)
+                in_flight.give()
+                batch = in_flight.next_waiting()
+            self._credit_bytes -= size
+            messages.append(self._to_leader(position, entries))
+        if messages:
+            self._peers.send(messages)
+
+    def _to_leader(self, position: int, entries: list[Entry]) -> Message:
+        raft = self._raft
+        nonce = _NONCE.pack(self._nonce)
+        return Message(
+            MSG_FORWARD, raft.leader_id, raft.member_id, raft.term, LogIndex(position), entries=entries, context=nonce
+        )
+
+    def tick(self) -> None:
+        """Sees to it that nothing waits for a message that was lost."""
+        if not self.is_open:
+            return
+        if self._commands or self.in_flight.next_waiting() is not None:
+            self.flush_soon()
+        if self._raft.is_leader or not self.in_flight.has_given():
+            self._quiet_ticks = 0
+            return
+        self._quiet_ticks += 1
+        if self._quiet_ticks >= QUIET_TICKS:
+            self._quiet_ticks = 0
+            self._peers.send([self._to_leader(self.in_flight.end_position, [])])
+
+    def answered(self, message: Message) -> None:
+        """The leader says how many of the batches it has."""
+        is_current = message.term == self._raft.term and message.context == _NONCE.pack(self._nonce)
+        if is_current and message.index < self.in_flight.end_position:
+            self.in_flight.take_back(message.index)
+            self.flush_soon()
+
+    # --- the leader's side ---
+
+    def forwarded(self, message: Message) -> None:
+        """Another member's batches, or without any the question how many of them are here."""
+        raft = self._raft
+        if not raft.is_leader or message.term != raft.term:
+            return
+        if self._streams_term != raft.term:
+            self._streams_term = raft.term
+            self._streams.clear()
+        stream = self._stream_of(message)
+        if stream is None:
+            return
+        taken = stream.taken
+        if message.index <= taken:
+            for entry in message.entries[taken - message.index :]:
+                try:
+                    self._propose_forwarded(entry.data)
+                except ProposalDropped:
+                    break  # the member asks, and gives it again
+                taken += 1
+            stream.taken = taken
+        elif message.entries:
+            if stream.asked == taken:
+                return  # once is enough for all that follows a lost message
+            stream.asked = taken
+        if not message.entries or message.index > taken:
+            answer = Message(
+                MSG_FORWARD_RESPONSE,
+                message.sender,
+                raft.member_id,
+                raft.term,
+                LogIndex(taken),
+                context=message.context,
+            )
+            self._peers.send([answer])
+
+    def _propose_forwarded(self, data: bytes) -> None:
+        """Raises ProposalDropped."""
+        if not self._order_listeners:
+            self._raft.propose(data)
+            return
+        self._credit_bytes += _UNLIMITED_BYTES
+        self.flush()  # The listeners rely on it that the batch overtakes nothing.
+        self._credit_bytes -= _UNLIMITED_BYTES
+        self._raft.propose(data)
+        for command in decode_batch(data):
+            self._tell_ordered(command)
+
+    def _stream_of(self, message: Message) -> _Stream | None:
+        """None if the leader takes nothing of it: the process has begun a later one, or there are too many."""
+        nonce = int(_NONCE.unpack(message.context)[0])
+        process = (message.sender, nonce >> SNAPSHOT_BITS)
+        stream = self._streams.get(process)
+        if stream is None and len(self._streams) >= STREAMS_MAX:
+            return None
+        if stream is None or stream.nonce < nonce:
+            stream = self._streams[process] = _Stream(nonce)
+        return stream if stream.nonce == nonce else None
+
+    # --- back from the log ---
+
+    def find(self, data: bytes) -> Batch | None:
+        """The batch that an entry holds, if it was submitted here and is waited for."""
+        head = self.in_flight.head()
+        return head if head is not None and data == head.data else None
+
+    def batch_applied(self, batch: Batch) -> None:
+        """It was the oldest one in flight (I1)."""
+        assert self.in_flight.head() is batch, "a batch was applied before those that came first"
+        self.in_flight.remove_head()
+        self._quiet_ticks = 0
+
+    def term_applied(self, term: Term) -> None:
+        """The first entry of a term is about to be applied (I2, I3)."""
+        self.applied_term = term
+        if self._is_leader_only:
+            self._pack()  # so that they are dropped with the others
+        for batch in self.in_flight.begin_term():
+            self._counts.proposals_failed += len(batch.commands)
+            drop_proposals(batch.proposals, NotLeader(), True)
+        if not self.is_idle:
+            self.flush_soon()
+
+    def state_replaced(self, term: Term, error: CoreError) -> None:
+        """A snapshot skipped entries: what is in flight may be among them."""
+        self.in_flight.drop_given(error)
+        self._nonce = (self._nonce + 1) % (1 << 64)
+        self.term_applied(term)
+
+    def drop_all(self, error: CoreError) -> None:
+        """In order: in flight (fate unknown), and not yet given to anybody (surely without effect)."""
+        self.in_flight.drop_all(error)
+        proposals, self._proposals, self._commands = self._proposals, [], []
+        drop_proposals(proposals, error, True)

@@ -1,0 +1,1 @@
+"""A member's stored state: recovery, applied state, checkpoints and retention."""

@@ -1,0 +1,93 @@
+"""A member that lost the others for good goes on alone: `--force-new-cluster`.
+
+log as it is ... 93 94 | remove b, remove c     all of it counts as committed from now on
+
+What the log holds may have been acknowledged when there still was a majority, so nothing of it is given up. Differs:
+etcd drops what this member does not know to be committed.
+"""
+
+from etcdcore.apply.admin import CHANGE_PROMOTE, CHANGE_REMOVE, MemberChange
+from etcdcore.apply.members import ClusterMember, Members
+from etcdcore.errors import ConfChangeRefused
+from etcdcore.member.state.recovery import OpenedParts
+from etcdcore.raft.encoding import decode_conf_change, encode_conf_change
+from etcdcore.raft.membership import Configuration, apply_change, configuration_from
+from etcdcore.raft.messages import (
+    CHANGE_ADD_VOTER,
+    ENTRY_CONF_CHANGE,
+    ConfChange,
+    ConfChangeV2,
+    Entry,
+    HardState,
+)
+from etcdcore.raft.messages import CHANGE_REMOVE as RAFT_REMOVE
+from etcdcore.raft.storage import NO_LIMIT
+from etcdcore.storage.errors import DataDirUnusable
+from etcdcore.storage.wal import WalGroup
+from etcdcore.types import LogIndex, MemberId, Term
+
+
+def go_on_alone(parts: OpenedParts, applied_index: LogIndex) -> None:
+    """Writes the changes that leave this member as the only one; without others it writes nothing.
+
+    Raises DataDirUnusable if the member has never had a place in a cluster.
+    """
+    log, wal = parts.log, parts.wal
+    own = parts.identity.member_id
+    config = _last_configuration(parts, applied_index)
+    if own not in config.members():
+        raise DataDirUnusable(f"{parts.data_dir.path} holds no state of a cluster that this member could go on with")
+    changes: list[ConfChangeV2] = []
+    if config.is_joint():
+        changes.append(ConfChangeV2())
+    if not config.is_voter(own):
+        changes.append(_change(CHANGE_PROMOTE, CHANGE_ADD_VOTER, own))
+    changes += [_change(CHANGE_REMOVE, RAFT_REMOVE, other) for other in config.members() if other != own]
+    if not changes:
+        return
+    hard_state = log.initial_state()[0]
+    last = log.last_index()
+    term = Term(max(hard_state.term, log.term(last), 1))
+    entries = [
+        Entry(LogIndex(last + 1 + position), term, ENTRY_CONF_CHANGE, encode_conf_change(change))
+        for position, change in enumerate(changes)
+    ]
+    forced = HardState(term, hard_state.vote, entries[-1].index)
+    group = WalGroup()
+    wal.encode_entries(group, entries)
+    wal.encode_hard_state(group, forced)
+    for write in group.writes:
+        wal.files.write(write, b"".join(write.parts))
+    log.append(entries)
+    log.set_hard_state(forced)
+
+
+def was_always_alone(parts: OpenedParts, members: Members, applied_index: LogIndex) -> bool:
+    """Looks into the log too: after a crash it may hold changes that the store has lost."""
+    if len(members.members) > 1 or members.removed:
+        return False
+    log = parts.log
+    for entry in log.entries(LogIndex(applied_index + 1), LogIndex(log.last_index() + 1), NO_LIMIT):
+        if entry.kind == ENTRY_CONF_CHANGE:
+            for change in decode_conf_change(entry.data).changes:
+                if change.member_id != parts.identity.member_id:
+                    return False
+    return True
+
+
+def _change(kind: str, raft_kind: int, member_id: MemberId) -> ConfChangeV2:
+    context = MemberChange(kind, ClusterMember(member_id, "", (), (), False)).encode()
+    return ConfChangeV2((ConfChange(raft_kind, member_id),), context=context)
+
+
+def _last_configuration(parts: OpenedParts, applied_index: LogIndex) -> Configuration:
+    """With all changes of the log."""
+    log = parts.log
+    config = configuration_from(log.initial_state()[1])
+    for entry in log.entries(LogIndex(applied_index + 1), LogIndex(log.last_index() + 1), NO_LIMIT):
+        if entry.kind == ENTRY_CONF_CHANGE:
+            try:
+                config = apply_change(config, decode_conf_change(entry.data))
+            except ConfChangeRefused:
+                continue  # the table of members refuses it too when it is applied
+    return config

@@ -1,0 +1,96 @@
+"""Who a member is: its id, its cluster's, and with whom it begins. Derived once, and kept in the log's metadata.
+
+`metadata: member id u64 LE | cluster id u64 LE | kind u8 | known members, a line of JSON each`. Only the two ids stand
+there for a member that has begun alone: it knows itself by its configuration.
+
+Invariants:
+1. All founders of one cluster derive the same ids, the same table of members and the same first configuration.
+2. A member that joins a running cluster has no configuration: a snapshot of the leader's brings it.
+"""
+
+import json
+import struct
+from typing import Final, final
+
+from etcdcore.apply.members import ClusterMember, decode_member, derive_cluster_id, derive_member_id, encode_member
+from etcdcore.config.settings import ConfigError, MemberConfig
+from etcdcore.raft.messages import ConfState
+from etcdcore.types import MemberId
+
+METADATA: Final = struct.Struct("<QQ")
+"""Member id, cluster id."""
+_FOUNDED: Final = 0
+_JOINED: Final = 1
+
+
+@final
+class Identity:
+    """`members` stand in for the table of members as long as the store has none."""
+
+    __slots__ = ("cluster_id", "is_joining", "member_id", "members")
+
+    def __init__(
+        self, member_id: int, cluster_id: int, members: tuple[ClusterMember, ...], is_joining: bool = False
+    ) -> None:
+        self.member_id: Final = MemberId(member_id)
+        self.cluster_id: Final = cluster_id
+        self.members: Final = members
+        self.is_joining: Final = is_joining
+
+    def first_configuration(self) -> ConfState:
+        """Raft's, before the first entry of the log."""
+        if self.is_joining:
+            return ConfState()  # I2
+        return ConfState(
+            tuple(MemberId(member.member_id) for member in self.members if not member.is_learner),
+            tuple(MemberId(member.member_id) for member in self.members if member.is_learner),
+        )
+
+    def encode(self) -> bytes:
+        ids = METADATA.pack(self.member_id, self.cluster_id)
+        if len(self.members) == 1 and not self.is_joining:
+            return ids
+        kind = _JOINED if self.is_joining else _FOUNDED
+        return ids + bytes((kind,)) + b"\n".join(encode_member(member) for member in self.members)
+
+
+def new_identity(config: MemberConfig) -> Identity:
+    """Makes the identity of a member whose data directory is being made. Raises ConfigError."""
+    joined = config.joined
+    if joined is not None:
+        known = [
+            ClusterMember(member.member_id, member.name, member.peer_urls, member.client_urls, member.is_learner)
+            for member in joined.members
+        ]
+        return Identity(joined.member_id, joined.cluster_id, _sorted(known), True)
+    if not config.founders:
+        founder = _founder(config.name, config.peer_urls, config)
+        return Identity(founder.member_id, derive_cluster_id([founder.member_id]), (founder,))
+    founders = [_founder(founder.name, founder.peer_urls, config, founder.is_learner) for founder in config.founders]
+    member_ids = {founder.member_id: founder.name for founder in founders}
+    if len(member_ids) < len(founders):
+        raise ConfigError("two members of the initial cluster have the same peer URLs; each needs its own")
+    own = [founder for founder in founders if founder.name == config.name]
+    if len(own) != 1:
+        names = ", ".join(founder.name for founder in founders)
+        raise ConfigError(f"the initial cluster must name {config.name!r}, this member, once; it has {names}")
+    return Identity(own[0].member_id, derive_cluster_id(list(member_ids)) ^ config.founders[0].salt, _sorted(founders))
+
+
+def read_identity(metadata: bytes, config: MemberConfig) -> Identity:
+    """Reads the identity of a member that has a log."""
+    member_id, cluster_id = METADATA.unpack_from(metadata)
+    if len(metadata) == METADATA.size:
+        return Identity(member_id, cluster_id, (ClusterMember(member_id, config.name, config.peer_urls, (), False),))
+    lines = metadata[METADATA.size + 1 :].split(b"\n")
+    members = tuple(decode_member(int(json.loads(line)["id"]), line) for line in lines)
+    return Identity(member_id, cluster_id, members, metadata[METADATA.size] == _JOINED)
+
+
+def _founder(name: str, peer_urls: tuple[str, ...], config: MemberConfig, is_learner: bool = False) -> ClusterMember:
+    return ClusterMember(derive_member_id(peer_urls, config.cluster_token), name, peer_urls, (), is_learner)
+
+
+def _sorted(members: list[ClusterMember]) -> tuple[ClusterMember, ...]:
+    by_id = {member.member_id: member for member in members}
+    return tuple(by_id[member_id] for member_id in sorted(by_id))

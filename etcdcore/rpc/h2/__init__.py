@@ -1,0 +1,1 @@
+"""Serves gRPC and plain HTTP requests on the connections of `etcdcore.http2`."""

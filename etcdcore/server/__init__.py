@@ -1,0 +1,10 @@
+"""An etcd server: a member with its services, client ports and peer port. Start with `server`."""
+
+from importlib import import_module
+
+
+def __getattr__(name: str) -> object:
+    """Provides `etcdcore.server.EtcdServer` on first use, so that the peer port alone does not load the services."""
+    if name == "EtcdServer":
+        return getattr(import_module(f"{__name__}.server"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

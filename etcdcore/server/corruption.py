@@ -1,0 +1,128 @@
+"""Whether all members hold the same history: the leader compares hashes, and whoever deviates gets a CORRUPT alarm.
+
+What is compared is the hash up to a revision that all have, by members that have compacted alike. The many are right: a
+member whose hash few others have is named. If there is no majority for any, the alarm names nobody (member 0), and as
+with any such alarm no member takes writes until an operator has looked. Source: etcd server/etcdserver/corrupt.go.
+"""
+
+import asyncio
+import json
+from collections import Counter
+from collections.abc import Mapping
+from typing import Final, final
+
+from etcdcore.apply.alarms import ALARM_CORRUPT
+from etcdcore.config.settings import ServerConfig
+from etcdcore.errors import CoreError
+from etcdcore.logs.logger import get_logger
+from etcdcore.member.member import Member
+from etcdcore.mvcc.hashing import KvHash
+from etcdcore.rpc.listening import peer_tls_of
+from etcdcore.transport.dialer import Dialer
+from etcdcore.transport.pages import HASH_PATH, NoPage, get_page
+
+_log = get_logger()
+
+HASH_TIMEOUT_S: Final = 60.0
+"""A member hashes its whole history for an answer."""
+
+
+def deviants(hashes: Mapping[int, int]) -> list[int]:
+    """Finds the members whose hashes the majority contradicts; [0] if there is no majority, [] if all agree."""
+    counts = Counter(hashes.values())
+    if len(counts) < 2:
+        return []
+    common, count = counts.most_common(1)[0]
+    if count * 2 <= len(hashes):
+        return [0]
+    return [member_id for member_id, found in hashes.items() if found != common]
+
+
+@final
+class CorruptionCheck:
+    """Compares one server with the others, beside its services."""
+
+    def __init__(self, config: ServerConfig, member: Member) -> None:
+        self._config: Final = config
+        self._member: Final = member
+
+    async def serve(self) -> None:
+        """Long-lived: the checks that the flags ask for."""
+        config = self._config
+        async with asyncio.TaskGroup() as group:
+            if config.corrupt_check_time_s > 0:
+                group.create_task(self._repeat(config.corrupt_check_time_s, False), name="corruption check")
+            if "CompactHashCheck" in config.feature_gates:
+                group.create_task(self._repeat(config.compact_hash_check_time_s, True), name="compaction hash check")
+
+    async def find_difference(self, timeout_s: float) -> str:
+        """At the start: why this member should not serve; empty if no peer contradicts it.
+
+        A peer has `timeout_s` to answer, plus twice the time that this member took for the same hash.
+        """
+        _log.info("starting initial corruption check", **{"local-member-id": f"{self._member.member_id:x}"})
+        loop = asyncio.get_running_loop()
+        began_s = loop.time()
+        own = await self._member.admin.hash_kv(0)
+        timeout_s += 2 * (loop.time() - began_s)
+        for member_id, theirs in (await self._ask_others(own.revision, timeout_s)).items():
+            if theirs.compacted_revision == own.compacted_revision and theirs.hash != own.hash:
+                return (
+                    f"{self._member.member_id:x} found data inconsistency with peers: {member_id:x} has another "
+                    f"history up to revision {own.revision}; see which is right, and replace the other member"
+                )
+        return ""
+
+    async def _repeat(self, pause_s: float, is_of_compaction: bool) -> None:
+        while True:
+            await asyncio.sleep(pause_s)
+            if not self._member.is_leader or self._member.admin_state.alarms.is_corrupt:
+                continue
+            try:
+                await self._compare(is_of_compaction)
+            except CoreError as error:
+                _log.warning("corruption check failed", error=error.text)
+
+    async def _compare(self, is_of_compaction: bool) -> None:
+        admin = self._member.admin
+        if not is_of_compaction:
+            await self._compare_hash(await admin.hash_kv(await admin.read_index()))
+            return
+        _log.info("starting compact hash check", **{"local-member-id": f"{self._member.member_id:x}"})
+        own = admin.last_compaction_hash()
+        if own is not None:
+            await self._compare_hash(own)
+        _log.info("finished compaction hash check", **{"number-of-hashes-checked": 0 if own is None else 1})
+
+    async def _compare_hash(self, own: KvHash) -> None:
+        admin = self._member.admin
+        hashes = {int(self._member.member_id): own.hash}
+        for member_id, theirs in (await self._ask_others(own.revision, HASH_TIMEOUT_S)).items():
+            if theirs.compacted_revision == own.compacted_revision:
+                hashes[member_id] = theirs.hash
+        for member_id in deviants(hashes):
+            _log.error("found hash mismatch", **{"mismatched-member-id": f"{member_id:x}"}, revision=own.revision)
+            await admin.activate_alarm(member_id, ALARM_CORRUPT)
+
+    async def _ask_others(self, revision: int, timeout_s: float) -> dict[int, KvHash]:
+        """By member id, of those who answer and have the revision."""
+        dialer = Dialer(peer_tls_of(self._config))
+        others = [one for one in self._member.admin.members() if one.member_id != self._member.member_id]
+        async with asyncio.TaskGroup() as group:
+            asked = {
+                one.member_id: group.create_task(_ask(dialer, one.peer_urls, revision, timeout_s)) for one in others
+            }
+        answers = {member_id: task.result() for member_id, task in asked.items()}
+        return {member_id: answer for member_id, answer in answers.items() if answer is not None}
+
+
+async def _ask(dialer: Dialer, urls: tuple[str, ...], revision: int, timeout_s: float) -> KvHash | None:
+    for url in urls:
+        try:
+            _, body = await get_page(dialer, url, f"{HASH_PATH}?revision={revision}", timeout_s)
+            fields = json.loads(body)
+            return KvHash(int(fields["hash"]), int(fields["hash_revision"]), int(fields["compact_revision"]))
+        except (NoPage, ValueError, KeyError, TypeError) as error:
+            about = {"requested-revision": revision, "remote-peer-endpoint": url}
+            _log.warning("failed hash kv request", **about, error=str(error))
+    return None

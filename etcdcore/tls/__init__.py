@@ -1,0 +1,1 @@
+"""Reads certificates and builds TLS contexts."""

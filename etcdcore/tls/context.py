@@ -1,0 +1,128 @@
+"""Builds every TLS context of both packages, so that all ports and clients accept the same certificates.
+
+A server's context also tells a refused client why, which the transports of asyncio and uvloop do not.
+OpenSSL leaves an alert ("certificate required", "unknown CA") in the buffer for what goes out when a handshake fails.
+The loop then closes the socket and drops the buffer, and the client sees a connection that broke. Whoever awaits the
+handshake calls `expect_last_words` before it, and sends what is found there on a duplicate of the socket.
+"""
+
+import os
+import ssl
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Final
+
+from etcdcore.tls.pem import Credentials
+
+__all__ = ["LastWords", "TellingContext", "expect_last_words", "make_context"]
+
+
+class LastWords:
+    """`said`: what OpenSSL had left to say when the handshake failed."""
+
+    __slots__ = ("outgoing", "said")
+
+    def __init__(self) -> None:
+        self.outgoing: ssl.MemoryBIO | None = None
+        self.said = b""
+
+
+_EXPECTED: Final[ContextVar[LastWords | None]] = ContextVar("last words", default=None)
+
+
+def expect_last_words() -> LastWords:
+    """For the one handshake that is awaited in this task."""
+    words = LastWords()
+    _EXPECTED.set(words)
+    return words
+
+
+class _TellingObject(ssl.SSLObject):
+    def do_handshake(self) -> None:
+        try:
+            super().do_handshake()
+        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            raise
+        except ssl.SSLError:
+            words = _EXPECTED.get()
+            if words is not None and words.outgoing is not None:
+                words.said = words.outgoing.read()
+            raise
+
+
+class TellingContext(ssl.SSLContext):
+    """An `ssl.SSLContext` in everything else."""
+
+    sslobject_class = _TellingObject
+
+    def wrap_bio(
+        self,
+        incoming: ssl.MemoryBIO,
+        outgoing: ssl.MemoryBIO,
+        server_side: bool = False,
+        server_hostname: str | bytes | None = None,
+        session: ssl.SSLSession | None = None,
+    ) -> ssl.SSLObject:
+        words = _EXPECTED.get()
+        if words is not None:
+            words.outgoing = outgoing
+        return super().wrap_bio(incoming, outgoing, server_side, server_hostname, session)
+
+
+def make_context(
+    credentials: Credentials, *, is_server: bool, verify_mode: ssl.VerifyMode = ssl.CERT_REQUIRED
+) -> ssl.SSLContext:
+    """Builds a context that verifies its peer as Go and Java do. Raises ssl.SSLError, which names the file.
+
+    Every certificate among the authorities is a trust anchor, also an intermediate or a leaf. The strict checks of
+    RFC 5280, which `ssl.create_default_context` makes since Python 3.13, are off: they refuse the root that
+    `openssl req -x509` writes. Without authorities, a context that verifies uses those of the system.
+    """
+    context = TellingContext(ssl.PROTOCOL_TLS_SERVER) if is_server else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if verify_mode == ssl.CERT_NONE:
+        context.check_hostname = False
+    context.verify_mode = verify_mode
+    context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+    if credentials.chain:
+        _load_chain(context, credentials)
+    if credentials.authorities:
+        # `cadata` would skip TRUSTED CERTIFICATE blocks.
+        with _naming(credentials.authorities_origin), _as_file(credentials.authorities) as path:
+            context.load_verify_locations(path)
+    elif verify_mode != ssl.CERT_NONE:
+        context.load_default_certs(ssl.Purpose.CLIENT_AUTH if is_server else ssl.Purpose.SERVER_AUTH)
+    return context
+
+
+def _load_chain(context: ssl.SSLContext, credentials: Credentials) -> None:
+    def refuse_password() -> bytes:
+        """Without this callback OpenSSL would wait for a password on the terminal."""
+        raise OSError("the key is encrypted; decrypt it with `openssl pkey`")
+
+    with _naming(credentials.chain_origin), _as_file(credentials.chain) as chain, _as_file(credentials.key) as key:
+        context.load_cert_chain(chain, key, refuse_password)
+
+
+@contextmanager
+def _naming(origin: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise ssl.SSLError(error.errno, f"{origin} can't be used: {error}") from error
+
+
+@contextmanager
+def _as_file(content: bytes) -> Iterator[str]:
+    """Yields a path with this content, because `ssl` loads keys from files only. The file is in memory if possible."""
+    if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
+        with open(os.memfd_create("pem", os.MFD_CLOEXEC), "wb") as memory:
+            memory.write(content)
+            memory.flush()
+            yield f"/proc/self/fd/{memory.fileno()}"
+    else:
+        with tempfile.NamedTemporaryFile() as file:
+            file.write(content)
+            file.flush()
+            yield file.name

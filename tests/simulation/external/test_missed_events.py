@@ -1,0 +1,313 @@
+"""etcd's watch loses events while its progress goes on: no write wins on the stale replica, and the bridge reloads."""
+
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from tests.scale import scaled
+from tests.simulation.bridge.harness import OPEN, Peer
+from tests.simulation.external.test_any_writes import COUNTED, WRITES, Clients
+from tests.simulation.external.test_two_bridges import EPHEMERAL, SEQUENTIAL, delete, make_due_container
+from tests.simulation.external.world import SharedWorld, run_shared
+from zkbridge import opcodes
+from zkbridge.errors import BAD_VERSION, NO_AUTH, NO_NODE, NODE_EXISTS, NOT_EMPTY
+from zkbridge.jute.multi import MultiRequest
+from zkbridge.jute.records import ACL, CheckVersionRequest, Id, SetACLRequest, SetDataRequest
+from zkbridge.keyspace.keys import Keyspace
+
+READ_ONLY = [ACL(1, Id("world", "anyone"))]
+
+
+class TwoBridges:
+    """`here` is a client of the bridge that misses events, `there` a client of the other bridge."""
+
+    def __init__(self, world):
+        self.world = world
+        self.stale = world.backends[0]
+        self.here, self.there = [world.open_session(bridge) for bridge in world.bridges]
+
+    def seen(self, write):
+        write()
+        self.world.settle()
+        self.here.take()
+
+    def missed(self, write):
+        self.stale.is_dropping_events = True
+        self.seen(write)
+        self.stale.is_dropping_events = False
+
+    def replies(self):
+        self.world.settle()
+        return self.here.take()
+
+    def codes(self):
+        return [reply.code for reply in self.replies()]
+
+
+def run_two(tmp_path, story, reload_count=1):
+    """The world's final check also finds that the replicas are equal again."""
+
+    async def script(world):
+        for _ in range(2):
+            await world.start_bridge(tmp_path)
+        two = TwoBridges(world)
+        two.seen(lambda: two.there.create("/p"))
+        with capture_logs() as lines:
+            story(two)
+            world.settle()
+        assert [line["event"] for line in lines].count("tree_read_anew") == reload_count
+        await world.start_bridge(tmp_path)  # The store still holds a tree that loads.
+
+    run_shared(script)
+
+
+def set_acl(peer: Peer, path, acl):
+    peer.send(opcodes.SET_ACL, SetACLRequest(path, acl, -1).encode())
+
+
+def multi_codes(reply):
+    """The codes of a multi that failed."""
+    return [
+        int.from_bytes(reply.body[at + 9 : at + 13], "big", signed=True) for at in range(0, len(reply.body) - 9, 13)
+    ]
+
+
+@pytest.mark.parametrize("has_acl", [False, True])
+def test_a_set_with_an_outdated_version_is_refused(tmp_path, has_acl):
+    def story(two):
+        if has_acl:
+            two.seen(lambda: set_acl(two.there, "/p", OPEN))
+        two.missed(lambda: two.there.set_data("/p"))
+        two.here.set_data("/p", version=0)
+        assert two.codes() == [BAD_VERSION]
+
+    run_two(tmp_path, story)
+
+
+def test_a_set_with_the_current_version_succeeds(tmp_path):
+    def story(two):
+        two.missed(lambda: two.there.set_data("/p"))
+        two.here.set_data("/p", version=1)
+        assert two.codes() == [0]
+
+    run_two(tmp_path, story)
+
+
+@pytest.mark.parametrize("path", ["/", "/p"])
+def test_a_missed_acl_is_enforced(tmp_path, path):
+    def story(two):
+        two.missed(lambda: set_acl(two.there, path, READ_ONLY))
+        two.here.create(f"{path.rstrip('/')}/child")
+        assert two.codes() == [NO_AUTH]
+
+    run_two(tmp_path, story)
+
+
+def test_a_missed_znode_is_not_overwritten(tmp_path):
+    def story(two):
+        two.missed(lambda: two.there.create("/p/lock"))
+        two.here.create("/p/lock")
+        assert two.codes() == [NODE_EXISTS]
+
+    run_two(tmp_path, story)
+
+
+def test_a_sequential_name_is_not_given_twice(tmp_path):
+    def story(two):
+        two.missed(lambda: (two.there.create("/p/a-", SEQUENTIAL), delete(two.there, "/p/a-0000000000")))
+        two.here.create("/p/a-", SEQUENTIAL)
+        assert [reply.body[4:] for reply in two.replies()] == [b"/p/a-0000000001"]
+
+    run_two(tmp_path, story)
+
+
+def test_a_deleted_znode_gets_no_child(tmp_path):
+    def story(two):
+        two.missed(lambda: delete(two.there, "/p"))
+        two.here.create("/p/child")
+        assert two.codes() == [NO_NODE]
+
+    run_two(tmp_path, story)
+
+
+@pytest.mark.parametrize("sees_sibling", [False, True])
+def test_a_znode_with_a_missed_child_is_not_deleted(tmp_path, sees_sibling):
+    """After the sibling's events, the mod_revision of the parent's children key is the current one."""
+
+    def story(two):
+        two.missed(lambda: two.there.create("/p/child"))
+        if sees_sibling:
+            two.seen(lambda: (two.there.create("/p/sibling"), delete(two.there, "/p/sibling")))
+        delete(two.here, "/p")
+        assert two.codes() == [NOT_EMPTY]
+
+    run_two(tmp_path, story)
+
+
+def test_a_znode_with_an_ephemeral_of_a_missed_session_is_not_deleted(tmp_path):
+    def story(two):
+        owner = Peer(two.world.bridges[1])
+        two.missed(owner.connect)
+        two.seen(lambda: owner.create("/p/child", EPHEMERAL))
+        delete(two.here, "/p")
+        assert two.codes() == [NOT_EMPTY]
+
+    run_two(tmp_path, story)
+
+
+def test_a_znode_whose_child_went_with_a_missed_lease_is_deleted(tmp_path):
+    def story(two):
+        two.seen(lambda: two.there.create("/p/child", EPHEMERAL))
+        two.missed(lambda: two.world.store.revoke(two.there.session_id))
+        delete(two.here, "/p")
+        assert two.codes() == [0]
+
+    run_two(tmp_path, story)
+
+
+def test_a_container_with_a_missed_child_is_not_reaped(tmp_path):
+    def story(two):
+        two.seen(lambda: make_due_container(two.there, "/c"))
+        two.missed(lambda: two.there.create("/c/child"))
+        two.seen(lambda: two.world.bridges[0].reaper.reap("/c"))
+        assert Keyspace().znode_key("/c") in two.world.store.keys
+
+    run_two(tmp_path, story)
+
+
+@pytest.mark.parametrize("writes", [False, True])
+def test_a_check_of_an_outdated_version_fails_its_multi(tmp_path, writes):
+    def story(two):
+        others = [f"/other{number}" for number in range(20)]
+        two.seen(lambda: [two.there.create(path) for path in others])
+        two.missed(lambda: two.there.set_data("/p"))
+        operations = [(opcodes.CHECK, CheckVersionRequest(path, 0)) for path in ("/p", *others)]
+        if writes:
+            operations.append((opcodes.SET_DATA, SetDataRequest(others[0], b"", -1)))
+        two.here.send(opcodes.MULTI, MultiRequest(operations).encode())
+        assert [multi_codes(reply)[0] for reply in two.replies()] == [BAD_VERSION]
+
+    run_two(tmp_path, story)
+
+
+def test_a_race_on_one_key_does_not_hide_a_missed_event_of_another(tmp_path):
+    def story(two):
+        two.seen(lambda: two.there.create("/busy"))
+        two.missed(lambda: two.there.set_data("/p"))
+        two.there.set_data("/busy")
+        assert two.world.backends[1].send()
+        checks = [CheckVersionRequest("/p", 0), CheckVersionRequest("/busy", -1)]
+        two.here.send(opcodes.MULTI, MultiRequest([(opcodes.CHECK, check) for check in checks]).encode())
+        assert [multi_codes(reply)[0] for reply in two.replies()] == [BAD_VERSION]
+
+    run_two(tmp_path, story)
+
+
+def test_a_session_that_moved_away_writes_nothing_here(tmp_path):
+    def story(two):
+        session = two.world.bridges[0].replica.sessions[two.here.session_id]
+        two.missed(lambda: Peer(two.world.bridges[1]).connect(session.session_id, session.password))
+        two.here.set_data("/p")
+        assert two.codes() == [] and two.here.transport.is_closed
+        assert two.world.bridges[1].replica.znodes["/p"].version == 0
+
+    run_two(tmp_path, story)
+
+
+def test_a_close_spares_the_znode_that_replaced_its_ephemeral(tmp_path):
+    def story(two):
+        two.seen(lambda: two.here.create("/p/e", EPHEMERAL))
+        two.missed(lambda: (delete(two.there, "/p/e"), two.there.create("/p/e")))
+        two.here.send(opcodes.CLOSE_SESSION)
+        assert two.codes() == [0]
+        assert "/p/e" in two.world.bridges[1].replica.znodes
+
+    run_two(tmp_path, story)
+
+
+def test_only_the_stale_write_of_a_merged_transaction_loses(tmp_path):
+    def story(two):
+        other = two.world.open_session(two.world.bridges[0])
+        two.missed(lambda: two.there.set_data("/p"))
+        two.here.set_data("/p", version=0)
+        other.create("/unrelated")
+        assert two.codes() == [BAD_VERSION]
+        assert 2 in two.stale.batch_sizes and [code for _, code in other.codes()] == [0]
+
+    run_two(tmp_path, story)
+
+
+def test_progress_that_overtakes_the_bridges_own_write_causes_a_reload(tmp_path):
+    def story(two):
+        two.here.set_data("/p")
+        assert two.stale.send()
+        two.stale.is_dropping_events = True
+        assert two.stale.watch()
+        two.stale.is_dropping_events = False
+
+    run_two(tmp_path, story)
+
+
+def test_the_reload_fires_the_watches_of_missed_changes_only(tmp_path):
+    def story(two):
+        two.seen(lambda: two.there.create("/quiet"))
+        two.seen(lambda: [two.here.get_data(path, watch=True) for path in ("/p", "/quiet")])
+        two.missed(lambda: two.there.set_data("/p"))
+        two.there.set_data("/p")
+        assert [reply.body[12:] for reply in two.replies()] == [b"/p"]
+
+    run_two(tmp_path, story)
+
+
+def test_a_race_lost_to_a_znode_that_is_gone_again_causes_no_reload(tmp_path):
+    def story(two):
+        away = two.world.backends[1]
+        two.there.create("/p/lock")
+        assert away.send() and away.answer()
+        two.here.set_data("/p/lock")
+        assert two.stale.send()
+        delete(two.there, "/p/lock")
+        assert away.send()
+        while two.stale.watch():
+            pass
+        assert two.codes() == [NO_NODE]
+
+    run_two(tmp_path, story, reload_count=0)
+
+
+@pytest.mark.parametrize("seed", range(scaled(40)))
+def test_no_acknowledged_write_is_lost_whichever_events_are_missed(tmp_path: Path, seed: int) -> None:
+    async def script(world: SharedWorld) -> None:
+        for _ in range(2):
+            await world.start_bridge(tmp_path)
+        clients = Clients(world)
+        first = world.open_session(world.bridges[0])
+        for path in ("/p", COUNTED):
+            first.create(path)
+        world.settle()
+        for _ in range(WRITES):
+            clients.write()
+            for backend in world.backends:
+                backend.is_dropping_events = world.random.random() < 0.1
+            for _ in range(world.random.randrange(8)):
+                world.step()
+            clients.read()
+        for backend in world.backends:
+            backend.is_dropping_events = False
+        for _ in range(2):
+            world.settle()
+            clients.read()
+        assert clients.all_answered()
+        assert sum(backend.reload_count for backend in world.backends) > 0
+        # A bridge may still lack a change that no later write or event has touched.
+        for backend in world.backends:
+            backend.reload("the test compares the replicas")
+        for bridge in world.bridges * 3:
+            world.settle()
+            bridge.closer.settle()
+        world.settle()
+        loaded = await world.start_bridge(tmp_path)
+        assert 0 < clients.done <= loaded.replica.znodes[COUNTED].version <= clients.done + clients.unknown
+
+    run_shared(script, seed)

@@ -1,0 +1,56 @@
+"""Bridges that share a store under faults, from seeds: what their clients are told is one history."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest.mock import patch
+
+import pytest
+
+from tests.scale import scaled
+from tests.simulation.external.scenario import SharedScenario
+from tests.simulation.pinned import finds
+from tests.simulation.system.run import quiet
+from zkbridge.backend.external.interface import GuardedWrite
+from zkbridge.backend.external.outbox import Outbox
+
+SEEDS_PER_CHUNK = 12
+CHUNKS = scaled(2)
+CAUGHT_BY = 1
+"""The first seed that finds the planted bug."""
+
+
+@pytest.fixture(autouse=True)
+def _quiet() -> Iterator[None]:
+    with quiet():
+        yield
+
+
+@pytest.mark.parametrize("chunk", range(CHUNKS))
+def test_no_seed_breaks_a_promise_to_a_client(chunk: int) -> None:
+    faults = writes = 0
+    for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
+        summary = SharedScenario(seed).run()
+        faults += len(summary.faults)
+        writes += summary.writes
+    assert faults > SEEDS_PER_CHUNK, "faults take effect"
+    assert writes > 100 * SEEDS_PER_CHUNK, "clients get on"
+
+
+@contextmanager
+def _guards_forgotten() -> Iterator[None]:
+    """Writes take effect whatever has become of that on which they were planned."""
+    submit = Outbox.submit
+
+    def careless(self: Outbox, write: GuardedWrite) -> None:
+        write.guards.clear()
+        submit(self, write)
+
+    with patch.object(Outbox, "submit", careless):
+        yield
+
+
+def test_a_write_without_its_guards_is_caught() -> None:
+    """The same seed passes with them: it is among those above."""
+    assert finds(_guards_forgotten, lambda seed: SharedScenario(seed).run(), CAUGHT_BY)

@@ -1,0 +1,411 @@
+"""Two bridges write to one tree: what clients see, whoever wins the races."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.scale import scaled
+from tests.simulation.bridge.harness import OPEN, Peer
+from tests.simulation.external.store import LIMITS
+from tests.simulation.external.world import SharedWorld, run_shared
+from zkbridge import opcodes
+from zkbridge.backend.external.batches import Limits
+from zkbridge.errors import NODE_EXISTS, NOT_EMPTY
+from zkbridge.jute.multi import MultiOperation, MultiRequest
+from zkbridge.jute.records import CreateRequest, DeleteRequest, SetACLRequest
+from zkbridge.keyspace.keys import Keyspace
+
+EPHEMERAL = 1
+SEQUENTIAL = 2
+EPHEMERAL_SEQUENTIAL = 3
+CONTAINER = 4
+SEEDS = range(scaled(30))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_sequential_names_of_two_bridges_are_all_there_and_none_twice(tmp_path: Path, seed: int) -> None:
+    async def script(world: SharedWorld) -> None:
+        bridges = [await world.start_bridge(tmp_path) for _ in range(2)]
+        peers = [world.open_session(bridge) for bridge in bridges for _ in range(3)]
+        peers[0].create("/p")
+        world.settle()
+        names: list[bytes] = []
+        for _ in range(4):
+            for peer in peers:
+                peer.create("/p/x-", SEQUENTIAL)
+                for _ in range(world.random.randrange(6)):
+                    world.step()
+        world.settle()
+        for peer in peers:
+            replies = peer.take()
+            own = [reply.body[4:] for reply in replies if reply.body.startswith(b"\0\0\0\x0f/p/x-")]
+            assert own == sorted(own)
+            names += own
+        assert sorted(names) == [b"/p/x-%010d" % number for number in range(24)]
+
+    run_shared(script, seed)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_of_two_who_create_one_znode_one_wins(tmp_path: Path, seed: int) -> None:
+    async def script(world: SharedWorld) -> None:
+        peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        for number in range(10):
+            for peer in peers:
+                peer.create(f"/lock{number}")
+                if world.random.random() < 0.5:
+                    world.step()
+        world.settle()
+        codes = [[reply.code for reply in peer.take()] for peer in peers]
+        assert [sorted(pair) for pair in zip(*codes, strict=True)] == [[NODE_EXISTS, 0]] * 10
+
+    run_shared(script, seed)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_sessions_writes_take_effect_in_their_order_over_lost_races(tmp_path: Path, seed: int) -> None:
+    """The writer puts each number into /a, then into /b; so /b is never ahead, though a rival touches /a."""
+
+    async def script(world: SharedWorld) -> None:
+        peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        for path in ("/a", "/b"):
+            peers[0].create(path)
+        world.settle()
+        for peer in peers:
+            peer.take()
+        writer, rival = peers
+        replica = world.bridges[1].replica
+        for number in range(1, 30):
+            for path in ("/a", "/b"):
+                writer.set_data(path, b"%d" % number)
+                if number % 3 == 0:
+                    rival.send(opcodes.SET_ACL, SetACLRequest("/a", OPEN, -1).encode())
+                for _ in range(world.random.randrange(5)):
+                    world.step()
+                    first, second = (int(replica.znodes[path].data or b"0") for path in ("/a", "/b"))
+                    assert first >= second
+        world.settle()
+        replies = writer.take()
+        assert [reply.xid for reply in replies] == sorted(reply.xid for reply in replies)
+        assert {reply.code for reply in replies} == {0}
+        assert replica.znodes["/b"].data == b"29"
+
+    run_shared(script, seed)
+
+
+def test_what_a_session_wrote_behind_a_lost_race_waits_for_it(tmp_path: Path) -> None:
+    async def script(world: SharedWorld) -> None:
+        writer, rival = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        for path in ("/a", "/b"):
+            writer.create(path)
+        world.settle()
+        near, away = world.backends
+        revision = world.store.revision
+        rival.send(opcodes.SET_ACL, SetACLRequest("/a", OPEN, -1).encode())
+        assert away.send()
+        writer.set_data("/a")
+        assert near.send()  # and it has lost
+        writer.set_data("/b")
+        assert not near.send()
+        assert near.answer()
+        assert not near.send()
+        assert world.store.revision == revision + 1
+        world.settle()
+        assert [world.bridges[1].replica.znodes[path].mzxid for path in ("/a", "/b")] == [revision + 2] * 2
+
+    run_shared(script)
+
+
+def test_behind_a_write_of_unknown_fate_nothing_of_its_session_follows(tmp_path: Path) -> None:
+    """A client that writes a configuration, then that it is ready, must not be found ready without it."""
+
+    async def script(world: SharedWorld) -> None:
+        writer, rival = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        for path in ("/config", "/ready"):
+            writer.create(path)
+        world.settle()
+        near, away = world.backends
+        rival.send(opcodes.SET_ACL, SetACLRequest("/config", OPEN, -1).encode())
+        assert away.send()
+        writer.set_data("/config", b"new")
+        assert near.send()  # and it has lost, which nobody hears
+        writer.set_data("/ready", b"yes")
+        assert near.lose_answer()
+        world.settle()
+        assert writer.transport.is_closed
+        assert [world.bridges[1].replica.znodes[path].data for path in ("/config", "/ready")] == [b"", b""]
+
+    run_shared(script)
+
+
+def test_behind_a_write_that_never_reached_the_store_nothing_of_its_session_follows(tmp_path: Path) -> None:
+    async def script(world: SharedWorld) -> None:
+        writer = world.open_session(await world.start_bridge(tmp_path))
+        for path in ("/config", "/ready"):
+            writer.create(path)
+        world.settle()
+        outbox = world.backends[0].outbox
+        writer.set_data("/config", b"new")
+        (chain,) = outbox.take()
+        writer.set_data("/ready", b"yes")
+        outbox.failed(chain, "nobody answers", False)
+        world.settle()
+        assert writer.transport.is_closed
+        assert [world.bridges[0].replica.znodes[path].data for path in ("/config", "/ready")] == [b"", b""]
+
+    run_shared(script)
+
+
+def test_unrelated_writes_of_one_moment_share_a_revision_and_siblings_never_do(tmp_path: Path) -> None:
+    async def script(world: SharedWorld) -> None:
+        bridge = await world.start_bridge(tmp_path)
+        peers = [world.open_session(bridge) for _ in range(4)]
+        for parent in ("/p", "/q"):
+            peers[0].create(parent)
+        world.settle()
+        before = world.store.revision
+        for peer, parent in zip(peers, ("/p", "/q", "/p", "/q"), strict=True):
+            peer.create(f"{parent}/x-", SEQUENTIAL)
+        world.settle()
+        assert world.store.revision == before + 2
+        for parent in ("/p", "/q"):
+            czxids = [bridge.replica.znodes[f"{parent}/x-{number:010d}"].czxid for number in range(2)]
+            assert czxids == [before + 1, before + 2]
+
+    run_shared(script)
+
+
+def test_a_refusal_is_confirmed_by_the_store_before_it_is_told(tmp_path: Path) -> None:
+    """The other bridge has deleted the child already; this one has not heard of it."""
+
+    async def script(world: SharedWorld) -> None:
+        peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        here, there = peers
+        here.create("/p")
+        here.create("/p/child")
+        world.settle()
+        delete(there, "/p/child")
+        away, near = world.backends[1], world.backends[0]
+        while away.send() or away.answer() or away.watch():
+            pass
+        here.take()
+        delete(here, "/p")
+        near.send()
+        near.answer()
+        assert here.codes() == []
+        world.settle()
+        assert [code for _, code in here.codes()] == [0]
+        here.create("/q")
+        here.create("/q/child")
+        delete(here, "/q")
+        world.settle()
+        assert [code for _, code in here.codes()] == [0, 0, NOT_EMPTY]
+
+    run_shared(script)
+
+
+def test_who_asks_for_a_znode_whose_key_an_etcd_client_deleted_is_answered(tmp_path: Path) -> None:
+    """It stays in the tree for its children's sake, though the store knows nothing of it."""
+
+    async def script(world: SharedWorld) -> None:
+        bridge = await world.start_bridge(tmp_path)
+        peer = world.open_session(bridge)
+        for path in ("/a", "/a/b"):
+            peer.create(path)
+            world.settle()
+        peer.take()
+        world.store.change((), [Keyspace().znode_key("/a")])
+        world.settle()
+        peer.create("/a")
+        assert sum(world.step() for _ in range(20)) < 20
+        assert [code for _, code in peer.codes()] == [NODE_EXISTS]
+
+    run_shared(script)
+
+
+def test_a_failed_multi_that_read_more_than_a_transaction_compares_is_answered(tmp_path: Path) -> None:
+    async def script(world: SharedWorld) -> None:
+        here, there = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        there.create("/late")
+        away = world.backends[1]
+        while away.send() or away.answer() or away.watch():
+            pass
+        operations: list[tuple[int, MultiOperation]] = [
+            (opcodes.CREATE, CreateRequest(f"/n{number}", b"", OPEN, 0)) for number in range(200)
+        ]
+        # Of which this bridge has not heard yet.
+        operations.append((opcodes.CREATE, CreateRequest("/late", b"", OPEN, 0)))
+        operations.append((opcodes.DELETE, DeleteRequest("/missing", -1)))
+        xid = here.send(opcodes.MULTI, MultiRequest(operations).encode())
+        world.settle()
+        (reply,) = here.take()
+        assert reply.xid == xid
+        code_of_late = reply.body[201 * 13 - 4 : 201 * 13]
+        assert int.from_bytes(code_of_late, "big", signed=True) == NODE_EXISTS
+
+    run_shared(script)
+
+
+@pytest.mark.parametrize("flags", [0, EPHEMERAL])
+def test_a_multi_does_not_replace_a_znode_that_has_got_a_child_meanwhile(tmp_path: Path, flags: int) -> None:
+    async def script(world: SharedWorld) -> None:
+        here, there = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        there.create("/a")
+        world.settle()
+        there.create("/a/child")
+        assert world.backends[1].send()
+        operations: list[tuple[int, MultiOperation]] = [
+            (opcodes.DELETE, DeleteRequest("/a", -1)),
+            (opcodes.CREATE, CreateRequest("/a", b"new", OPEN, flags)),
+        ]
+        here.send(opcodes.MULTI, MultiRequest(operations).encode())
+        assert world.backends[0].send()
+        world.settle()
+        (reply,) = here.take()
+        assert int.from_bytes(reply.body[9:13], "big", signed=True) == NOT_EMPTY
+        assert all(bridge.replica.znodes["/a"].children == {"child"} for bridge in world.bridges)
+        assert not any(backend.reload_count for backend in world.backends)
+
+    run_shared(script)
+
+
+def test_a_session_with_a_thousand_ephemerals_ends_in_one_revision(tmp_path: Path) -> None:
+    async def script(world: SharedWorld) -> None:
+        peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
+        owner, other = peers
+        owner.create("/p")
+        for _ in range(1000):
+            owner.create("/p/x-", EPHEMERAL_SEQUENTIAL)
+        world.settle()
+        assert len(world.bridges[1].replica.znodes["/p"].children or ()) == 1000
+        owner.take()
+        xid = owner.send(opcodes.CLOSE_SESSION)
+        world.settle()
+        assert owner.codes() == [(xid, 0)]
+        assert owner.session_id not in world.bridges[1].replica.sessions
+        assert world.bridges[1].replica.znodes["/p"].children is None
+        for bridge in world.bridges:
+            bridge.closer.settle()
+        world.settle()
+        other.take()
+
+    run_shared(script)
+
+
+def test_the_end_of_a_lease_is_written_down_for_all_parents_though_one_is_busy(tmp_path: Path) -> None:
+    """A bridge that starts later shows the same Stats, which the check at the end compares."""
+
+    async def script(world: SharedWorld) -> None:
+        bridge = await world.start_bridge(tmp_path)
+        owner, busy = [world.open_session(bridge) for _ in range(2)]
+        for parent in ("/busy", "/quiet"):
+            busy.create(parent)
+            world.settle()
+            owner.create(f"{parent}/e", EPHEMERAL)
+        world.settle()
+        world.store.revoke(owner.session_id)
+        world.settle()
+        busy.create("/busy/x")
+        bridge.closer.settle()
+        world.settle()
+        bridge.closer.settle()
+        world.settle()
+        await world.start_bridge(tmp_path)
+
+    run_shared(script)
+
+
+def test_the_end_of_a_lease_is_written_down_for_many_parents_with_acls(tmp_path: Path) -> None:
+    """Each costs more compares, and a transaction has its limit."""
+
+    async def script(world: SharedWorld) -> None:
+        bridge = await world.start_bridge(tmp_path)
+        owner, other = [world.open_session(bridge) for _ in range(2)]
+        parents = [f"/p{number}" for number in range(60)]
+        for parent in parents:
+            other.create(parent)
+        world.settle()
+        for parent in parents:
+            other.send(opcodes.SET_ACL, SetACLRequest(parent, OPEN, -1).encode())
+            owner.create(f"{parent}/e", EPHEMERAL)
+        world.settle()
+        world.store.revoke(owner.session_id)
+        world.settle()
+        for _ in range(3):
+            bridge.closer.settle()
+            world.settle()
+        await world.start_bridge(tmp_path)
+
+    run_shared(script)
+
+
+def test_a_session_ends_on_a_store_that_takes_less_at_once(tmp_path: Path) -> None:
+    async def script(world: SharedWorld) -> None:
+        bridge = await world.start_bridge(tmp_path, Limits(16, 1 << 20, True))
+        owner = world.open_session(bridge)
+        for number in range(20):
+            owner.create(f"/e{number}", EPHEMERAL)
+        world.settle()
+        owner.take()
+        xid = owner.send(opcodes.CLOSE_SESSION)
+        world.settle()
+        assert owner.codes() == [(xid, 0)]
+        assert not bridge.replica.sessions
+        bridge.closer.settle()
+
+    run_shared(script)
+
+
+def test_what_the_server_looked_at_for_itself_is_no_burden_to_the_next_write(tmp_path: Path) -> None:
+    """More than a transaction compares: parents that are gone, and containers that another bridge has reaped."""
+
+    async def script(world: SharedWorld) -> None:
+        first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
+        other, peer = world.open_session(first), world.open_session(second)
+        for number in range(LIMITS.operations_max):
+            make_due_container(other, f"/c{number}")
+        world.settle()
+        due = await second.reaper.candidates()
+        assert len(due) == LIMITS.operations_max
+        for path in due:
+            first.reaper.reap(path)
+            world.settle()
+        for path in due:
+            second.reaper.reap(path)
+        second.closer.settle_later(due)
+        for _ in range(10):
+            second.closer.settle()
+        peer.create("/new")
+        world.settle()
+        assert [code for _, code in peer.codes()] == [0]
+
+    run_shared(script)
+
+
+def test_a_container_is_reaped_though_its_parent_is_busy_and_what_took_its_place_is_not(tmp_path: Path) -> None:
+    async def script(world: SharedWorld) -> None:
+        bridge = await world.start_bridge(tmp_path)
+        peer, busy = [world.open_session(bridge) for _ in range(2)]
+        for path in ("/c", "/d"):
+            make_due_container(peer, path)
+        world.settle()
+        delete(peer, "/d")
+        peer.create("/d")
+        world.settle()
+        busy.create("/x")
+        for path in ("/c", "/d"):
+            bridge.reaper.reap(path)
+        world.settle()
+        assert "/c" not in bridge.replica.znodes and "/d" in bridge.replica.znodes
+
+    run_shared(script)
+
+
+def make_due_container(peer: Peer, path: str) -> None:
+    peer.send(opcodes.CREATE_CONTAINER, CreateRequest(path, b"", OPEN, CONTAINER).encode())
+    peer.create(f"{path}/x")
+    delete(peer, f"{path}/x")
+
+
+def delete(peer: Peer, path: str) -> None:
+    peer.send(opcodes.DELETE, DeleteRequest(path, -1).encode())

@@ -1,0 +1,79 @@
+"""Several bridges on one store, each started and stepped by the test."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from random import Random
+from typing import Final
+from unittest.mock import patch
+
+from tests.simulation.bridge.harness import Peer
+from tests.simulation.external.store import LIMITS, SharedStore, StepBackend
+from zkbridge.backend.external.batches import Limits
+from zkbridge.config.load import Config
+from zkbridge.server.app import Bridge
+
+
+class SharedWorld:
+    """`seed` decides the order of everything."""
+
+    def __init__(self, seed: int) -> None:
+        self.random: Final = Random(seed)
+        self.store: Final = SharedStore()
+        self.bridges: Final[list[Bridge]] = []
+        self.backends: Final[list[StepBackend]] = []
+
+    async def start_bridge(self, folder: Path, limits: Limits = LIMITS) -> Bridge:
+        backend = StepBackend(self.store, limits)
+        server_id = len(self.bridges) + 1
+        bridge = Bridge(Config(data_dir=folder, server_id=server_id), backend)
+        assert await bridge.start(asyncio.Event())
+        self.bridges.append(bridge)
+        self.backends.append(backend)
+        self.settle()
+        return bridge
+
+    def step(self) -> bool:
+        """One thing happens somewhere; False if nothing is left to happen."""
+        steps = [step for backend in self.backends for step in (backend.send, backend.answer, backend.watch)]
+        self.random.shuffle(steps)
+        return any(step() for step in steps)
+
+    def settle(self) -> None:
+        """Until everybody knows everything."""
+        while self.step():
+            pass
+
+    def open_session(self, bridge: Bridge) -> Peer:
+        peer = Peer(bridge)
+        peer.connect()
+        self.settle()
+        peer.take()
+        assert peer.session_id
+        return peer
+
+    def check(self) -> None:
+        """Every replica is sound, and they are equal."""
+        for bridge in self.bridges:
+            bridge.replica.check_invariants()
+            assert bridge.committer.in_flight_count == 0
+        trees = [
+            {path: (znode.data, znode.stat()) for path, znode in bridge.replica.znodes.items()}
+            for bridge in self.bridges
+        ]
+        assert all(tree == trees[0] for tree in trees)
+
+
+def run_shared(script: Callable[[SharedWorld], Awaitable[None]], seed: int = 0) -> None:
+    """Runs the script, then everything to its end, and checks."""
+
+    async def main() -> None:
+        world = SharedWorld(seed)
+        await script(world)
+        world.settle()
+        world.check()
+
+    with patch("etcdcore.slicing.monotonic", return_value=0.0):
+        asyncio.run(main())

@@ -1,0 +1,71 @@
+"""etcdcore.api.calls.token_wait: a token is good at every member as soon as one has given it out."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from etcdcore.api import watch
+from etcdcore.api.calls.token_wait import CALL_BYTES, HELD_BYTES_MAX
+from etcdcore.api.kv import service as kv
+from etcdcore.api.lease import service as lease
+from etcdcore.apply.admin_commands import authenticate
+from etcdcore.apply.results import AuthenticateResult
+from etcdcore.pb import rpc_pb2 as pb
+from tests.unit.etcdcore.api.calls.test_gate import enable
+from tests.unit.etcdcore.api.harness import FakeCall, Refused, client_of, serving
+from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
+from tests.unit.etcdcore.member.fakes import on_loop, until
+
+
+@pytest.mark.parametrize("knows_of_users", [True, False])
+@on_loop
+async def test_a_member_that_lags_takes_a_fresh_token(knows_of_users: bool, tmp_path: Path) -> None:
+    async with ensemble(tmp_path, PATIENT) as three:
+        leader = await three.leader()
+        follower = next(member for member in three.members.values() if member is not leader)
+        if knows_of_users:
+            await enable(follower)
+        three.cut.add(follower.config.name)
+        if not knows_of_users:
+            await enable(leader)
+        login = await leader.admin.decide(authenticate("u", "abcdefghijklmnop"))
+        assert isinstance(login, AuthenticateResult)
+        token = {"token": login.token}
+        async with client_of(follower) as client:
+            gone, watching = client.open(watch.WATCH, token), client.open(watch.WATCH, token)
+            for stream in (gone, watching):
+                stream.write(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"a", start_revision=1)))
+            gone.cancel()
+            renewing = client.open(lease.KEEP_ALIVE, {"authorization": f"Bearer {login.token}"})
+            renewing.write(pb.LeaseKeepAliveRequest(ID=7))
+            renewing.listener.input_ended()
+            asyncio.get_running_loop().call_soon(three.cut.clear)
+            await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse, token)
+            assert not (await watching.read(pb.WatchResponse)).canceled
+            assert (await watching.read(pb.WatchResponse)).events[0].kv.key == b"a"
+            watching.write(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"z")))
+            assert "permission denied" in (await watching.read(pb.WatchResponse)).cancel_reason
+            watching.cancel()
+            assert client.services.watches.watcher_count == 0
+            assert (await renewing.read(pb.LeaseKeepAliveResponse)).ID == 7
+            with pytest.raises(EOFError):
+                await renewing.read(pb.LeaseKeepAliveResponse)
+
+
+@on_loop
+async def test_forged_indexes_are_refused_and_take_bounded_room(tmp_path: Path) -> None:
+    forged = {"token": "abcdefghijklmnop.999999"}
+    async with serving(tmp_path) as client:
+        await enable(client.services.member)
+        for count, value in ((HELD_BYTES_MAX // CALL_BYTES, b""), (HELD_BYTES_MAX >> 20, bytes(1 << 20))):
+            request = pb.PutRequest(key=b"a", value=value).SerializeToString()
+            calls = [FakeCall(forged) for _ in range(count)]
+            for call in calls:
+                client.services.table.unary[kv.PUT].call(request, call)
+            assert "too many requests" in str(calls[-1].status)
+            await until(lambda: all(call.is_done for call in calls))  # noqa: B023  # it is awaited at once
+            assert "invalid auth token" in str(calls[0].status)
+        for index in ("999999", "", "-1", "²", "9" * 5000):
+            with pytest.raises(Refused, match="invalid auth token"):
+                await client.call(kv.PUT, request, pb.PutResponse, {"token": f"abcdefghijklmnop.{index}"})

@@ -1,0 +1,17 @@
+"""A roster is compared with the stored members."""
+
+from etcdcore.apply.members import ClusterMember
+from etcdcore.bootstrap.differences import roster_differences
+from etcdcore.config.initial_cluster import Founder, Roster
+
+
+def test_each_difference_is_told_but_not_a_guessed_address() -> None:
+    stored = [ClusterMember(number, name, [name.upper()], (), False) for number, name in enumerate("abcd")]
+    listed = (Founder("a", ("guess",)), Founder("b", ("X",)), Founder("c", ("C",), True), Founder("e", ("E",)))
+    assert roster_differences(Roster("a", listed, True), stored, 0) == [
+        "b is stored at B, but configured at X",
+        "c has a vote, but is configured otherwise",
+        "d at D is a member, but is not configured",
+        "e is configured, but is no member",
+    ]
+    assert "its data is that of b" in roster_differences(Roster("a", listed[:2], True), stored[1:], 1)[0]

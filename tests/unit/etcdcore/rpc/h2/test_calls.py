@@ -1,0 +1,190 @@
+"""A call over its life. Conversations with real clients are in integration/etcd/http2."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+import pytest
+from hpack import Decoder
+
+from etcdcore.errors import INTERNAL, OK
+from etcdcore.http2.codes import DATA, FLAG_END_HEADERS, FLAG_END_STREAM, HEADERS, PING, PREFACE, SETTINGS
+from etcdcore.http2.frames import encode_frame, encode_ping, encode_settings
+from etcdcore.rpc.calls import Call, MethodTable, UnaryMethod
+from etcdcore.rpc.h2.grpc_messages import encode_message
+from etcdcore.rpc.h2.protocol import H2Protocol
+from etcdcore.rpc.limits import RpcLimits
+from tests.unit.etcdcore.http2.client import Client, parse_frames
+from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.rpc.h2.test_protocol import Owner
+
+PATH: Final = "/a.B/C"
+REQUEST: Final = (
+    (":method", "POST"),
+    (":scheme", "http"),
+    (":path", PATH),
+    (":authority", "here"),
+    ("content-type", "application/grpc"),
+    ("te", "trailers"),
+)
+
+
+class Asked(UnaryMethod):
+    """Keeps the calls."""
+
+    def __init__(self) -> None:
+        super().__init__(PATH)
+        self.requests: list[bytes] = []
+        self.calls: list[Call] = []
+
+    def call(self, request: bytes, call: Call) -> None:
+        self.requests.append(request)
+        self.calls.append(call)
+
+
+class Socket(asyncio.WriteTransport):
+    """Keeps the kinds of the frames of each write."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.writes: list[list[int]] = []
+        self.written = asyncio.Event()
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        pass
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
+        self.writes.append([frame[0] for frame in parse_frames(bytes(data))])
+        self.written.set()
+
+
+def greeted(has_call: bool) -> tuple[H2Protocol, Asked, Socket]:
+    """A connection with a socket, and with a call that waits for its answer if one is wanted."""
+    table, method, socket = MethodTable(), Asked(), Socket()
+    table.add(method)
+    protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
+    protocol.connection_made(socket)
+    protocol.data_received(PREFACE + encode_settings([]))
+    if has_call:
+        protocol.data_received(encode_frame(HEADERS, FLAG_END_HEADERS, 1, Client(greets=False).block(REQUEST)))
+        protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, encode_message(b"request")))
+    socket.writes.clear()
+    socket.written.clear()
+    return protocol, method, socket
+
+
+def converse(talk: Callable[[H2Protocol, Asked], None]) -> MethodTable:
+    """On a connection without a socket, greeted already and with the head of one request."""
+    table = MethodTable()
+    method = Asked()
+    table.add(method)
+
+    async def run() -> None:
+        protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
+        protocol.data_received(PREFACE + encode_settings([]))
+        protocol.data_received(encode_frame(HEADERS, FLAG_END_HEADERS, 1, Client(greets=False).block(REQUEST)))
+        protocol.connection.take_bytes()
+        talk(protocol, method)
+
+    asyncio.run(run())
+    return table
+
+
+def status(protocol: H2Protocol) -> str:
+    """The last word on the stream."""
+    frames = parse_frames(protocol.connection.take_bytes())
+    decoder = Decoder()
+    blocks = [decoder.decode(frame[3]) for frame in frames if frame[0] == HEADERS]
+    return {str(name): str(value) for block in blocks for name, value in block}["grpc-status"]
+
+
+def test_a_request_in_pieces_is_handed_over_once_and_nothing_of_it_stays_counted() -> None:
+    def talk(protocol: H2Protocol, method: Asked) -> None:
+        message = encode_message(b"request")
+        protocol.data_received(encode_frame(DATA, 0, 1, message[:3]))
+        protocol.data_received(encode_frame(DATA, 0, 1, message[3:]))
+        assert method.requests == [] and protocol._kept_bytes == len(b"request")
+        protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, b""))
+        assert method.requests == [b"request"] and protocol._kept_bytes == 0
+        method.calls[0].reply(b"answer")
+        assert status(protocol) == str(OK) and not protocol.connection.streams
+
+    assert converse(talk).handled == {(PATH, OK): 1}
+
+
+def test_a_unary_method_is_called_once_whatever_comes_behind_its_message() -> None:
+    def talk(protocol: H2Protocol, method: Asked) -> None:
+        protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, 2 * encode_message(b"request")))
+        assert len(method.requests) <= 1
+        assert status(protocol) == str(INTERNAL)
+
+    assert converse(talk).handled == {(PATH, INTERNAL): 1}
+
+
+@on_loop
+async def test_the_answer_to_a_ping_leaves_with_the_response_that_is_waited_for() -> None:
+    protocol, method, socket = greeted(has_call=True)
+    protocol.data_received(encode_ping(bytes(8), False))
+    method.calls[0].reply(b"answer")
+    await socket.written.wait()
+    assert socket.writes == [[PING, HEADERS, DATA, HEADERS]]
+
+
+@on_loop
+async def test_pings_are_answered_though_the_open_call_never_is() -> None:
+    protocol, _, socket = greeted(has_call=True)
+    for _ in range(2):
+        protocol.data_received(encode_ping(bytes(8), False))
+        await socket.written.wait()
+        socket.written.clear()
+    assert socket.writes == [[PING], [PING]]
+
+
+@on_loop
+async def test_without_a_call_a_ping_is_answered_at_once() -> None:
+    protocol, _, socket = greeted(has_call=False)
+    protocol.data_received(encode_ping(bytes(8), False))
+    assert socket.writes == [[PING]]
+
+
+@on_loop
+async def test_nothing_else_waits_with_the_answer_to_a_ping() -> None:
+    protocol, _, socket = greeted(has_call=True)
+    protocol.data_received(encode_ping(bytes(8), False) + encode_settings([]))
+    assert socket.writes == [[PING, SETTINGS]]
+
+
+class PausableSocket(Socket):
+    is_paused = False
+
+    def pause_reading(self) -> None:
+        self.is_paused = True
+
+    def resume_reading(self) -> None:
+        self.is_paused = False
+
+    def is_closing(self) -> bool:
+        return False
+
+
+@on_loop
+@pytest.mark.usefixtures("one_step_per_slice")
+async def test_a_deep_pipeline_is_taken_in_order_and_its_end_in_steps_while_others_are_served() -> None:
+    table, method, socket = MethodTable(), Asked(), PausableSocket()
+    table.add(method)
+    protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
+    protocol.connection_made(socket)
+    client = Client(greets=False)
+    requests = [b"%d" % number for number in range(2000)]
+    frames = [PREFACE, encode_settings([])]
+    for number, request in enumerate(requests):
+        frames.append(encode_frame(HEADERS, FLAG_END_HEADERS, 2 * number + 1, client.block(REQUEST)))
+        frames.append(encode_frame(DATA, FLAG_END_STREAM, 2 * number + 1, encode_message(request)))
+    protocol.data_received(b"".join(frames))
+    assert socket.is_paused and len(method.requests) < 500
+    assert greeted(True)[1].requests == [b"request"]
+    await until(lambda: not socket.is_paused)
+    assert method.requests == requests
+    protocol.connection_lost(None)
+    assert sum(call.is_done for call in method.calls) < 500
+    await until(lambda: all(call.is_done for call in method.calls))

@@ -1,0 +1,21 @@
+"""Who is named when members' hashes differ."""
+
+import pytest
+
+from etcdcore.server.corruption import deviants
+
+
+@pytest.mark.parametrize(
+    ("hashes", "named"),
+    [
+        ({1: 7}, []),
+        ({1: 7, 2: 7, 3: 7}, []),
+        ({1: 7, 2: 8, 3: 7}, [2]),
+        ({1: 7, 2: 8}, [0]),
+        ({1: 7, 2: 8, 3: 9}, [0]),
+        ({1: 7, 2: 8, 3: 7, 4: 9, 5: 7}, [2, 4]),
+    ],
+)
+def test_the_many_are_right_and_without_a_majority_nobody_is_named(hashes: dict[int, int], named: list[int]) -> None:
+    """Source: etcd server/etcdserver/corrupt.go, CompactHashCheck."""
+    assert deviants(hashes) == named

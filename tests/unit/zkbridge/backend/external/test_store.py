@@ -1,0 +1,458 @@
+"""The bridge's way to a real etcd, over a channel that plays one."""
+
+import asyncio
+import selectors
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+
+import pytest
+from structlog.testing import capture_logs
+
+from etcdcore.client.caller import Caller
+from etcdcore.client.client import Client
+from etcdcore.client.h2_link import SWEEP_S
+from etcdcore.errors import CANCELED, INTERNAL, OUT_OF_RANGE, UNAVAILABLE, AuthRevisionOld, NoSpace, RevisionCompacted
+from etcdcore.pb import rpc_pb2
+from etcdcore.rpc.channel import Channel, Stream
+from etcdcore.rpc.status import EtcdError, cut_off
+from tests.unit.zkbridge.backend.external.test_arrivals import Listener
+from zkbridge.backend.external.batches import Limits
+from zkbridge.backend.external.interface import GuardedWrite
+from zkbridge.backend.external.store import AWAY_S, CONTACT_PAUSE_S, KEEPALIVE_S, RemoteBackend
+from zkbridge.backend.interface import BarrierToken, RevisionGone, WriteToken
+
+LIMIT_S = 60
+
+
+class Watched(Stream):
+    """A watch on a prefix that nobody writes: it says how far it is when it is asked."""
+
+    def __init__(self, etcd: "Etcd") -> None:
+        self._etcd = etcd
+        self._answers: asyncio.Queue[bytes] = asyncio.Queue()
+
+    async def send(self, message: bytes) -> None:
+        self.tell(rpc_pb2.WatchRequest.FromString(message).HasField("create_request"))
+
+    def tell(self, is_created: bool = False) -> None:
+        """How far it is."""
+        response = rpc_pb2.WatchResponse(header=self._etcd.header(), created=is_created)
+        self._answers.put_nowait(response.SerializeToString())
+
+    def tell_put(self, key: bytes, revision: int) -> None:
+        response = rpc_pb2.WatchResponse(header=self._etcd.header())
+        pair = response.events.add().kv
+        pair.key, pair.mod_revision = key, revision
+        self._answers.put_nowait(response.SerializeToString())
+
+    async def receive(self) -> bytes | None:
+        await self._etcd.may_watch.wait()
+        if self._etcd.watch_errors:
+            raise self._etcd.watch_errors.pop()
+        return await self._answers.get()
+
+    def end_input(self) -> None: ...
+
+    def cancel(self) -> None: ...
+
+
+class Etcd(Channel):
+    """Others write to it beside the prefix. Every transaction loses."""
+
+    def __init__(self) -> None:
+        self.revision = 6
+        self.may_watch = asyncio.Event()
+        self.may_watch.set()
+        self.reads: asyncio.Queue[int] = asyncio.Queue()
+        self.errors: list[EtcdError] = []
+        """Instead of the next transactions' answers."""
+        self.answers: list[rpc_pb2.TxnResponse] = []
+        """What the next transactions come to, where not all lose."""
+        self.watch_errors: list[EtcdError] = []
+        """Instead of what the watch tells next."""
+        self.compacted = 0
+        """Older revisions can't be read."""
+        self.is_silent = False
+        """It answers no reads."""
+        self.watched = Watched(self)
+
+    def header(self) -> rpc_pb2.ResponseHeader:
+        return rpc_pb2.ResponseHeader(cluster_id=1, revision=self.revision)
+
+    async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
+        if path.endswith("/Txn"):
+            self.revision += 1
+            if self.errors:
+                raise self.errors.pop()
+            if self.answers:
+                answer = self.answers.pop(0)
+                answer.header.CopyFrom(self.header())
+                return answer.SerializeToString()
+            answer = rpc_pb2.TxnResponse(header=self.header())
+            if not rpc_pb2.TxnRequest.FromString(request).compare:
+                for _ in range(2):  # Of two writes that share it, each in a transaction of its own.
+                    answer.responses.add().response_txn.SetInParent()
+            return answer.SerializeToString()
+        if self.is_silent:
+            await asyncio.Future()
+        if 0 < rpc_pb2.RangeRequest.FromString(request).revision < self.compacted:
+            raise EtcdError(OUT_OF_RANGE, RevisionCompacted.text)
+        self.reads.put_nowait(self.revision)
+        return rpc_pb2.RangeResponse(header=self.header()).SerializeToString()
+
+    def stream(self, path: str, metadata: Mapping[str, str]) -> Stream:
+        return self.watched
+
+    def try_another(self) -> None: ...
+
+    async def close(self) -> None: ...
+
+
+class Lagging(Watched):
+    """On a member whose disk hangs: it answers, and is where it was."""
+
+    def tell(self, is_created: bool = False) -> None:
+        header = rpc_pb2.ResponseHeader(cluster_id=1, revision=6)
+        self._answers.put_nowait(rpc_pb2.WatchResponse(header=header, created=is_created).SerializeToString())
+
+    async def receive(self) -> bytes | None:
+        answer = await super().receive()
+        if not answer:
+            raise cut_off("the call was cancelled")
+        return answer
+
+    def cancel(self) -> None:
+        self._answers.put_nowait(b"")
+
+
+class EtcdWithLaggard(Etcd):
+    """The first watch comes to a member that lags behind."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._laggards = [Lagging(self)]
+
+    def stream(self, path: str, metadata: Mapping[str, str]) -> Stream:
+        return self._laggards.pop() if self._laggards else self.watched
+
+
+class Fates(Listener):
+    """What becomes of writes."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.fates: asyncio.Queue[str] = asyncio.Queue()
+
+    def writes_applied(self, revision: int, tokens: list[WriteToken]) -> None:
+        for _ in tokens:
+            self.fates.put_nowait("applied")
+
+    def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
+        self.fates.put_nowait("refused")
+
+    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
+        self.fates.put_nowait("without effect" if is_decided else "unknown")
+
+
+class Barrier(BarrierToken):
+    def __init__(self) -> None:
+        self.reached = asyncio.Event()
+
+    def barrier_reached(self, revision: int) -> None:
+        self.reached.set()
+
+    def barrier_dropped(self, reason: str) -> None: ...
+
+
+class Reach(Listener):
+    """Whether clients are served."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.changes: asyncio.Queue[str] = asyncio.Queue()
+
+    def reach_changed(self, reason: str) -> None:
+        self.changes.put_nowait(reason)
+
+
+class SkippedTime(selectors.DefaultSelector):
+    """Nothing comes from outside, so nobody has to wait: the time is over at once."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.now_s = 0.0
+
+    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        if timeout:
+            self.now_s += max(timeout, 0.001)
+        return super().select(0)
+
+
+class SkippingLoop(asyncio.SelectorEventLoop):
+    """Its clock shows what was skipped, and no more."""
+
+    def __init__(self) -> None:
+        self._skipped = SkippedTime()
+        super().__init__(self._skipped)
+
+    def time(self) -> float:
+        return self._skipped.now_s
+
+
+@asynccontextmanager
+async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[RemoteBackend]:
+    """A store that has begun to watch."""
+    store = RemoteBackend(Client(Caller(etcd)), b"/zk/", Limits(128, 1 << 20, True))
+    async with asyncio.timeout(LIMIT_S), asyncio.TaskGroup() as group:
+        group.create_task(store.serve())
+        await store.wait_writable()
+        store.subscribe(sink, b"/zk/")
+        yield store
+        await store.stop()
+
+
+def test_a_member_that_is_cut_off_is_given_up_before_clients_are() -> None:
+    """Both are looked at once a second."""
+    assert sum(KEEPALIVE_S) + 2 * SWEEP_S <= AWAY_S
+
+
+def a_write(key: bytes, lane: int = 0) -> GuardedWrite:
+    return GuardedWrite([(key, 0)], [(key, b"", 0)], [], lane, WriteToken())
+
+
+def test_a_lost_race_is_told_though_the_revision_it_waits_for_is_not_of_the_tree() -> None:
+    async def story() -> None:
+        sink = Fates()
+        async with bridge_on(Etcd(), sink) as store:
+            store.submit(a_write(b"/zk/a"))
+            assert await sink.fates.get() == "refused"
+
+    asyncio.run(story())
+
+
+def test_a_lost_race_takes_along_nothing_that_its_session_wrote_before() -> None:
+    async def story() -> None:
+        etcd, sink = Etcd(), Fates()
+        flat = rpc_pb2.TxnResponse(succeeded=False)
+        nested = rpc_pb2.TxnResponse(succeeded=True)
+        nested.responses.add().response_put.SetInParent()
+        nested.responses.add().response_txn.SetInParent()
+        etcd.answers = [flat, nested]
+        async with bridge_on(etcd, sink) as store:
+            store.submit(a_write(b"/zk/a", 1))
+            store.submit(a_write(b"/zk/b", 1))
+            assert [await sink.fates.get(), await sink.fates.get()] == ["applied", "refused"]
+
+    asyncio.run(story())
+
+
+def test_a_write_is_tried_again_while_somebody_changes_users_and_roles() -> None:
+    async def story() -> None:
+        etcd, sink = Etcd(), Fates()
+        etcd.errors = [EtcdError(AuthRevisionOld.grpc_code, AuthRevisionOld.text)]
+        async with bridge_on(etcd, sink) as store:
+            store.submit(a_write(b"/zk/a"))
+            assert await sink.fates.get() == "refused"  # It has lost a race, which the client does not hear of.
+
+    asyncio.run(story())
+
+
+def test_writes_whose_call_broke_may_have_taken_effect() -> None:
+    """If they lose when they are sent again, it may be to themselves."""
+
+    async def story() -> None:
+        for code in (INTERNAL, UNAVAILABLE):
+            etcd, sink = Etcd(), Fates()
+            etcd.errors = [EtcdError(code, "the server has reset the call")]
+            async with bridge_on(etcd, sink) as store:
+                store.submit(a_write(b"/zk/a"))
+                store.submit(a_write(b"/zk/b"))
+                assert [await sink.fates.get(), await sink.fates.get()] == ["unknown", "unknown"]
+
+    asyncio.run(story())
+
+
+@pytest.mark.parametrize(
+    ("code", "text", "outcome"),
+    [
+        (7, "etcdserver: permission denied", "without effect"),
+        (5, "etcdserver: requested lease not found", "without effect"),
+        (3, "etcdserver: request is too large", "without effect"),
+        (8, "grpc: received message larger than max (3000000 vs. 2097152)", "without effect"),
+        (15, "etcdserver: corrupt cluster", "without effect"),
+        (2, "etcdserver: too many requests", "refused"),
+        (8, "etcdserver: mvcc: database space exceeded", "unknown"),
+        (14, "etcdserver: server stopped", "unknown"),
+        (9, "etcdserver: an error of a later release", "unknown"),
+        (8, "a proxy's rate limit", "unknown"),
+    ],
+)
+def test_only_a_known_error_proves_that_a_write_was_not_applied(code: int, text: str, outcome: str) -> None:
+    """The guards fail on every later attempt, as they do after a write that was applied."""
+
+    async def story() -> None:
+        etcd, sink = Etcd(), Fates()
+        etcd.errors = [EtcdError(code, text)]
+        async with bridge_on(etcd, sink) as store:
+            store.submit(a_write(b"/zk/a"))
+            assert await sink.fates.get() == outcome
+
+    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(story())
+
+
+def test_a_write_whose_guards_still_hold_after_a_quota_error_was_not_applied() -> None:
+    async def story() -> None:
+        etcd, sink = Etcd(), Fates()
+        etcd.errors = [EtcdError(NoSpace.grpc_code, NoSpace.text)]
+        etcd.answers = [rpc_pb2.TxnResponse(succeeded=True)]
+        async with bridge_on(etcd, sink) as store:
+            store.submit(a_write(b"/zk/a"))
+            assert await sink.fates.get() == "without effect"
+
+    asyncio.run(story())
+
+
+def test_a_barrier_that_comes_before_the_watch_is_reached_on_a_quiet_tree() -> None:
+    async def story() -> None:
+        etcd = Etcd()
+        etcd.may_watch.clear()
+        async with bridge_on(etcd, Listener()) as store:
+            etcd.revision = 9
+            barrier = Barrier()
+            store.request_barrier(barrier)
+            while not etcd.reads.empty():
+                etcd.reads.get_nowait()
+            for _ in range(2):  # The barrier's own, and that of the next look whether etcd is there.
+                await etcd.reads.get()
+            etcd.may_watch.set()
+            await barrier.reached.wait()
+
+    asyncio.run(story())
+
+
+def test_the_sink_hears_of_revisions_beside_the_tree_though_nobody_asks() -> None:
+    """A client that has seen one at another bridge is sent away by every bridge that has not."""
+
+    async def story() -> None:
+        etcd, sink = Etcd(), Listener()
+        async with bridge_on(etcd, sink) as store:
+            etcd.revision = 9
+            await asyncio.sleep(2 * CONTACT_PAUSE_S)
+            assert store.revision() == 9
+
+    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(story())
+
+
+def test_a_watch_that_is_refused_is_tried_until_it_is_not() -> None:
+    """The bridge's password has changed, or a proxy has cancelled the call."""
+
+    async def story() -> None:
+        etcd = Etcd()
+        refusal = "etcdserver: authentication failed, invalid user ID or password"
+        etcd.watch_errors = [EtcdError(CANCELED, "the server has cancelled the call"), EtcdError(3, refusal)]
+        async with bridge_on(etcd, Listener()) as store:
+            etcd.revision = 9
+            barrier = Barrier()
+            store.request_barrier(barrier)
+            await barrier.reached.wait()
+
+    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(story())
+
+
+def test_a_watch_leaves_a_member_that_lags_behind() -> None:
+    async def story() -> None:
+        etcd = EtcdWithLaggard()
+        async with bridge_on(etcd, Listener()) as store:
+            etcd.revision = 9
+            barrier = Barrier()
+            store.request_barrier(barrier)
+            await barrier.reached.wait()
+            assert asyncio.get_running_loop().time() < AWAY_S
+
+    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(story())
+
+
+class Reloads(Listener):
+    """The revisions at which the tree is reloaded."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.revisions: asyncio.Queue[int] = asyncio.Queue()
+
+    def state_read(self, pairs) -> None:
+        self.told.append("page")
+
+    def state_replaced(self, revision: int) -> None:
+        self.revisions.put_nowait(revision)
+
+
+def test_events_that_progress_has_overtaken_cause_a_reload_and_an_error_in_the_log() -> None:
+    """etcd before 3.4.25 and 3.5.8 does this to a watch that is catching up."""
+
+    async def story() -> None:
+        etcd, sink = Etcd(), Reloads()
+        async with bridge_on(etcd, sink) as store:
+            for revision in (9, 12):
+                etcd.revision = revision
+                barrier = Barrier()
+                store.request_barrier(barrier)
+                await barrier.reached.wait()
+                etcd.watched.tell_put(b"/zk/n/a", revision - 1)
+                assert await sink.revisions.get() == revision
+
+    with capture_logs() as lines, asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(story())
+    assert [line["event"] for line in lines].count("replica_out_of_step") == 2
+
+
+def test_a_write_and_a_barrier_wait_for_the_reload() -> None:
+    async def story() -> None:
+        etcd, sink = Etcd(), Reloads()
+        async with bridge_on(etcd, sink) as store:
+            etcd.compacted = 7  # The tree cannot be read before the revision moves.
+            store.reload("the test asks for it")
+            barrier = Barrier()
+            store.request_barrier(barrier)
+            store.submit(a_write(b"/zk/a"))
+            await asyncio.sleep(CONTACT_PAUSE_S)
+            assert etcd.revision == 6 and not barrier.reached.is_set()
+            etcd.revision = 7
+            await barrier.reached.wait()
+            assert sink.revisions.get_nowait() == 7
+            await asyncio.sleep(CONTACT_PAUSE_S)
+            assert etcd.revision == 8
+
+    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(story())
+
+
+def test_a_revision_that_is_compacted_while_it_is_loaded_is_gone() -> None:
+    async def story() -> None:
+        etcd = Etcd()
+        async with bridge_on(etcd, Listener()) as store:
+            etcd.compacted = 8
+            with pytest.raises(RevisionGone, match="revision 6"):
+                await anext(aiter(store.load(b"/zk/", 6, 100)))
+
+    asyncio.run(story())
+
+
+def test_clients_are_served_as_long_as_promised_after_the_last_sign_of_etcd_and_no_longer() -> None:
+    async def story() -> None:
+        etcd, sink = Etcd(), Reach()
+        async with bridge_on(etcd, sink):
+            etcd.is_silent = True
+            await asyncio.sleep(AWAY_S - CONTACT_PAUSE_S / 2)
+            etcd.watched.tell()
+            heard_s = asyncio.get_running_loop().time()
+            assert await sink.changes.get()
+            assert AWAY_S <= asyncio.get_running_loop().time() - heard_s < AWAY_S + CONTACT_PAUSE_S
+            etcd.is_silent = False
+            assert not await sink.changes.get()
+
+    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(story())

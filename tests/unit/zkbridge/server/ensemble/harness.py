@@ -1,0 +1,96 @@
+"""Three bridges, each beside its member, on one loop: messages between them go straight, or nowhere."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from tests.simulation.bridge.harness import Peer, Reply
+from tests.unit.etcdcore.member.ensemble import Ensemble, ensemble
+from tests.unit.etcdcore.member.fakes import until
+from zkbridge.backend.embedded.store import EmbeddedBackend
+from zkbridge.backend.ensemble_settings import EnsembleSettings
+from zkbridge.config.load import Config
+from zkbridge.server.app import Bridge
+
+TICK_MS = 200
+ELECTION_MS = 100
+"""For the bridges' patience without a leader; the members have times of their own."""
+
+
+class Bridges:
+    """`bridges` by the names of their members."""
+
+    def __init__(self, members: Ensemble, path: Path, has_quorum: bool, election_ms: int) -> None:
+        self.members = members
+        self._election_ms = election_ms
+        self._has_quorum = has_quorum
+        self._path = path
+        self.bridges: dict[str, Bridge] = {}
+
+    async def start(self, name: str) -> Bridge:
+        """Loaded, its writer known; its port stays closed."""
+        settings = EnsembleSettings(name, "", "new", "", ("http://127.0.0.1:1",), (), 10, self._election_ms)
+        config = Config(
+            self._path / name,
+            server_id=0,
+            tick_time_ms=TICK_MS,
+            min_session_timeout_ms=2 * TICK_MS,
+            ensemble=settings if self._has_quorum else None,
+            offers_read_only=True,
+            reconfig_enabled=self._has_quorum,
+            skip_acl=self._has_quorum,
+        )
+        bridge = Bridge(config, EmbeddedBackend(self.members.members[name]))
+        assert await bridge.start(asyncio.Event())
+        self.bridges[name] = bridge
+        return bridge
+
+    def leader(self) -> str:
+        """Whose bridge is the writer."""
+        return next(name for name, bridge in self.bridges.items() if bridge.committer.can_submit)
+
+    def others(self) -> list[str]:
+        leader = self.leader()
+        return [name for name in self.bridges if name != leader]
+
+
+class Client(Peer):
+    """One connection whose answers are awaited."""
+
+    def __init__(self, bridge: Bridge) -> None:
+        super().__init__(bridge)
+        self.replies: list[Reply] = []
+        self.is_read_only = False
+
+    async def open(self, session_id: int = 0, password: bytes = bytes(16)) -> None:
+        self.connect(session_id, password, is_read_only=self.is_read_only)
+        await until(lambda: bool(self.transport.written))
+        self.password = bytes(self.transport.written[24:40])
+        self.take()
+
+    async def answers(self, count: int) -> list[Reply]:
+        """The next so many frames."""
+
+        def are_there() -> bool:
+            self.replies += self.take()
+            return len(self.replies) >= count
+
+        await until(are_there)
+        taken, self.replies = self.replies[:count], self.replies[count:]
+        return taken
+
+
+@asynccontextmanager
+async def three_bridges(
+    path: Path, settings: dict[str, float] | None = None, has_quorum: bool = False, election_ms: int = ELECTION_MS
+) -> AsyncIterator[Bridges]:
+    """`has_quorum`: with the rooms that tell who leads and cut clients without a leader."""
+    async with ensemble(path, settings or {}) as members:
+        bridges = Bridges(members, path, has_quorum, election_ms)
+        await members.leader()
+        for name in list(members.members):
+            await bridges.start(name)
+        yield bridges

@@ -1,0 +1,95 @@
+"""What the writer makes of requests that other bridges have sent."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+from etcdcore.slicing import SLICE_S
+from tests.simulation.bridge.harness import World, run_world
+from zkbridge import opcodes
+from zkbridge.commit.bridge_messages import OpenSession, WriteRequest
+from zkbridge.jute.records import RequestHeader, SetDataRequest
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.plan.plan import NOBODY, Plan
+from zkbridge.server.ensemble.leader import IN_FLIGHT_MAX, ForwardedWrites, PlanRules
+from zkbridge.server.writes.planners import WriteRequests
+from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.acl import Credentials
+
+ASKING = 2
+RULES = PlanRules(True, False, frozenset())
+
+
+def forwarded_writes(world: World) -> ForwardedWrites:
+    """Those of the writer, beside the bridge's own."""
+    overlay = world.bridge._side.overlay
+    table = SessionTable(100, 200, 2000, 0)
+    requests = WriteRequests(overlay, world.bridge.closer.large, False)
+    writes = ForwardedWrites(world.backend, world.bridge.committer, requests, overlay, table, Keyspace(), RULES)
+    writes.writer_began()
+    return writes
+
+
+def test_whom_an_acl_may_stand_for_is_the_writers_to_say() -> None:
+    """As in ZooKeeper, where the leader checks ACLs."""
+    told = Credentials((("ip", "::1"), ("sasl", "bob")), True)
+    assert RULES.credentials_here(told) is told
+    here = PlanRules(True, False, frozenset(), "guests").credentials_here(told)
+    assert (here.added, here.is_super, here.any_sasl_user) == (told.added, True, "guests")
+
+
+def test_what_the_store_refuses_while_it_has_too_much_to_do_is_asked_of_it_again(tmp_path: Path) -> None:
+    """Nobody else does: whoever has asked waits for the log."""
+
+    async def script(world: World) -> None:
+        writes = forwarded_writes(world)
+        for number in (1, 2):
+            writes.receive(ASKING, OpenSession(5, number, 70 + number, 1000, b""), 0)
+        token = world.backend.tokens[-1]
+        world.backend.drop_newest()
+        world.backend.sink.write_dropped(token, "too many requests", True)
+        world.backend.apply_all()
+        assert world.bridge.replica.sessions.keys() == {71, 72}
+        assert not writes.waiting_count
+
+    run_world(script, tmp_path)
+
+
+def test_requests_wait_while_too_many_plans_are_in_flight(tmp_path: Path) -> None:
+    async def script(world: World) -> None:
+        writes = forwarded_writes(world)
+        for _ in range(IN_FLIGHT_MAX):
+            world.bridge.committer.submit(Plan(opcodes.CHECK, 0, None, [], [], [], []), NOBODY)
+        writes.receive(ASKING, OpenSession(5, 1, 71, 1000, b""), 0)
+        assert (world.bridge.committer.in_flight_count, writes.waiting_count) == (IN_FLIGHT_MAX, 1)
+        world.backend.apply_all()
+        assert world.bridge.replica.sessions.keys() == {71}
+
+    run_world(script, tmp_path)
+
+
+def test_large_requests_are_planned_in_slices_and_only_their_own_session_waits(tmp_path: Path) -> None:
+    def set_root(number, session_id, data):
+        frame = RequestHeader(number, opcodes.SET_DATA).encode() + SetDataRequest("/", data, -1).encode()
+        return WriteRequest(5, number, session_id, opcodes.SET_DATA, Credentials(), frame)
+
+    async def script(world: World) -> None:
+        writes = forwarded_writes(world)
+        for number in (1, 2):
+            writes.receive(ASKING, OpenSession(5, number, 70 + number, 1000, b""), 0)
+        world.backend.apply_all()
+        for number in range(3, 8):
+            writes.receive(ASKING, set_root(number, 71, bytes(50_000)), 0)
+        writes.receive(ASKING, set_root(8, 71, b"last"), 0)
+        writes.receive(ASKING, set_root(9, 72, b"other"), 0)
+        root = world.bridge.replica.znodes["/"]
+        world.backend.apply_all()
+        assert (root.version, root.data) == (2, b"other")
+        while writes.waiting_count:
+            await asyncio.sleep(0)
+            assert world.bridge.committer.in_flight_count <= 2
+            world.backend.apply_all()
+        assert (root.version, root.data) == (7, b"last")
+
+    run_world(script, tmp_path, step_s=SLICE_S * 1.01)

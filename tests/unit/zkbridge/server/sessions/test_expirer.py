@@ -1,0 +1,68 @@
+"""The end of silent sessions, on a store that the test steps."""
+
+import pytest
+
+from tests.simulation.bridge.memory_backend import MemoryBackend
+from zkbridge.backend.interface import REFUSED_FENCE
+from zkbridge.commit.ordered import OrderedCommitter
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.plan.plan import NOBODY, Plan, server_context
+from zkbridge.plan.session import plan_close_session
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.sessions.owners import SessionOwners
+from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.changes import SessionOpened
+from zkbridge.tree.overlay import Overlay
+from zkbridge.tree.replica import Replica
+
+TICK_MS = 100
+SESSION = 7
+
+
+@pytest.mark.parametrize("is_its_own", [True, False])
+def test_a_close_that_a_deposed_writer_did_not_get_through_is_forgotten(is_its_own: bool) -> None:
+    """The session's client may have come back elsewhere by the time that this bridge writes again. Another bridge's
+    client may have asked for the end just before."""
+    backend, keyspace, replica = MemoryBackend(is_automatic=False), Keyspace(), Replica()
+    overlay = Overlay(replica)
+    committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
+    began_ms = monotonic_ms()
+    table = SessionTable(TICK_MS, 2 * TICK_MS, 20 * TICK_MS, began_ms)
+    closer = SessionCloser(backend, committer, overlay, table, SessionOwners(), keyspace, TICK_MS)
+    replica.apply(1, [SessionOpened(SESSION, 2 * TICK_MS, b"", "")])
+    session = table.opened(SESSION, 2 * TICK_MS, b"", began_ms)
+
+    def begin(revision: int) -> None:
+        committer.take_over(b"")
+        assert committer.fence_taken(committer.take_over_token, revision)
+        closer.writer_began()
+
+    begin(2)
+    if not is_its_own:
+        plan = plan_close_session(SESSION, overlay, server_context(keyspace, 0))
+        assert isinstance(plan, Plan)
+        committer.submit(plan, NOBODY)
+    for tick in range(6):
+        closer.expire(began_ms + tick * TICK_MS)
+    (close,) = backend.tokens
+    assert isinstance(close, Plan) and [session.is_closing] == [True]
+    committer.lose_fence()
+    closer.writer_ended()
+    committer.plan_refused(close, REFUSED_FENCE, 0)
+    assert not session.is_closing, "its client may go on with it"
+    begin(3)
+    closer.expire(began_ms)
+    assert backend.tokens == [close]
+
+
+def test_a_session_outlives_the_lease_that_was_granted_for_a_shorter_timeout() -> None:
+    """Its client has come back with a longer one, which no lease can follow."""
+    backend, keyspace, replica = MemoryBackend(is_automatic=False), Keyspace(), Replica()
+    overlay, began_ms = Overlay(replica), monotonic_ms()
+    committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
+    table = SessionTable(TICK_MS, 2 * TICK_MS, 20 * TICK_MS, began_ms)
+    closer = SessionCloser(backend, committer, overlay, table, SessionOwners(), keyspace, TICK_MS)
+    session = table.opened(SESSION, 20 * TICK_MS, b"", began_ms)
+    assert closer.leases_expired([SESSION, SESSION + 1]) == [SESSION], "the store may end only what is no session's"
+    assert not session.is_closing

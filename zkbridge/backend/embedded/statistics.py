@@ -1,0 +1,124 @@
+"""What operators see of the store: what opening it found, its times, and its metrics."""
+
+import asyncio
+from typing import Final, final
+
+from etcdcore import Member
+from zkbridge.backend.interface import StoreFacts
+from zkbridge.backend.store_statistics import Family, TimesSinceReset, histogram, number
+
+SLOW_SYNC_S: Final = 1.0
+"""As ZooKeeper's `fsync.warningthresholdms`; the class that counts begins at 1.024 s."""
+
+
+@final
+class OpeningFact:
+    """One line for the log; `level` is debug, info, warning or error."""
+
+    __slots__ = ("event", "fields", "level")
+
+    def __init__(self, level: str, event: str, fields: dict[str, object]) -> None:
+        self.level: Final = level
+        self.event: Final = event
+        self.fields: Final = fields
+
+
+@final
+class MemberFacts:
+    """What one member's counts say; `open_ms` is how long it took to open."""
+
+    __slots__ = ("_checkpoint_times", "_member", "_open_ms", "_sync_times")
+
+    def __init__(self, member: Member, open_ms: int) -> None:
+        self._member: Final = member
+        self._open_ms: Final = open_ms
+        self._sync_times: Final = TimesSinceReset()
+        self._checkpoint_times: Final = TimesSinceReset()
+
+    def of_opening(self) -> list[OpeningFact]:
+        """What opening the store found, for the log."""
+        report = self._member.recovery_report
+        facts: list[OpeningFact] = []
+        tail = report.torn_tail
+        if tail is not None:
+            # A write that had not finished when the process or the machine went down: nobody was told that it had.
+            fields: dict[str, object] = {"path": str(tail.path), "offset": tail.offset}
+            fields["size_bytes"] = tail.dropped_bytes
+            facts.append(OpeningFact("warning", "wal_tail_cut", fields))
+        if report.lost_entries:
+            fields = {"entries": report.lost_entries, "applied_index": report.applied_index}
+            fields["reason"] = "the log lacked entries that the store has applied; a new log begins behind them"
+            facts.append(OpeningFact("error", "wal_entries_lost", fields))
+        for marker in report.unreadable_markers:
+            fields = {"path": str(marker.path), "reason": marker.reason}
+            facts.append(OpeningFact("warning", "snapshot_marker_unreadable", fields))
+        fields = {"is_new": report.is_new, "is_restored": report.engine_restored}
+        fields["applied_index"] = report.applied_index
+        fields["replayed_entries"] = report.replayed_entries
+        facts.append(OpeningFact("info", "store_opened", fields))
+        return facts
+
+    def now(self) -> StoreFacts:
+        counts = self._member.counts
+        report = self._member.recovery_report
+        sync_s, checkpoint_s = self._member.log_writer.write_s, counts.checkpoint_s
+        return StoreFacts(
+            self._sync_times.summary_ms(sync_s.bounds, sync_s.counts, sync_s.sum, sync_s.lowest, sync_s.highest),
+            self._checkpoint_times.summary_ms(
+                checkpoint_s.bounds,
+                checkpoint_s.counts,
+                checkpoint_s.sum,
+                checkpoint_s.lowest,
+                checkpoint_s.highest,
+            ),
+            counts.checkpoint_revision,
+            asyncio.get_running_loop().time() - counts.checkpointed_at_s,
+            self._open_ms,
+            report.replayed_entries,
+            sum([count for bound, count in zip(sync_s.bounds, sync_s.counts[1:], strict=True) if bound > SLOW_SYNC_S]),
+            _families(self._member),
+        )
+
+    def reset(self) -> None:
+        sync_s, checkpoint_s = self._member.log_writer.write_s, self._member.counts.checkpoint_s
+        self._sync_times.reset(sync_s.counts)
+        self._checkpoint_times.reset(checkpoint_s.counts)
+        sync_s.reset_range()
+        checkpoint_s.reset_range()
+
+
+def _families(member: Member) -> list[Family]:
+    """The store's own metrics under etcd's names, so that what is made for etcd reads them. The etcd port has all."""
+    counts, store, log = member.counts, member.store, member.log_writer
+    allocated, used = store.engine.size()
+    sync, commit, done = log.write_s, counts.commit_s, member.store_counts
+    return [
+        number("etcd_server_has_leader", "gauge", "Whether the store has a leader.", int(member.has_leader)),
+        number("etcd_server_proposals_pending", "gauge", "Commands proposed and not applied.", member.pending_count),
+        number("etcd_server_proposals_failed_total", "counter", "Commands that failed.", counts.proposals_failed),
+        number("etcd_server_proposals_applied_total", "gauge", "Log entries applied.", member.applied_index),
+        number("etcd_server_slow_apply_total", "counter", "Log entries slow to apply.", counts.slow_apply_count),
+        histogram(
+            "etcd_disk_wal_fsync_duration_seconds",
+            "Writing and syncing one group of the log.",
+            sync.bounds,
+            sync.counts,
+            sync.sum,
+        ),
+        number("etcd_disk_wal_write_bytes_total", "counter", "Bytes written to the log.", log.byte_count),
+        histogram(
+            "etcd_disk_backend_commit_duration_seconds",
+            "Committing the engine's batch, without a sync.",
+            commit.bounds,
+            commit.counts,
+            commit.sum,
+        ),
+        number("etcd_mvcc_db_total_size_in_bytes", "gauge", "Size of the engine's file.", allocated),
+        number("etcd_mvcc_db_total_size_in_use_in_bytes", "gauge", "Of the engine's file, what is in use.", used),
+        number("etcd_mvcc_put_total", "counter", "Puts.", done.put_count),
+        number("etcd_mvcc_delete_total", "counter", "Deletes.", done.delete_count),
+        number("etcd_mvcc_txn_total", "counter", "Transactions of several operations.", done.txn_count),
+        number("etcd_debugging_mvcc_current_revision", "gauge", "The store's revision.", store.current_revision),
+        number("etcd_debugging_lease_granted_total", "counter", "Leases granted.", done.lease_granted_count),
+        number("etcd_debugging_lease_revoked_total", "counter", "Leases revoked.", done.lease_revoked_count),
+    ]

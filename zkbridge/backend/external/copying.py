@@ -1,0 +1,231 @@
+"""A tree from one store to another, between a data directory and an etcd cluster in any combination.
+
+Invariants:
+1. The target's format key holds no version that a bridge knows until everything is there, so nobody serves half a tree.
+2. At the end both sides are read again, each at one revision, and compared.
+3. The source is checked before the target is opened, and a source directory before it is opened itself.
+4. An error says what state the target is in. Only a target that is marked as unfinished may be advised for deletion.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import Final, final
+
+from etcdcore import (
+    EngineError,
+    Member,
+    MemberConfig,
+    ServerConfig,
+    StartError,
+    StorageError,
+    check_data_dir,
+    prefix_end,
+    start_etcd,
+)
+from etcdcore.client import Client, EtcdError
+from etcdcore.client.requests import create_revision, put
+from zkbridge.backend.external.endpoints import open_cluster
+from zkbridge.backend.external.names import read_live_bridges
+from zkbridge.backend.external.pages import read_page
+from zkbridge.backend.interface import BackendError
+
+PAGE_KEYS: Final = 500
+PUTS_MAX: Final = 100
+"""Operations of a transaction; etcd's default is 128."""
+BYTES_MAX: Final = 1 << 20
+TIMEOUT_S: Final = 30.0
+_FORMAT: Final = b"format"
+_UNFINISHED: Final = b""
+"""The value of the target's format key during a copy."""
+
+Carry = Callable[[bytes, bytes, int], bytes | None]
+"""(key without prefix, value, lease): the value for the other store, None for what stays."""
+Tell = Callable[[str], None]
+
+
+@final
+class Place:
+    """One side: a data directory, or the endpoints of a cluster; and the tree's prefix there."""
+
+    def __init__(
+        self,
+        directory: Path | None,
+        endpoints: tuple[str, ...],
+        login: tuple[str, str],
+        certificates: tuple[str, str, str] | None,
+        prefix: bytes,
+    ) -> None:
+        self._directory: Final = directory
+        self._endpoints: Final = endpoints
+        self._login: Final = login
+        self._certificates: Final = certificates
+        self.prefix: Final = prefix
+
+    def __str__(self) -> str:
+        return str(self._directory) if self._directory is not None else ",".join(self._endpoints)
+
+    async def check_source(self) -> None:
+        """Raises BackendError unless a directory holds a store that can serve by itself."""
+        if self._directory is None:
+            return
+        try:
+            check_data_dir(self._directory)
+            member = Member.open(MemberConfig(self._directory))
+        except (StorageError, EngineError) as error:
+            raise BackendError(f"nothing was copied: {error}") from error
+        is_alone = member.is_alone
+        await member.stop()
+        if not is_alone:
+            raise BackendError(
+                f"nothing was copied: {self} belongs to a member of an ensemble, which cannot serve alone; "
+                "copy the directory, start the server on it once with its own settings and --force-new-cluster, and "
+                "give that directory as --from"
+            )
+
+    def hint_unfinished(self) -> str:
+        """What to do about an unfinished copy here."""
+        if self._directory is not None:
+            return "copy to a new directory"
+        return f"if no copy is running, delete it with `etcdctl del --prefix {self.prefix.decode()}` and copy again"
+
+    @asynccontextmanager
+    async def open(self) -> AsyncIterator[Client]:
+        """A directory is locked meanwhile, as by a server. Raises StartError."""
+        if self._directory is not None:
+            config = ServerConfig(data_dir=str(self._directory), listen_client_urls=(), quota_backend_bytes=-1)
+            async with start_etcd(config) as etcd:
+                yield etcd.client
+            return
+        async with open_cluster(self._endpoints, self._login, self._certificates, TIMEOUT_S) as client:
+            yield client
+
+
+async def copy_tree(source: Place, target: Place, carry: Carry, final_format: bytes, tell: Tell) -> None:
+    """Copies everything, then compares. Raises BackendError (I4)."""
+    await source.check_source()  # I3
+    try:
+        async with source.open() as there:
+            old_revision = await _check_tree(there, source, final_format)
+            async with target.open() as here:
+                await _claim(here, target)
+                count = await _copy_and_compare(there, source, here, target, carry, tell)
+                new_revision = await _mark_whole(here, target, final_format)
+    except StartError as error:
+        raise BackendError(f"nothing was copied: {error}") from error
+    tell(f"{count} keys copied and compared")
+    if new_revision < old_revision:
+        tell(f"zxids begin anew at {new_revision:#x}, below {old_revision:#x}: start every ZooKeeper client again")
+
+
+async def _check_tree(there: Client, source: Place, final_format: bytes) -> int:
+    """Returns the source's revision if it holds a whole tree that no bridge serves."""
+    try:
+        found = await there.get(source.prefix + _FORMAT)
+        bridges = await read_live_bridges(there, source.prefix, TIMEOUT_S)
+    except EtcdError as error:
+        raise BackendError(f"nothing was copied: {source} cannot be read: {error.text}") from error
+    if not found.kvs:
+        raise BackendError(f"{source} has no tree below {source.prefix.decode()}")
+    if found.kvs[0].value == _UNFINISHED:
+        raise BackendError(f"{source} holds an unfinished copy below {source.prefix.decode()}, not a whole tree")
+    if found.kvs[0].value != final_format:
+        raise BackendError(f"{source} holds a tree whose schema version this program does not know")
+    if bridges:
+        raise BackendError(f"{len(bridges)} bridges still serve the tree in {source}: stop them first")
+    return found.header.revision
+
+
+async def _claim(here: Client, target: Place) -> None:
+    """Marks an empty target as an unfinished copy. Of two copies that start together, only one can put the mark."""
+    key = target.prefix + _FORMAT
+    try:
+        taken = await here.get(target.prefix, prefix=True, count_only=True)
+        if not taken.count and (await here.txn([create_revision(key, "==", 0)], [put(key, _UNFINISHED)])).succeeded:
+            return
+        found = await here.get(key)
+    except EtcdError as error:
+        raise BackendError(f"nothing was copied: {target} cannot be written: {error.text}") from error
+    below = f"below {target.prefix.decode()} already"
+    if found.kvs and found.kvs[0].value == _UNFINISHED:
+        raise BackendError(f"{target} holds an unfinished copy {below}: {target.hint_unfinished()}")
+    what = "a whole tree" if found.kvs else "other data"
+    raise BackendError(f"{target} holds {what} {below} ({taken.count} keys): give another --to or --to-prefix")
+
+
+async def _copy_and_compare(there: Client, source: Place, here: Client, target: Place, carry: Carry, tell: Tell) -> int:
+    try:
+        count = await _copy(there, source, here, target, carry, tell)
+        if await _digest(there, source, carry) == await _digest(here, target, carry):
+            return count
+        reason = f"it differs from {source}, so one of them was written meanwhile"
+    except EtcdError as error:
+        reason = error.text
+    raise BackendError(f"the copy in {target} is unfinished: {reason}; {target.hint_unfinished()}")
+
+
+async def _mark_whole(here: Client, target: Place, final_format: bytes) -> int:
+    """Returns the target's revision. The put may have been applied though it failed."""
+    key = target.prefix + _FORMAT
+    try:
+        return (await here.put(key, final_format)).header.revision
+    except EtcdError as error:
+        reason = error.text
+    try:
+        found = await here.get(key)
+        if found.kvs and found.kvs[0].value == final_format:
+            return found.header.revision
+    except EtcdError as error:
+        reason += f", then {error.text}"
+    raise BackendError(
+        f"all keys were copied to {target} and compared, but the last write, which marks the copy as whole, was not "
+        f"confirmed ({reason}); run the same command again to see whether it was applied"
+    )
+
+
+async def _copy(there: Client, source: Place, here: Client, target: Place, carry: Carry, tell: Tell) -> int:
+    count = size = 0
+    puts = []
+    async for key, value in _read(there, source, carry):
+        puts.append(put(target.prefix + key, value))
+        size += len(key) + len(value)
+        if len(puts) == PUTS_MAX or size > BYTES_MAX // 2:
+            await here.txn([], puts)
+            count += len(puts)
+            puts, size = [], 0
+            if count % 100_000 < PUTS_MAX:
+                tell(f"{count} keys so far")
+    if puts:
+        await here.txn([], puts)
+    return count + len(puts)
+
+
+async def _digest(client: Client, place: Place, carry: Carry) -> str:
+    """Over all that is carried."""
+    digest = hashlib.sha256()
+    async for key, value in _read(client, place, carry):
+        digest.update(b"%d %d " % (len(key), len(value)) + key + value)
+    return digest.hexdigest()
+
+
+async def _read(client: Client, place: Place, carry: Carry) -> AsyncIterator[tuple[bytes, bytes]]:
+    """What is carried, in order, as of one revision."""
+    key, end = place.prefix, prefix_end(place.prefix)
+    revision = 0
+    limit = PAGE_KEYS
+    while True:
+        answer = await read_page(partial(client.get, key, range_end=end, revision=revision), limit)
+        limit = min(2 * len(answer.kvs), PAGE_KEYS)
+        revision = revision or answer.header.revision
+        for pair in answer.kvs:
+            name = pair.key[len(place.prefix) :]
+            value = carry(name, pair.value, pair.lease)
+            if value is not None:
+                yield name, value
+        if not answer.more:
+            return
+        key = answer.kvs[-1].key + b"\0"

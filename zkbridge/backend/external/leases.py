@@ -1,0 +1,153 @@
+"""Leases of a remote store: granted before they are used, renewed together, revoked when there is time.
+
+Invariants:
+1. Nothing of a lease's lane is sent before the lease is granted.
+2. A lease is renewed at most every `RENEWAL_PAUSE_S`; whoever asks for its time adds that much (`LEASE_SLACK_MS`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Coroutine, Iterable, Sequence
+from itertools import islice
+from typing import Final, final
+
+import structlog
+
+from etcdcore.client import Client, EtcdError
+from zkbridge.backend.external.commits import ATTEMPT_TIMEOUT_S, LEASE_GONE, Commits
+from zkbridge.backend.external.outbox import Outbox
+
+_log = structlog.get_logger()
+
+ATTEMPTS_MAX: Final = 5
+RETRY_PAUSE_S: Final = 0.2
+RENEWAL_PAUSE_S: Final = 4.0
+RENEWAL_TIMEOUT_S: Final = 10.0
+RENEWALS_MAX: Final = 500
+"""Leases that are renewed or not as a whole. A follower of etcd asks its leader for each, so thousands take seconds."""
+REVOKES_AT_ONCE: Final = 16
+STOP_TIMEOUT_S: Final = 1.0
+_EXISTS: Final = "etcdserver: lease already exists"
+
+
+@final
+class Leases:
+    """`group` outlives every call."""
+
+    def __init__(self, client: Client, outbox: Outbox, commits: Commits, group: asyncio.TaskGroup) -> None:
+        self._client: Final = client
+        self._outbox: Final = outbox
+        self._commits: Final = commits
+        self._group: Final = group
+        self._renewals: Final = client.renewals()
+        self._renewed_s: Final[dict[int, float]] = {}
+        """Those that `renew` passes over, oldest first."""
+        self._due: Final[dict[int, None]] = {}
+        self._has_due: Final = asyncio.Event()
+        self._revokes: Final = asyncio.Semaphore(REVOKES_AT_ONCE)
+        self._calls: Final[set[asyncio.Task[None]]] = set()
+
+    def grant(self, lease_id: int, ttl_s: int) -> None:
+        """Holds the lane of the lease's session until the lease is there (I1)."""
+        self._outbox.hold(lease_id)
+        self._begin(self._grant(lease_id, ttl_s), "grant lease")
+
+    def revoke(self, lease_id: int) -> None:
+        """If that fails, the lease runs out by itself."""
+        self._due.pop(lease_id, None)
+        self._begin(self._revoke(lease_id), "revoke lease")
+
+    async def stop(self) -> None:
+        """Cancels the grants and revocations that do not end within `STOP_TIMEOUT_S`; those leases expire."""
+        if self._calls:
+            await asyncio.wait(self._calls, timeout=STOP_TIMEOUT_S)
+        for call in self._calls:
+            call.cancel()
+
+    def _begin(self, call: Coroutine[None, None, None], name: str) -> None:
+        task = self._group.create_task(call, name=name)
+        self._calls.add(task)
+        task.add_done_callback(self._calls.discard)
+
+    def renew(self, lease_ids: Sequence[int]) -> None:
+        """Those that were not renewed a moment ago (I2)."""
+        now_s = asyncio.get_running_loop().time()
+        for lease_id in lease_ids:
+            if now_s - self._renewed_s.get(lease_id, 0.0) >= RENEWAL_PAUSE_S:
+                self._due[lease_id] = None
+        if self._due:
+            self._has_due.set()
+
+    async def serve(self) -> None:
+        """Long-lived: renews what is due."""
+        try:
+            while True:
+                await self._has_due.wait()
+                due = list(islice(self._due, RENEWALS_MAX))
+                for lease_id in due:
+                    del self._due[lease_id]
+                if not self._due:
+                    self._has_due.clear()
+                await self._renew(due)
+        finally:
+            self._renewals.close()
+
+    async def _renew(self, due: list[int]) -> None:
+        now_s = asyncio.get_running_loop().time()
+        try:
+            async with asyncio.timeout(RENEWAL_TIMEOUT_S):
+                await self._renewals.renew(due)
+        except (EtcdError, TimeoutError) as error:
+            _log.warning("leases_not_renewed", count=len(due), reason=str(error) or "no answer in time")
+            for lease_id in due:
+                self._due.setdefault(lease_id)
+            await asyncio.sleep(RETRY_PAUSE_S * (1 + random.random()))
+            self._has_due.set()
+            return
+        # If one is gone, the store deletes its keys, and the watch tells of that.
+        self._note_renewed(due, now_s)
+
+    def _note_renewed(self, lease_ids: Iterable[int], now_s: float) -> None:
+        """Also of a lease that could not be granted, or whose session has ended meanwhile: it is forgotten soon."""
+        renewed_s = self._renewed_s
+        for lease_id in lease_ids:
+            renewed_s.pop(lease_id, None)
+            renewed_s[lease_id] = now_s
+        late: list[int] = []
+        for lease_id, since_s in renewed_s.items():
+            if now_s - since_s < RENEWAL_PAUSE_S:
+                break
+            late.append(lease_id)
+        for lease_id in late:
+            del renewed_s[lease_id]
+
+    async def _grant(self, lease_id: int, ttl_s: int) -> None:
+        for attempt in range(ATTEMPTS_MAX):
+            try:
+                await self._client.lease_grant(ttl_s, lease_id=lease_id, timeout_s=ATTEMPT_TIMEOUT_S)
+                break
+            except EtcdError as error:
+                if error.text == _EXISTS:
+                    break  # an attempt before this one got through
+                if attempt + 1 == ATTEMPTS_MAX:
+                    _log.warning("lease_not_granted", reason=error.text)
+                    self._outbox.drop_lane(lease_id, error.text)
+            await asyncio.sleep(RETRY_PAUSE_S * (1 + random.random()))
+        self._note_renewed((lease_id,), asyncio.get_running_loop().time())
+        self._outbox.release(lease_id)
+        self._commits.schedule()
+
+    async def _revoke(self, lease_id: int) -> None:
+        async with self._revokes:
+            for _ in range(ATTEMPTS_MAX):
+                try:
+                    await self._client.lease_revoke(lease_id, timeout_s=ATTEMPT_TIMEOUT_S)
+                    return
+                except EtcdError as error:
+                    if error.text == LEASE_GONE:
+                        return
+                    reason = error.text
+                await asyncio.sleep(RETRY_PAUSE_S * (1 + random.random()))
+        _log.warning("lease_not_revoked", reason=reason)

@@ -1,0 +1,220 @@
+"""A batch of writes as etcd's `TxnRequest`, and what its answer says, by hand: a third of the library's cost. Pure.
+
+    one chain       the transaction itself
+    several         one transaction without compares, a nested one for each chain
+    a chain         flat: all links or none; or each link nested in the one before it, which costs etcd a tenth more
+
+Message fields: `proto/etcd/rpc.proto`. A field is its tag, the length as a varint, its bytes.
+
+Invariant: a transaction of questions alone still reads something linearizable. etcd takes one without operations as
+serializable and would answer it from a member that lags behind.
+"""
+
+from typing import Final, final
+
+from zkbridge.backend.external.batches import Chain
+from zkbridge.backend.external.interface import GuardedWrite
+from zkbridge.varint import encode_varint
+
+_COMPARE: Final = b"\x0a"
+_SUCCESS: Final = b"\x12"
+_IS_EXACT: Final = b"\x10\x02\x1a"
+"""mod_revision == ..., with the tag of the key. etcd compares an absent key as 0."""
+_MOD_REVISION: Final = b"\x30"
+_OP_RANGE: Final = b"\x0a"
+_OP_PUT: Final = b"\x12"
+_OP_DELETE: Final = b"\x1a"
+_OP_TXN: Final = b"\x22"
+_KEY: Final = b"\x0a"
+_VALUE: Final = b"\x12"
+_LEASE: Final = b"\x18"
+_COUNT_ONLY: Final = b"\x48\x01"
+
+_HEADER: Final = 0x0A
+_REVISION: Final = 0x18
+_SUCCEEDED: Final = 0x10
+_RESPONSES: Final = 0x1A
+_WIRE_TYPE: Final = 0x07
+_HAS_LENGTH: Final = 0x02
+
+
+@final
+class _Message:
+    """A message that is written from its end to its start: a field's length is known when its tag is written, and no
+    byte is copied until all are there."""
+
+    __slots__ = ("parts", "size")
+
+    def __init__(self) -> None:
+        self.parts: Final[list[bytes]] = []
+        self.size = 0
+
+    def add(self, part: bytes) -> None:
+        """In front of what there is."""
+        self.parts.append(part)
+        self.size += len(part)
+
+    def begin(self, tag: bytes, end: int) -> None:
+        """What was added since the size was `end` is a field with this tag."""
+        length = encode_varint(self.size - end)
+        self.parts.append(length)
+        self.parts.append(tag)
+        self.size += len(length) + len(tag)
+
+    def add_field(self, tag: bytes, content: bytes) -> None:
+        length = encode_varint(len(content))
+        self.parts.append(content)
+        self.parts.append(length)
+        self.parts.append(tag)
+        self.size += len(content) + len(length) + len(tag)
+
+    def encode(self) -> bytes:
+        self.parts.reverse()
+        return b"".join(self.parts)
+
+
+def encode_batch(chains: list[Chain], is_flat: bool) -> bytes:
+    """The request; `read_results` understands the answer."""
+    message = _Message()
+    if len(chains) == 1:
+        _add_chain(message, chains[0], is_flat)
+        return message.encode()
+    for chain in reversed(chains):
+        end = message.size
+        _add_chain(message, chain, is_flat)
+        message.begin(_OP_TXN, end)
+        message.begin(_SUCCESS, end)
+    return message.encode()
+
+
+def _add_chain(message: _Message, chain: Chain, is_flat: bool) -> None:
+    """From the last link to the first. Compares may stand between operations: etcd reads each kind by itself."""
+    guards = _new_guards(chain)
+    end = message.size
+    for index in range(len(chain) - 1, -1, -1):
+        write = chain[index]
+        if message.size != end and not is_flat:
+            message.begin(_OP_TXN, end)
+            message.begin(_SUCCESS, end)
+        _add_operations(message, write)
+        _add_compares(message, guards[index])
+
+
+def _add_operations(message: _Message, write: GuardedWrite) -> None:
+    for key, value, lease in reversed(write.puts):
+        end = message.size
+        if lease:
+            message.add(_LEASE + encode_varint(lease & 0xFFFFFFFFFFFFFFFF))
+        message.add_field(_VALUE, value)
+        message.add_field(_KEY, key)
+        message.begin(_OP_PUT, end)
+        message.begin(_SUCCESS, end)
+    for key in reversed(write.deletes):
+        end = message.size
+        message.add_field(_KEY, key)
+        message.begin(_OP_DELETE, end)
+        message.begin(_SUCCESS, end)
+    if not write.deletes and not write.puts:
+        end = message.size
+        message.add(_COUNT_ONLY)
+        message.add_field(_KEY, write.guards[0][0])
+        message.begin(_OP_RANGE, end)
+        message.begin(_SUCCESS, end)
+
+
+def _add_compares(message: _Message, guards: list[tuple[bytes, int]]) -> None:
+    for key, revision in reversed(guards):
+        end = message.size
+        message.add(_MOD_REVISION + encode_varint(revision))
+        message.add_field(_IS_EXACT, key)
+        message.begin(_COMPARE, end)
+
+
+def _new_guards(chain: Chain) -> list[list[tuple[bytes, int]]]:
+    """For each link what no link before it has compared. etcd evaluates all compares on one state."""
+    if len(chain) == 1:
+        return [chain[0].guards]
+    known: dict[bytes, int] = {}
+    guards: list[list[tuple[bytes, int]]] = []
+    for write in chain:
+        new: list[tuple[bytes, int]] = []
+        for guard in write.guards:
+            key, revision = guard
+            if known.get(key, -1) != revision:
+                known[key] = revision
+                new.append(guard)
+        guards.append(new)
+    return guards
+
+
+# The answer
+
+
+def read_results(chains: list[Chain], answer: bytes, is_flat: bool) -> tuple[int, list[int]]:
+    """The transaction's revision, and of each chain how many links took effect. `answer` is a `TxnResponse`."""
+    revision = 0
+    counts: list[int] = []
+    at, end = 0, len(answer)
+    if len(chains) == 1:
+        counts.append(_applied_count(answer, 0, end, len(chains[0]), is_flat))
+    while at < end:
+        tag = answer[at]
+        number, at = _read_varint(answer, at + 1)
+        if tag == _RESPONSES and len(chains) > 1:
+            nested, start = _read_varint(answer, at + 1)  # behind the tag of a nested transaction
+            counts.append(_applied_count(answer, start, start + nested, len(chains[len(counts)]), is_flat))
+        elif tag == _HEADER:
+            revision = _revision_of(answer, at, at + number)
+        if tag & _WIRE_TYPE == _HAS_LENGTH:
+            at += number
+    return revision, counts
+
+
+def _applied_count(answer: bytes, at: int, end: int, link_count: int, is_flat: bool) -> int:
+    """How many links of a chain took effect, by the response from `at` to `end`. A nested link is the last operation of
+    the one before it."""
+    has_succeeded = False
+    last = 0
+    while at < end:
+        tag = answer[at]
+        number, at = _read_varint(answer, at + 1)
+        if tag == _SUCCEEDED:
+            has_succeeded = number != 0
+        elif tag == _RESPONSES:
+            if is_flat or link_count == 1:
+                break  # Responses come last, and say no more.
+            last = at
+        if tag & _WIRE_TYPE == _HAS_LENGTH:
+            at += number
+    if not has_succeeded:
+        return 0
+    if is_flat or link_count == 1:
+        return link_count
+    nested, start = _read_varint(answer, last + 1)
+    return 1 + _applied_count(answer, start, start + nested, link_count - 1, False)
+
+
+def _revision_of(answer: bytes, at: int, end: int) -> int:
+    while at < end:
+        tag = answer[at]
+        number, at = _read_varint(answer, at + 1)
+        if tag == _REVISION:
+            return number
+    return 0
+
+
+def _read_varint(data: bytes, at: int) -> tuple[int, int]:
+    """(number, where it ends)."""
+    number = data[at]
+    at += 1
+    if number < 0x80:
+        return number, at
+    number &= 0x7F
+    shift = 7
+    while True:
+        byte = data[at]
+        at += 1
+        number |= (byte & 0x7F) << shift
+        if byte < 0x80:
+            return number, at
+        shift += 7

@@ -1,0 +1,59 @@
+"""A role with just what a bridge needs: to read and write below its prefix. Leases ask for no permission in etcd."""
+
+from collections.abc import Sequence
+
+from etcdcore.client import EtcdError
+from zkbridge.backend.external.endpoints import open_cluster
+from zkbridge.backend.interface import BackendError
+
+_THERE_ALREADY = ("etcdserver: user name already exists", "etcdserver: role name already exists")
+TIMEOUT_S = 10.0
+
+
+async def set_up_user(
+    endpoints: Sequence[str],
+    admin: tuple[str, str],
+    certificates: tuple[str, str, str] | None,
+    prefix: str,
+    user: str,
+    password: str,
+) -> list[str]:
+    """Makes role and user, both under the user's name; can be repeated. Returns what it did. Raises BackendError."""
+    try:
+        return await _set_up(endpoints, admin, certificates, prefix, user, password)
+    except EtcdError as error:
+        raise BackendError(f"etcd refused: {error.text}") from error
+
+
+async def _set_up(
+    endpoints: Sequence[str],
+    admin: tuple[str, str],
+    certificates: tuple[str, str, str] | None,
+    prefix: str,
+    user: str,
+    password: str,
+) -> list[str]:
+    done: list[str] = []
+    async with open_cluster(endpoints, admin, certificates, TIMEOUT_S) as client:
+        try:
+            await client.auth.role_add(user)
+            done.append(f"role {user} made")
+        except EtcdError as error:
+            if error.text not in _THERE_ALREADY:
+                raise
+            done.append(f"role {user} is there already")
+        await client.auth.role_grant_permission(user, "READWRITE", prefix, prefix=True)
+        done.append(f"role {user} may read and write below {prefix}")
+        try:
+            await client.auth.user_add(user, password)
+            done.append(f"user {user} made")
+        except EtcdError as error:
+            if error.text not in _THERE_ALREADY:
+                raise
+            await client.auth.user_change_password(user, password)
+            done.append(f"user {user} is there already and has the new password")
+        await client.auth.user_grant_role(user, user)
+        status = await client.auth.status()
+        if not status.enabled:
+            done.append("authentication is off: until `etcdctl auth enable`, anybody may write the tree")
+    return done

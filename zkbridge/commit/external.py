@@ -1,0 +1,427 @@
+"""The optimistic committer: any number of writers on one store, none of whom owns it.
+
+A request is planned on the replica alone, never on plans in flight. Its transaction takes effect only if each key that
+the plan reads or writes has exactly the mod_revision that the replica holds for it (`keyspace.revisions`). So a lost
+race concerns one plan, which is made again on the replica that has caught up, and no other plan was built on it.
+
+    replica at 41, c/a written by plan 1 in flight
+    plan 2 reads n/a, n/a/b, writes c/a     waits for plan 1, since it would read what plan 1 is about to change
+    plan 3 reads and writes n/d             goes at once; the store may put it into one transaction with plan 1
+
+Why no plan is made on another one in flight (the next `version` of its keys can be foretold, their mod_revision not):
+1. What can't be foretold is whether plan 1 wins. If it loses, all behind it lose, and two bridges that create under one
+   parent would throw away each other's whole pipelines. Here a race costs one plan.
+2. gRPC keeps no order between calls, so a dependent transaction may overtake and fail though nobody else writes.
+3. What it would buy is one round trip for writes that follow each other on one key. All others already travel together.
+
+A replica that has missed an event loses in the same way. The two cases differ once the replica has reached the revision
+of the failed transaction: after a race one of the guarded keys has changed in it. If none has, the tree is reloaded.
+
+Invariants:
+1. Between two plannings the overlay is empty: it shows the replica and records what is read of it.
+2. No plan reads or writes a key that an undecided plan writes. (It may write what an older one reads: that one may lose
+   a race, which costs it a round trip.)
+3. A session's close waits until its other writes are decided, so that it sees all ephemerals.
+"""
+
+from collections import deque
+from collections.abc import Sequence
+from itertools import islice
+from typing import Final, final
+
+from zkbridge import opcodes
+from zkbridge.backend.external.interface import REFUSED_RACE, GuardedWrite, SharedBackend, ViewToken
+from zkbridge.backend.interface import BarrierToken
+from zkbridge.commit.committer import Committer
+from zkbridge.errors import NODE_EXISTS, NOT_EMPTY
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.keyspace.records import encode_session
+from zkbridge.keyspace.revisions import KeyRevisions
+from zkbridge.plan.plan import PendingWrite, Plan
+from zkbridge.tree.changes import ZnodeDeleted
+from zkbridge.tree.overlay import Overlay
+from zkbridge.tree.znode import is_session_owner
+
+CLOSE_OPERATIONS_MAX: Final = 100
+"""A session with more keys is closed in steps, and one with more than a write may touch."""
+QUESTION_BYTES_MAX: Final = 64 << 10
+"""An answer whose guards take more bytes, or more compares than a transaction has, waits for a barrier instead."""
+_CHILDREN_SCANNED_MAX: Final = 100
+_SEQUENCE_DIGITS: Final = 10
+_UNEXPLAINED_LOSS: Final = "a transaction's compares failed, though the watch reported no change of their keys"
+CREATES: Final = frozenset({opcodes.CREATE, opcodes.CREATE2, opcodes.CREATE_CONTAINER, opcodes.CREATE_TTL})
+"""Their requests begin with the path, and their plans put the new znode first."""
+
+
+@final
+class Obstacle:
+    """Why a plan can't be sent yet: `plan` in flight writes `key`; an empty key stands for anything of its session."""
+
+    __slots__ = ("key", "plan")
+
+    def __init__(self, plan: Plan, key: bytes) -> None:
+        self.plan: Final = plan
+        self.key: Final = key
+
+
+@final
+class _Waiter:
+    """A request whose plan has to be made again."""
+
+    __slots__ = ("plan", "write")
+
+    def __init__(self, plan: Plan, write: PendingWrite) -> None:
+        self.plan: Final = plan
+        self.write: Final = write
+
+
+@final
+class _Question(ViewToken):
+    """An answer about the view that waits for confirmation.
+
+    With `is_outdated` the answer has already lost a race, and `guards` are the keys that the race did not change. Once
+    they hold, the answer is computed again and not confirmed: on a busy key that would never end.
+    """
+
+    __slots__ = ("_committer", "_guards", "_is_outdated", "_view", "_write")
+
+    def __init__(
+        self,
+        committer: "OptimisticCommitter",
+        write: PendingWrite,
+        guards: list[tuple[bytes, int]],
+        view: int,
+        is_outdated: bool,
+    ) -> None:
+        self._committer: Final = committer
+        self._write: Final = write
+        self._guards: Final = guards
+        self._view: Final = view
+        self._is_outdated: Final = is_outdated
+
+    def view_held(self) -> None:
+        if self._is_outdated:
+            self._committer.answer_fresh(self._write)
+        else:
+            self._write.applied(_NO_PLAN)
+
+    def view_changed(self) -> None:
+        self._committer.question_lost(self._write, self._guards, self._view)
+
+    def view_lost(self, reason: str, is_refused: bool) -> None:
+        self._write.dropped(_NO_PLAN, reason, is_refused)
+
+
+@final
+class _Barrier(BarrierToken):
+    """An answer that depends on more than a question can hold; it is made again on a view that is known to be fresh."""
+
+    __slots__ = ("_committer", "_write")
+
+    def __init__(self, committer: "OptimisticCommitter", write: PendingWrite) -> None:
+        self._committer: Final = committer
+        self._write: Final = write
+
+    def barrier_reached(self, revision: int) -> None:
+        self._committer.answer_fresh(self._write)
+
+    def barrier_dropped(self, reason: str) -> None:
+        self._write.dropped(_NO_PLAN, reason, False)
+
+
+@final
+class OptimisticCommitter(Committer):
+    """Owner of the plans in flight. Its overlay records reads."""
+
+    __slots__ = (
+        "_backend",
+        "_close_operations_max",
+        "_in_flight_count",
+        "_is_fresh",
+        "_is_open",
+        "_keyspace",
+        "_newest",
+        "_overlay",
+        "_revisions",
+        "_waiters",
+        "_writers",
+    )
+
+    def __init__(self, backend: SharedBackend, overlay: Overlay, keyspace: Keyspace) -> None:
+        super().__init__()
+        self._backend: Final = backend
+        self._close_operations_max: Final = min(CLOSE_OPERATIONS_MAX, backend.operations_max)
+        self._overlay: Final = overlay
+        self._keyspace: Final = keyspace
+        self._writers: Final[dict[bytes, Plan]] = {}
+        self._newest: Final[dict[int, Plan]] = {}
+        self._waiters: Final[dict[int, dict[bytes, deque[_Waiter]]]] = {}
+        self._revisions: Final = KeyRevisions(keyspace)
+        self._in_flight_count = 0
+        self._is_open = False
+        self._is_fresh = False
+
+    # For whoever plans
+
+    @property
+    def in_flight_count(self) -> int:
+        return self._in_flight_count
+
+    @property
+    def can_submit(self) -> bool:
+        return self._is_open
+
+    def open(self) -> None:
+        """The replica is loaded and the store within reach."""
+        self._is_open = True
+
+    def close(self) -> None:
+        """The store can't be reached: nothing new is sent."""
+        self._is_open = False
+
+    def submit(self, plan: Plan, write: PendingWrite) -> None:
+        """If it can't be sent yet, `write` hears refused and `plan_again` as soon as it may be planned anew."""
+        obstacle = self.submit_if_free(plan, write)
+        if obstacle is not None:
+            self.wait_behind(obstacle, plan, write)
+
+    def submit_if_free(self, plan: Plan, write: PendingWrite) -> Obstacle | None:
+        """Sends the plan, or says what stands against it; then nothing has happened."""
+        guards = self._guards_of(plan)
+        self._overlay.clear()  # I1
+        obstacle = self._obstacle_to(plan, guards)
+        if obstacle is not None:
+            return obstacle
+        self.last_sequence += 1
+        plan.seq = self.last_sequence
+        plan.write = write
+        plan.view = self._overlay.replica.zxid
+        self._in_flight_count += 1
+        for key, _, _ in plan.puts:
+            self._writers[key] = plan
+        for key in plan.deletes:
+            self._writers[key] = plan
+        session_id = plan.session_id
+        if session_id:
+            self._newest[session_id] = plan
+        if plan.opcode == opcodes.CLOSE_SESSION and len(plan.puts) + len(plan.deletes) > self._close_operations_max:
+            self._backend.submit(self._close_in_steps(plan))
+        else:
+            plan.guards = list(guards.items())
+            self._backend.submit(GuardedWrite(plan.guards, plan.puts, plan.deletes, session_id, plan))
+        return None
+
+    def _close_in_steps(self, plan: Plan) -> GuardedWrite:
+        """A session with more ephemerals than a transaction can delete: its key loses the password, so that nobody goes
+        on with it, then its lease ends and takes everything along in one revision, which tells what it was."""
+        session_key = plan.session_key
+        assert session_key is not None
+        plan.changes = []
+        record = self._overlay.replica.sessions[plan.session_id]
+        closing = encode_session(b"", record.timeout_ms, record.bridge)
+        puts = [(session_key, closing, plan.session_id)]
+        plan.guards = [self._guard(session_key)]
+        return GuardedWrite(plan.guards, puts, [], plan.session_id, plan, plan.session_id)
+
+    def obstacle_at(self, key: bytes) -> Obstacle | None:
+        """The plan in flight that writes the key, if there is one."""
+        holder = self._writers.get(key)
+        return None if holder is None else Obstacle(holder, key)
+
+    def wait_behind(self, obstacle: Obstacle, plan: Plan, write: PendingWrite) -> None:
+        """`write` hears that its plan is refused, and `plan_again`, once the obstacle is gone."""
+        by_key = self._waiters.get(obstacle.plan.seq)
+        if by_key is None:
+            by_key = self._waiters[obstacle.plan.seq] = {}
+        waiters = by_key.get(obstacle.key)
+        if waiters is None:
+            waiters = by_key[obstacle.key] = deque()
+        waiters.append(_Waiter(plan, write))
+
+    def follow(self, write: PendingWrite) -> None:
+        raise AssertionError("no plan is made on a view that shows plans in flight")  # I1
+
+    def confirm(self, write: PendingWrite) -> bool:
+        return self.confirm_codes(write, ())
+
+    def confirm_codes(self, write: PendingWrite, codes: Sequence[int]) -> bool:
+        """`confirm` of an answer with these error codes, on which it depends whether counts of children matter."""
+        replica = self._overlay.replica
+        paths = self._overlay.take_reads()
+        self._overlay.clear()  # I1
+        if not paths or self._is_fresh:
+            self._is_fresh = False
+            return True
+        counts_matter = NOT_EMPTY in codes
+        if NODE_EXISTS in codes:
+            for path in paths:
+                # The name may have been made of the count.
+                counts_matter = counts_matter or path[-_SEQUENCE_DIGITS:].isdigit()
+        guards: list[tuple[bytes, int]] = []
+        for path in paths:
+            guards.append(self._guard(self._keyspace.znode_key(path)))
+            if counts_matter:
+                guards.append(self._guard(self._keyspace.children_key(path)))
+        if NOT_EMPTY in codes:
+            # An expiring lease deletes children without touching the children key, so one child is guarded too.
+            for path in paths:
+                znode = replica.znodes.get(path)
+                if znode is not None and znode.children is not None:
+                    name = min(islice(znode.children, _CHILDREN_SCANNED_MAX))
+                    guards.append(self._guard(self._keyspace.znode_key(f"{path.rstrip('/')}/{name}")))
+        self._ask(write, guards, False)
+        return False
+
+    def _ask(self, write: PendingWrite, guards: list[tuple[bytes, int]], is_outdated: bool) -> None:
+        token = _Question(self, write, guards, self._overlay.replica.zxid, is_outdated)
+        question = GuardedWrite(guards, [], [], 0, token)
+        if len(guards) > self._backend.operations_max or question.size() > QUESTION_BYTES_MAX:
+            self._backend.request_barrier(_Barrier(self, write))
+        else:
+            self._backend.submit(question)
+
+    def question_lost(self, write: PendingWrite, guards: list[tuple[bytes, int]], view: int) -> None:
+        """The guards of an answer did not all hold, and the replica has reached the revision at which they failed."""
+        unchanged = self._unchanged(guards, view)
+        if not unchanged:
+            self.answer_fresh(write)
+        elif len(unchanged) < len(guards):
+            self._ask(write, unchanged, True)
+        else:
+            self.reload(_UNEXPLAINED_LOSS)
+            self._backend.request_barrier(_Barrier(self, write))
+
+    def follow_session(self, session_id: int, write: PendingWrite) -> bool:
+        newest = self._newest.get(session_id)
+        if newest is None:
+            return True
+        self.wait_behind(Obstacle(newest, b""), _NO_PLAN, write)
+        return False
+
+    def answer_fresh(self, write: PendingWrite) -> None:
+        """The replica has all that the store had after `write` asked: the next answer about the view is true."""
+        write.refused(_NO_PLAN)
+        self._is_fresh = True
+        write.plan_again()
+        self._is_fresh = False
+
+    def forget_view(self) -> None:
+        """What was planned last comes to nothing."""
+        self._overlay.take_reads()
+        self._overlay.clear()  # I1
+
+    # For the feed, which hears the store
+
+    def key_revisions(self) -> KeyRevisions | None:
+        return self._revisions
+
+    def reload(self, reason: str) -> None:
+        self._backend.reload(reason)
+
+    def plan_applied(self, plan: Plan) -> None:
+        # A close in steps has no changes left: the replica has received them as events.
+        if plan.changes or plan.opcode != opcodes.CLOSE_SESSION:
+            self._revisions.record_write(plan.puts, plan.deletes, self._overlay.replica.zxid)
+        self._forget(plan)
+
+    def tell_applied(self, plan: Plan) -> None:
+        plan.write.applied(plan)
+        self._wake(plan)
+
+    def plan_refused(self, plan: Plan, reason: str, revision: int) -> None:
+        self._forget(plan)
+        if reason == REFUSED_RACE and len(self._unchanged(plan.guards, plan.view)) == len(plan.guards):
+            self.reload(_UNEXPLAINED_LOSS)
+        plan.write.refused(plan)
+        plan.write.plan_again()
+        self._wake(plan)
+
+    def plan_dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        self._forget(plan)
+        plan.write.dropped(plan, reason, is_decided)
+        self._wake(plan)
+
+    # What stands in the way of what
+
+    def _guards_of(self, plan: Plan) -> dict[bytes, int]:
+        """What the plan takes for granted: all that was read for it, and the keys that it writes."""
+        keyspace = self._keyspace
+        revisions = self._revisions
+        guards: dict[bytes, int] = {}
+        session_key = plan.session_key
+        if session_key is not None:
+            guards[session_key] = revisions.revision_of(session_key)
+        for key, _, _ in plan.puts:
+            guards[key] = revisions.revision_of(key)
+        for key in plan.deletes:
+            guards[key] = revisions.revision_of(key)
+        reads = self._overlay.take_reads()
+        if plan.opcode == opcodes.CLOSE_SESSION:
+            # Its ephemerals have no children, and as long as one is there, so is its parent.
+            return guards
+        for path in reads:
+            key = keyspace.znode_key(path)
+            guards[key] = revisions.revision_of(key)
+        for change in plan.changes:
+            # Not `plan.deletes`: a multi that deletes a znode and creates it again only puts its key.
+            if isinstance(change, ZnodeDeleted):
+                znode = self._overlay.replica.znodes.get(change.path)
+                if znode is not None and not is_session_owner(znode.owner):
+                    # It must not have got a child meanwhile, which an ephemeral cannot.
+                    key = keyspace.children_key(change.path)
+                    guards[key] = revisions.revision_of(key)
+        return guards
+
+    def _guard(self, key: bytes) -> tuple[bytes, int]:
+        return key, self._revisions.revision_of(key)
+
+    def _unchanged(self, guards: list[tuple[bytes, int]], view: int) -> list[tuple[bytes, int]]:
+        """The guards whose keys the replica has surely received no change of since its zxid was `view`."""
+        return [
+            (key, revision) for key, revision in guards if not self._revisions.may_have_changed(key, revision, view)
+        ]
+
+    def _obstacle_to(self, plan: Plan, guards: dict[bytes, int]) -> Obstacle | None:
+        writers = self._writers
+        if writers:
+            for key in guards:
+                holder = writers.get(key)
+                if holder is not None:
+                    return Obstacle(holder, key)  # I2
+        if plan.opcode == opcodes.CLOSE_SESSION:
+            newest = self._newest.get(plan.session_id)
+            if newest is not None:
+                return Obstacle(newest, b"")  # I3
+        return None
+
+    def _forget(self, plan: Plan) -> None:
+        self._in_flight_count -= 1
+        self.decided_sequence += 1
+        for key, _, _ in plan.puts:
+            del self._writers[key]
+        for key in plan.deletes:
+            del self._writers[key]
+        if self._newest.get(plan.session_id) is plan:
+            del self._newest[plan.session_id]
+
+    def _wake(self, plan: Plan) -> None:
+        """Those who waited for a key are planned anew, in their order, until one takes it again: then the others
+        wait behind that one, before those who came later."""
+        by_key = self._waiters.pop(plan.seq, None)
+        if by_key is None:
+            return
+        for key, waiters in by_key.items():
+            while waiters:
+                holder = self._writers.get(key)
+                if holder is not None:
+                    behind = self._waiters.setdefault(holder.seq, {})
+                    waiters.extend(behind.get(key, ()))
+                    behind[key] = waiters
+                    break
+                waiter = waiters.popleft()
+                waiter.write.refused(waiter.plan)
+                waiter.write.plan_again()
+
+
+_NO_PLAN: Final = Plan(opcodes.ERROR, 0, None, [], [], [], [])
+"""What an answer about the view is told for the plan that it has not."""

@@ -1,0 +1,170 @@
+"""What each line of a zoo.cfg becomes, for a person who reads it: the report of `zkbridge config check`."""
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from etcdcore.masking import mask_text
+from zkbridge.config.flags import FLAGS
+from zkbridge.config.launch.image_variables import AskedRestriction
+from zkbridge.config.load import Config, ConfigError, build_config, read_settings
+from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, Entry, ZooCfg
+from zkbridge.config.zoo_cfg_files import read_my_id
+from zkbridge.config.zoo_keys import Outcome
+
+__all__ = ["Report", "check_config", "report_of"]
+
+_WIDTH_MAX = 44
+"""The column with the file's lines is no wider: one long line does not push all the answers off the screen."""
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """A line of the file, or a JVM flag from `origin`: what stands there, and what becomes of it."""
+
+    number: int
+    text: str
+    outcome: Outcome
+    reason: str
+    origin: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """`config`: what a server would start with; None if it would not start. `further`: what no line is to blame for."""
+
+    path: str
+    lines: tuple[Line, ...]
+    further: tuple[str, ...]
+    config: Config | None
+
+    def text(self, refusal: str = "") -> str:
+        """The whole report. `refusal`: what the disk says against a start, if anything."""
+        width = min(max((len(line.text) for line in self.lines), default=0), _WIDTH_MAX)
+        rows = [self.path]
+        origin = ""
+        for line in self.lines:
+            if line.origin != origin:
+                origin = line.origin
+                rows.append(origin)
+            rows.append(f"{line.number or '':5}  {line.text:{width}}  {line.outcome.value:9}  {line.reason}")
+        rows += [f"       {mask_text(text)}" for text in (*self.further, refusal) if text]
+        rows.append(
+            "A server would not start with it." if self.config is None or refusal else mask_text(_start(self.config))
+        )
+        # A variable may hold bytes that are not UTF-8.
+        return "\n".join(rows).encode(errors="backslashreplace").decode()
+
+
+def check_config(path: str, flags: Mapping[str, str | None], environment: Mapping[str, str] = os.environ) -> Report:
+    """Judges a file as a start with these flags would. Raises ConfigError if a file can't be read."""
+    zoo_cfg, asked = read_settings(path, environment)
+    return report_of(zoo_cfg, path, flags, read_my_id(flags.get("data_dir"), zoo_cfg), asked)
+
+
+def report_of(
+    zoo_cfg: ZooCfg,
+    path: str,
+    flags: Mapping[str, str | None],
+    my_id: int | None,
+    asked: Sequence[AskedRestriction] = (),
+) -> Report:
+    """`check_config` without the reading."""
+    config: Config | None = None
+    errors: list[str] = []
+    try:
+        config = build_config(flags, zoo_cfg, path, my_id, asked)
+    except ConfigError as error:
+        errors = str(error).splitlines()
+    reasons, further = _by_key(errors, zoo_cfg, path)
+    warnings, _ = _by_key(config.warnings if config else (), zoo_cfg, path)
+    further += [text for text in (*zoo_cfg.launch_warnings, *zoo_cfg.launch_notes) if text not in further]
+    overridden = _overridden(flags)
+    entries = sorted(zoo_cfg.entries, key=lambda entry: bool(entry.origin))
+    lines = [_line(entry, zoo_cfg, reasons, warnings, overridden) for entry in entries]
+    return Report(path, tuple(lines), tuple(further), config)
+
+
+def _by_key(messages: Sequence[str], zoo_cfg: ZooCfg, path: str) -> tuple[dict[str, str], list[str]]:
+    """The first message about each key, without its origin and the key; and all other messages."""
+    origins = {path, *(entry.origin for entry in zoo_cfg.entries)}
+    names = {name for entry in zoo_cfg.entries for name in (entry.shown_key, entry.name)}
+    reasons: dict[str, str] = {}
+    others: list[str] = []
+    for message in messages:
+        text = message.removeprefix(f"{path}: ")
+        origin, _, rest = text.partition(": ")
+        name, _, reason = (rest if origin in origins else text).partition(": ")
+        if name in names and name not in reasons:
+            reasons[name] = reason
+        else:
+            others.append(text)
+    return reasons, others
+
+
+def _line(
+    entry: Entry,
+    zoo_cfg: ZooCfg,
+    reasons: Mapping[str, str],
+    warnings: Mapping[str, str],
+    overridden: Mapping[str, str],
+) -> Line:
+    text = f"{'-D' if entry.origin else ''}{entry.shown_key}={entry.shown_value}"
+    outcome, reason = _outcome(entry, zoo_cfg.winners[entry.name], reasons, warnings, overridden)
+    return Line(
+        entry.line, text, outcome, mask_text(reason.replace(repr(entry.value), repr(entry.shown_value))), entry.origin
+    )
+
+
+def _outcome(
+    entry: Entry, winner: Entry, reasons: Mapping[str, str], warnings: Mapping[str, str], overridden: Mapping[str, str]
+) -> tuple[Outcome, str]:
+    reason = reasons.get(entry.shown_key) or reasons.get(entry.name)
+    if entry.key is None:
+        return Outcome.NO_EFFECT, entry.warning
+    if winner.origin != entry.origin:
+        return Outcome.NO_EFFECT, f"{winner.origin or f'line {winner.line} of the file'} wins over it"
+    if replace(winner, refusal=entry.refusal) != entry:
+        return Outcome.NO_EFFECT, "a later flag says it again" if entry.origin else f"line {winner.line} says it again"
+    if reason is not None:
+        return Outcome.REFUSED, reason
+    if entry.name in overridden:
+        return Outcome.NO_EFFECT, f"{overridden[entry.name]} wins over it"
+    warning = entry.warning or warnings.get(entry.name) or warnings.get(entry.shown_key, "")
+    if HAS_NO_EFFECT in warning:
+        return Outcome.IGNORED, warning
+    if entry.key.outcome in (Outcome.REFUSED, Outcome.IGNORED):  # with a value that says what is done anyway
+        return Outcome.WORKS, "It says what is so anyway."
+    return entry.key.outcome, warning or entry.key.text
+
+
+def _overridden(flags: Mapping[str, str | None]) -> dict[str, str]:
+    """Keys of the file that a flag or its variable wins over."""
+    return {
+        zoo_key: f"--{flag.name} (or {flag.variable})"
+        for flag in FLAGS
+        if flags.get(flag.key) is not None
+        for zoo_key in flag.zoo_keys
+        if zoo_key != "server.N"
+    }
+
+
+def _start(config: Config) -> str:
+    """What a server would be that starts with it."""
+    ensemble = config.ensemble
+    others = 0 if ensemble is None else len({part.partition("=")[0] for part in ensemble.initial_cluster.split(",")})
+    mode = "standalone" if ensemble is None else "leader" if others == 1 else f"one of {others} members"
+    parts = [] if config.client_port is None else [f"clients at {config.client_host or '*'}:{config.client_port}"]
+    if config.tls is not None:
+        port = config.tls.port
+        parts.append("with or without TLS" if port is None else f"with TLS at {config.tls.host or '*'}:{port}")
+    parts.append(f"mode {mode}")
+    parts.append(f"data in {Path(config.data_dir)}")
+    if config.etcd_addr:
+        parts.append(f"etcd's API at {config.etcd_addr}")
+    if config.admin is not None:
+        parts.append(f"AdminServer at {config.admin.host or '*'}:{config.admin.port}")
+    if config.metrics is not None:
+        parts.append(f"metrics at {config.metrics.host or '*'}:{config.metrics.port}")
+    return f"A server would start with it: {', '.join(parts)}."

@@ -1,0 +1,208 @@
+"""What the `server.N` lines make of a server: one that stands alone, or a member of a quorum.
+
+    server.1=zoo1:2888:3888;2181      a member `server.1` of the store's cluster, at http://zoo1:2888
+    server.4=zoo4:2888:3888:observer  a learner
+
+The members call each other on the quorum port; who leads is decided there as well, so the election port is not opened.
+As in ZooKeeper, one participant is a standalone server, unless `standaloneEnabled=false` makes it a quorum of one.
+
+Source: ZooKeeper QuorumPeerConfig.parseDynamicConfig, setupMyId, checkValidity; QuorumPeer.start.
+"""
+
+import contextlib
+import socket
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from ipaddress import ip_address
+from typing import Final
+
+from zkbridge.backend.ensemble_settings import EnsembleSettings
+from zkbridge.config.addresses import resolve
+from zkbridge.config.ensemble import settings_of
+from zkbridge.config.sources import INT32_MAX, ConfigError, Sources
+from zkbridge.config.zoo_cfg import HAS_NO_EFFECT
+from zkbridge.protocol.server_lines import Membership, MembershipError, ServerLine, members_of
+from zkbridge.types import bracketed
+
+__all__ = ["QuorumPeer", "member_name", "peer_url", "quorum_of", "wait_own_addresses"]
+
+EVERY_INTERFACE: Final = "0.0.0.0"
+MY_ID_MAX: Final = 2**63 - 1
+"""ZooKeeper reads the id as a Java long."""
+RESOLVE_TIMEOUT_S: Final = 30.0
+_RESOLVE_PAUSE_S: Final = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class QuorumPeer:
+    """What a member of a quorum shows beside what a standalone server does."""
+
+    line: ServerLine
+    init_limit: int
+    sync_limit: int
+    membership: Membership
+    """The members as the file has them."""
+    voters_min: int
+    """A `reconfig` must leave so many participants."""
+    unresolved_hosts: tuple[str, ...] = ()
+    """The names to listen on that had no address when the file was read. See `wait_own_addresses`."""
+
+
+def quorum_of(
+    sources: Sources, members: Mapping[str, str], my_id: int | None
+) -> tuple[ServerLine | None, QuorumPeer | None, EnsembleSettings | None]:
+    """This server's line, and what it is among others if it has any. What is wrong is added to the sources' errors."""
+    is_standalone = sources.boolean(None, "standaloneEnabled", True)
+    limits = [sources.number(None, key, 0, least=-INT32_MAX) for key in ("initLimit", "syncLimit")]
+    try:
+        membership = members_of(members, sources.boolean(None, "multiAddress.enabled", False))
+        if not _has_quorum(membership, is_standalone):
+            if not is_standalone:
+                sources.warnings.append(f"{sources.path}: standaloneEnabled: {HAS_NO_EFFECT} without a server.N line")
+            return next(iter(membership.lines), None), None, None
+        line = _own_line(membership, my_id, limits)
+        listens_everywhere = sources.boolean(None, "quorumListenOnAllIPs", False)
+        addresses = {
+            host: EVERY_INTERFACE if listens_everywhere else _address_of(host) for host, _, _ in line.addresses
+        }
+        unresolved = tuple(host for host, address in addresses.items() if not address)
+        peer = QuorumPeer(line, limits[0], limits[1], membership, 2 if is_standalone else 1, unresolved)
+        return line, peer, _ensemble(sources, membership, line, addresses)
+    except MembershipError as error:
+        sources.errors.append(f"{sources.path}: {error}")
+        # The lines are told once; what they say of the client's address is of no use any more.
+        return None, None, None
+
+
+def member_name(server_id: int) -> str:
+    """What the store's cluster calls this server."""
+    return f"server.{server_id}"
+
+
+def peer_url(host: str, port: int, scheme: str = "http") -> str:
+    """Where others reach a member: what tells it from them in the store's cluster."""
+    return f"{scheme}://{bracketed(host)}:{port}"
+
+
+def _has_quorum(membership: Membership, is_standalone: bool) -> bool:
+    """Whether the lines are those of a quorum. Raises MembershipError for what ZooKeeper refuses."""
+    voters = [line for line in membership.lines if not line.is_observer]
+    if not voters:
+        if membership.lines:
+            first = membership.lines[0].server_id
+            raise MembershipError(f"server.{first}: observers without a participant are nothing to run")
+        return False
+    if len(voters) == 1 and is_standalone:
+        if len(membership.lines) > 1:
+            raise MembershipError(
+                f"server.{voters[0].server_id}: one participant is a standalone server, which has no observers; "
+                "set standaloneEnabled=false"
+            )
+        return False
+    return True
+
+
+def _own_line(membership: Membership, my_id: int | None, limits: list[int]) -> ServerLine:
+    """Raises MembershipError for what ZooKeeper misses in a quorum."""
+    count = len(membership.lines)
+    why = "standaloneEnabled=false" if count == 1 else f"an ensemble of {count}"
+    for key, limit in zip(("initLimit", "syncLimit"), limits, strict=True):
+        if limit == 0:
+            raise MembershipError(f"{key}: {why} needs it; add {key}=5")
+    ids = [line.server_id for line in membership.lines]
+    first = f"server.{ids[0]}"
+    if my_id is None:
+        which = str(ids[0]) if count == 1 else "the N of this server's line"
+        raise MembershipError(f"{first}: {why} needs the file myid in the data directory; write {which} into it")
+    own = next((line for line in membership.lines if line.server_id == my_id), None)
+    if own is None:
+        raise MembershipError(f"{first}: the file myid says {my_id}; make the two agree")
+    if not 0 <= my_id <= MY_ID_MAX:
+        raise MembershipError(f"server.{my_id}: expected an id from 0 to {MY_ID_MAX}; take another number")
+    return own
+
+
+def _ensemble(
+    sources: Sources, membership: Membership, own: ServerLine, addresses: Mapping[str, str]
+) -> EnsembleSettings:
+    """The lines as the store's cluster wants them. Raises MembershipError for what its members can't do.
+
+    `addresses`: where to listen for each of this server's names.
+    """
+    if membership.groups and len(membership.lines) > 1:
+        raise MembershipError(f"{membership.groups[0]}: every participant has one vote here; take group and weight out")
+    if sources.boolean(None, "quorum.auth.enableSasl", False):
+        raise MembershipError(
+            "quorum.auth.enableSasl: members prove themselves by certificates here; take it out, and give "
+            "--peer-client-cert-auth with the --peer- files"
+        )
+    has_tls = bool(sources.text("peer_cert_file", None, "")) or sources.boolean("peer_auto_tls", None, False)
+    if sources.boolean(None, "sslQuorum", False) and not has_tls:
+        raise MembershipError("sslQuorum: true needs --peer-cert-file and --peer-key-file (PEM) here")
+    scheme = "https" if has_tls else "http"
+    urls = {
+        line.server_id: tuple(peer_url(_dialed(host, line is own), port, scheme) for host, port, _ in line.addresses)
+        for line in membership.lines
+    }
+    settings = settings_of(
+        sources,
+        member_name(own.server_id),
+        ",".join(f"{member_name(server_id)}={url}" for server_id, its in urls.items() for url in its),
+        urls[own.server_id],
+        _listen_urls(own, addresses, scheme),
+        frozenset(member_name(line.server_id) for line in membership.lines if line.is_observer),
+    )
+    is_guessed = any(_is_wildcard(host) for host, _, _ in own.addresses)
+    return replace(settings, has_roster=True, is_own_url_guessed=is_guessed)
+
+
+def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> tuple[str, ...]:
+    """A name without an address stays in its URL. The store refuses to listen on such a URL."""
+    return tuple(dict.fromkeys(peer_url(addresses[host] or host, port, scheme) for host, port, _ in own.addresses))
+
+
+def wait_own_addresses(peer: QuorumPeer, ensemble: EnsembleSettings) -> EnsembleSettings:
+    """Waits until this server's names resolve, which can take a while after a pod's start. Raises ConfigError.
+
+    Listening on every interface instead would open the quorum port to networks that the file does not name.
+    ZooKeeper retries three times and exits (QuorumCnxManager.Listener).
+    """
+    deadline = time.monotonic() + RESOLVE_TIMEOUT_S
+    while True:
+        addresses = {host: _address_of(host) for host, _, _ in peer.line.addresses}
+        unresolved = [host for host, address in addresses.items() if not address]
+        if not unresolved:
+            scheme = ensemble.listen_peer_urls[0].partition(":")[0]
+            return replace(ensemble, listen_peer_urls=_listen_urls(peer.line, addresses, scheme))
+        if time.monotonic() >= deadline:
+            raise ConfigError(
+                f"server.{peer.line.server_id}: this server's name {unresolved[0]} has not resolved in "
+                f"{RESOLVE_TIMEOUT_S:g} s; correct it, or set quorumListenOnAllIPs=true to listen on every interface"
+            )
+        time.sleep(_RESOLVE_PAUSE_S)
+
+
+def _is_wildcard(host: str) -> bool:
+    try:
+        return ip_address(host).is_unspecified
+    except ValueError:
+        return False
+
+
+def _dialed(host: str, is_own: bool) -> str:
+    """A wildcard means this machine. Its name stands in for this server's address until another server tells that."""
+    if not _is_wildcard(host):
+        return host
+    if is_own:
+        return socket.gethostname().lower()
+    return "::1" if ":" in host else "127.0.0.1"
+
+
+def _address_of(host: str) -> str:
+    """The address that this server's own name has now; empty if it has none."""
+    with contextlib.suppress(ValueError):
+        return str(ip_address(host))
+    if host == "localhost":
+        return host
+    return resolve(host)

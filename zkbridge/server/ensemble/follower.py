@@ -1,0 +1,296 @@
+"""The desks of a bridge in an ensemble: while its member leads it plans by itself, else the writer's bridge is asked.
+
+Invariant: a connection's writes are placed in order, and answered by what this bridge's own member applies.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+import structlog
+
+from zkbridge import opcodes
+from zkbridge.backend.interface import Ensemble
+from zkbridge.commit.bridge_messages import AttachSession, OpenSession, encode_message, encode_write
+from zkbridge.commit.committer import Committer
+from zkbridge.commit.decisions import Answer
+from zkbridge.jute.records import RequestHeader
+from zkbridge.plan.plan import Plan, encode_answer
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.connection.connection import Connection
+from zkbridge.server.connection.pipeline import Pending
+from zkbridge.server.sessions.moves import ReturningClient
+from zkbridge.server.sessions.opener import PlanningSessionDesk, SessionApplicant, SessionDesk
+from zkbridge.server.writer.link import ForwardedRequest, WriterLink
+from zkbridge.server.writer.role import WritePermit
+from zkbridge.server.writes.callbacks import ClientWaiter, PipelineOwner, be_submitted
+from zkbridge.server.writes.local import PlanningDesk, WriteDesk
+from zkbridge.sessions.owners import SessionOwners
+from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.acl import Credentials
+from zkbridge.tree.overlay import Overlay
+
+_log = structlog.get_logger()
+
+
+@final
+class EnsembleWriteDesk(WriteDesk):
+    """Where clients' writes go."""
+
+    __slots__ = ("_committer", "_ensemble", "_link", "_overlay", "_owners", "_permit", "_planning", "_table")
+
+    def __init__(
+        self,
+        ensemble: Ensemble,
+        committer: Committer,
+        permit: WritePermit,
+        planning: PlanningDesk,
+        link: WriterLink,
+        overlay: Overlay,
+        table: SessionTable,
+        owners: SessionOwners,
+    ) -> None:
+        self._ensemble: Final = ensemble
+        self._committer: Final = committer
+        self._permit: Final = permit
+        self._planning: Final = planning
+        self._link: Final = link
+        self._overlay: Final = overlay
+        self._table: Final = table
+        self._owners: Final = owners
+
+    def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
+        if self._permit.may_write:
+            if not self._ensemble.is_alone and self._has_left(client.session_id):
+                client.abort()
+                return True
+            return self._planning.place(owner, client, pending)
+        if self._committer.in_flight_count:
+            # Planned here before another bridge became the writer, and perhaps the same client's: first things first.
+            client.pipeline.plan_later(pending)
+            if pending.begin_wait():
+                self._committer.follow(ClientWaiter(owner, client, pending))
+            return False
+        be_submitted(pending, client, self._table)
+        self._link.ask(_ForwardedWrite(owner, self._table, client, pending))
+        return True
+
+    def _has_left(self, session_id: int) -> bool:
+        """Whether a plan in flight gives the session to another bridge: its connection here is over."""
+        holder = self._overlay.session_holder(session_id)
+        return holder is not None and holder != self._owners.own
+
+    def take_waiting(self) -> list[Connection]:
+        return self._planning.take_waiting()
+
+
+@final
+class _ForwardedWrite(ForwardedRequest):
+    """A client's write; its request stands in the connection's pipeline until it can be answered."""
+
+    __slots__ = ("_client", "_owner", "_pending", "_table")
+
+    def __init__(self, owner: PipelineOwner, table: SessionTable, client: Connection, pending: Pending) -> None:
+        self._owner: Final = owner
+        self._table: Final = table
+        self._client: Final = client
+        self._pending: Final = pending
+
+    @property
+    def is_wanted(self) -> bool:
+        return not self._client.is_closing
+
+    def encode(self, nonce: int, number: int) -> bytes:
+        pending = self._pending
+        return encode_write(nonce, number, self._client.session_id, pending.opcode, pending.credentials, pending.frame)
+
+    def decided(self, outcome: Plan | Answer) -> None:
+        client = self._client
+        if isinstance(outcome, Answer):
+            self._reopen()  # It is another bridge's by now.
+        if client.is_closing:
+            return
+        if isinstance(outcome, Plan):
+            self._pending.be_ready(encode_answer(outcome))
+        else:
+            self._pending.be_refused(outcome.code, outcome.body, True)
+        client.pipeline.pass_barriers(self._pending)
+        self._owner.drain(client)
+
+    def returned(self) -> None:
+        client = self._client
+        self._reopen()
+        if not client.is_closing:
+            client.pipeline.plan_later(self._pending)
+
+    def place_again(self) -> None:
+        self._owner.place_again(self._client)
+
+    def lost(self) -> None:
+        client = self._client
+        self._reopen()
+        if not client.is_closing:
+            # ZooKeeper's word for a write whose fate nobody knows is a closed connection.
+            _log.info("write_fate_unknown", peer=client.peer, reason="the member has skipped a part of the log")
+            client.abort()
+
+    def _reopen(self) -> None:
+        """A session that this was to end lives on."""
+        if self._pending.opcode == opcodes.CLOSE_SESSION:
+            self._table.reopened(self._client.session_id, monotonic_ms())
+
+
+@final
+class EnsembleSessionDesk(SessionDesk):
+    """Where sessions are written down."""
+
+    __slots__ = ("_link", "_overlay", "_owners", "_permit", "_planning", "_table")
+
+    def __init__(
+        self,
+        permit: WritePermit,
+        planning: PlanningSessionDesk,
+        link: WriterLink,
+        overlay: Overlay,
+        table: SessionTable,
+        owners: SessionOwners,
+    ) -> None:
+        self._permit: Final = permit
+        self._planning: Final = planning
+        self._link: Final = link
+        self._overlay: Final = overlay
+        self._table: Final = table
+        self._owners: Final = owners
+
+    @property
+    def can_open(self) -> bool:
+        # What the writer is asked waits for the next one if there is none.
+        return self._planning.can_open if self._permit.may_write else True
+
+    def open(self, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes) -> None:
+        if self._permit.may_write:
+            self._planning.open(applicant, session_id, timeout_ms, password)
+        else:
+            self._link.ask(_ForwardedOpening(self, applicant, session_id, timeout_ms, password))
+
+    def fetch(self, returning: ReturningClient) -> None:
+        request = returning.request
+        record = self._overlay.replica.sessions.get(request.session_id)
+        timeout_ms = self._table.negotiate(request.time_out)
+        if self._permit.may_write:
+            self._planning.fetch(returning)
+        elif (
+            record is not None
+            and record.bridge == self._owners.own
+            and record.timeout_ms == timeout_ms
+            and not self._link.undecided_count
+        ):
+            returning.attach_here()
+        else:
+            # Behind what the writer was asked for: the client shall see what its last connection wanted.
+            self._link.ask(_ForwardedAttaching(self, returning, timeout_ms))
+
+    def forward_close(self, session_id: int) -> None:
+        if not self._permit.may_write and self._table.closing(session_id) is not None:
+            self._link.ask(_ForwardedClose(self._table, session_id))
+
+
+@final
+class _ForwardedClose(ForwardedRequest):
+    """The end of a session whose client has not waited for it. If it comes to nothing, the session expires."""
+
+    __slots__ = ("_session_id", "_table")
+
+    def __init__(self, table: SessionTable, session_id: int) -> None:
+        self._table: Final = table
+        self._session_id: Final = session_id
+
+    @property
+    def is_wanted(self) -> bool:
+        return True
+
+    def encode(self, nonce: int, number: int) -> bytes:
+        header = RequestHeader(0, opcodes.CLOSE_SESSION).encode()
+        return encode_write(nonce, number, self._session_id, opcodes.CLOSE_SESSION, Credentials(), header)
+
+    def decided(self, outcome: Plan | Answer) -> None:
+        if isinstance(outcome, Answer):
+            self.lost()  # It is another bridge's by now.
+
+    def returned(self) -> None:
+        self.lost()
+
+    def place_again(self) -> None:
+        pass
+
+    def lost(self) -> None:
+        self._table.reopened(self._session_id, monotonic_ms())
+
+
+@final
+class _ForwardedOpening(ForwardedRequest):
+    """A new session: the applicant sees it in the replica."""
+
+    __slots__ = ("_applicant", "_desk", "_password", "_session_id", "_timeout_ms")
+
+    def __init__(
+        self, desk: SessionDesk, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes
+    ) -> None:
+        self._desk: Final = desk
+        self._applicant: Final = applicant
+        self._session_id: Final = session_id
+        self._timeout_ms: Final = timeout_ms
+        self._password: Final = password
+
+    @property
+    def is_wanted(self) -> bool:
+        return True
+
+    def encode(self, nonce: int, number: int) -> bytes:
+        return encode_message(OpenSession(nonce, number, self._session_id, self._timeout_ms, self._password))
+
+    def decided(self, outcome: Plan | Answer) -> None:
+        if isinstance(outcome, Answer):
+            self._applicant.opening_failed(self._session_id)
+
+    def returned(self) -> None:
+        pass
+
+    def place_again(self) -> None:
+        self._desk.open(self._applicant, self._session_id, self._timeout_ms, self._password)
+
+    def lost(self) -> None:
+        self._applicant.opening_failed(self._session_id)
+
+
+@final
+class _ForwardedAttaching(ForwardedRequest):
+    """A session that comes to this bridge: decided either way, the replica shows whose it is."""
+
+    __slots__ = ("_desk", "_returning", "_timeout_ms")
+
+    def __init__(self, desk: SessionDesk, returning: ReturningClient, timeout_ms: int) -> None:
+        self._desk: Final = desk
+        self._returning: Final = returning
+        self._timeout_ms: Final = timeout_ms
+
+    @property
+    def is_wanted(self) -> bool:
+        return not self._returning.client.is_closing
+
+    def encode(self, nonce: int, number: int) -> bytes:
+        request = self._returning.request
+        return encode_message(AttachSession(nonce, number, request.session_id, self._timeout_ms, request.passwd or b""))
+
+    def decided(self, outcome: Plan | Answer) -> None:
+        self._returning.attach_here()
+
+    def returned(self) -> None:
+        pass
+
+    def place_again(self) -> None:
+        if self.is_wanted:
+            self._desk.fetch(self._returning)
+
+    def lost(self) -> None:
+        self._returning.client.abort()

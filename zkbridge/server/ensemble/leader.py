@@ -1,0 +1,354 @@
+"""The writer's side of forwarded requests: planned like those of its own clients, decided in the log for all to read.
+
+The writer answers nothing here. Every outcome is a transaction's note, that of an error too: so whoever asked learns
+it from its own member, also when this writer is gone by then.
+
+Invariants:
+1. A request is taken once: numbers of one bridge only grow while this role is held.
+2. The requests of one session are planned in the order in which they came.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from functools import partial
+from typing import Final, final
+
+from etcdcore.slicing import current_slicer
+from zkbridge.backend.interface import Backend
+from zkbridge.commit.bridge_messages import AttachSession, NumberedMessage, OpenSession, WriteRequest
+from zkbridge.commit.committer import Committer
+from zkbridge.commit.decisions import Answer, Origin, encode_answer_note, encode_plan_note
+from zkbridge.errors import SESSION_EXPIRED, SESSION_MOVED, SYSTEM_ERROR
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.plan.plan import (
+    STALL,
+    FailedMulti,
+    PendingWrite,
+    Plan,
+    PlanContext,
+    empty_plan,
+    encode_answer,
+    server_context,
+)
+from zkbridge.plan.session import plan_attach_session, plan_open_session
+from zkbridge.server.clock import monotonic_ms, wall_ms
+from zkbridge.server.sessions.opener import LEASE_SLACK_MS, lease_ttl_s
+from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writes.planners import WriteRequests
+from zkbridge.sessions.owners import bridge_name
+from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.acl import Credentials
+from zkbridge.tree.overlay import Overlay
+
+
+@final
+class PlanRules:
+    """Settings that decide what may be planned."""
+
+    __slots__ = ("acl_schemes", "any_sasl_user", "enforces_quota", "is_ttl_enabled")
+
+    def __init__(
+        self, is_ttl_enabled: bool, enforces_quota: bool, acl_schemes: frozenset[str], any_sasl_user: str = ""
+    ) -> None:
+        self.is_ttl_enabled: Final = is_ttl_enabled
+        self.enforces_quota: Final = enforces_quota
+        self.acl_schemes: Final = acl_schemes
+        self.any_sasl_user: Final = any_sasl_user
+
+    def credentials_here(self, told: Credentials) -> Credentials:
+        """Those of another bridge's client, under this server's settings."""
+        if not self.any_sasl_user:
+            return told
+        return Credentials(told.added, told.is_super, self.any_sasl_user)
+
+
+CONTEXTS_KEPT_MAX: Final = 10_000
+"""Sessions of other bridges whose context is not made anew for each write."""
+
+IN_FLIGHT_MAX: Final = 20_000
+"""Plans in flight past which other bridges' requests wait. The store takes some 260,000 and drops what goes beyond."""
+
+SMALL_REQUEST_BYTES: Final = 1024
+SMALL_IN_FLIGHT_MAX: Final = 1024
+"""Small requests are planned at once while fewer plans than this are in flight. All others ask the slicer first."""
+
+
+@final
+class _AskingBridge:
+    """Another bridge from one start of its process to the next. `name` is what its sessions' records call it."""
+
+    __slots__ = ("_last_number", "member_id", "name", "nonce")
+
+    def __init__(self, member_id: int, nonce: int) -> None:
+        self.member_id: Final = member_id
+        self.nonce: Final = nonce
+        self.name: Final = bridge_name(member_id)
+        self._last_number = 0
+
+    def take(self, number: int) -> bool:
+        """False if the request came before (I1)."""
+        if number <= self._last_number:
+            return False
+        self._last_number = number
+        return True
+
+
+@final
+class ForwardedWrites(WriterDuty):
+    """Owner of what other bridges have asked for and is not on its way to the store yet."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        committer: Committer,
+        writes: WriteRequests,
+        overlay: Overlay,
+        table: SessionTable,
+        keyspace: Keyspace,
+        rules: PlanRules,
+    ) -> None:
+        self._backend: Final = backend
+        self._committer: Final = committer
+        self._writes: Final = writes
+        self._overlay: Final = overlay
+        self._table: Final = table
+        self._keyspace: Final = keyspace
+        self._rules: Final = rules
+        self._is_writer = False
+        self._early: list[tuple[int, NumberedMessage, int]] = []
+        self._bridges: Final[dict[tuple[int, int], _AskingBridge]] = {}
+        self._asking = _AskingBridge(0, 0)
+        """The one whose request came last: the next one is mostly of the same."""
+        self._contexts: Final[dict[int, PlanContext]] = {}
+        self._queues: Final[dict[int, _SessionQueue]] = {}
+
+    @property
+    def waiting_count(self) -> int:
+        """Requests that can't be planned yet."""
+        return sum([len(queue.waiting) + len(queue.refused) for queue in self._queues.values()])
+
+    def writer_began(self) -> None:
+        self._is_writer = True
+        early, self._early = self._early, []
+        for member_id, message, received_ms in early:
+            self.receive(member_id, message, received_ms)
+
+    def writer_ended(self) -> None:
+        """Whoever asked asks the next writer."""
+        self._is_writer = False
+        self._early.clear()
+        self._bridges.clear()
+        self._asking = _AskingBridge(0, 0)
+        self._contexts.clear()
+        self._queues.clear()
+
+    def writes_resumed(self) -> None:
+        """What found no room is planned now."""
+        for session_id in list(self._queues):
+            self.place_waiting(session_id)
+
+    def receive(self, member_id: int, message: NumberedMessage, received_ms: int) -> None:
+        """A request of the bridge beside that member, sent under this writer's fence; one that came before is passed
+        over. What comes before the fence is applied here waits for that."""
+        if not self._is_writer:
+            self._early.append((member_id, message, received_ms))
+            return
+        bridge = self._asking
+        if bridge.nonce != message.nonce or bridge.member_id != member_id:
+            bridge = self._asking = self._bridge_of(member_id, message.nonce)
+        if not bridge.take(message.number):
+            return
+        request = _Request(self, bridge, message, received_ms)
+        queue = self._queues.get(request.session_id) if self._queues else None
+        if queue is not None:
+            queue.waiting.append(request)  # I2
+        elif not self._place(request):
+            self._queues[request.session_id] = _SessionQueue(request)
+
+    def _bridge_of(self, member_id: int, nonce: int) -> _AskingBridge:
+        bridge = self._bridges.get((member_id, nonce))
+        if bridge is None:
+            bridge = self._bridges[member_id, nonce] = _AskingBridge(member_id, nonce)
+        return bridge
+
+    # Planning
+
+    def _place(self, request: _Request) -> bool:
+        """False if it has to wait; then somebody calls `place_waiting`."""
+        committer = self._committer
+        if not committer.can_submit or committer.in_flight_count >= IN_FLIGHT_MAX:
+            self.wait(request.session_id)
+            return False
+        bridge = request.bridge
+        message = request.message
+        is_large = isinstance(message, WriteRequest) and len(message.frame) > SMALL_REQUEST_BYTES
+        if (is_large or committer.in_flight_count >= SMALL_IN_FLIGHT_MAX) and not current_slicer().has_time():
+            current_slicer().defer(partial(self.place_waiting, request.session_id))
+            return False
+        outcome: Plan | Answer | int
+        if isinstance(message, WriteRequest):
+            outcome = self._plan_write(message, bridge.name, request.received_ms)
+        elif isinstance(message, OpenSession):
+            context = server_context(self._keyspace, wall_ms())
+            if self._overlay.is_session_open(message.session_id):
+                outcome = SYSTEM_ERROR  # Two bridges gave out one id: the client comes again and gets another.
+            else:
+                self._backend.grant_lease(message.session_id, lease_ttl_s(message.timeout_ms, LEASE_SLACK_MS))
+                outcome = plan_open_session(
+                    message.session_id, message.timeout_ms, message.password, self._overlay, context, bridge.name
+                )
+        else:
+            assert isinstance(message, AttachSession)
+            context = server_context(self._keyspace, wall_ms())
+            outcome = plan_attach_session(
+                message.session_id, message.password, message.timeout_ms, self._overlay, context, bridge.name
+            )
+            if isinstance(outcome, Plan):
+                self._table.heard_elsewhere(message.session_id, monotonic_ms())
+        origin = Origin(bridge.member_id, message.nonce, message.number)
+        if isinstance(outcome, Plan):
+            plan = outcome
+            plan.tell(encode_plan_note(origin, plan))
+        elif outcome == STALL:
+            self.wait(request.session_id)
+            return False
+        else:
+            answer = outcome if isinstance(outcome, Answer) else Answer(outcome, b"")
+            plan = empty_plan()
+            plan.tell(encode_answer_note(origin, answer))
+        committer.submit(plan, request)
+        return True
+
+    def _plan_write(self, message: WriteRequest, bridge: str, received_ms: int) -> Plan | Answer | int:
+        session_id = message.session_id
+        holder = self._overlay.session_holder(session_id)
+        if holder is None:
+            return SESSION_EXPIRED
+        if holder != bridge:
+            return SESSION_MOVED
+        credentials = self._rules.credentials_here(message.credentials)
+        context = self._contexts.get(session_id)
+        if context is None:
+            context = self._new_context(session_id, credentials)
+        context.credentials = credentials
+        outcome = self._writes.plan(message.opcode, message.frame, context, received_ms)
+        if isinstance(outcome, FailedMulti):
+            return Answer(0, outcome.encode())
+        if isinstance(outcome, Plan) and not (outcome.puts or outcome.deletes):
+            return Answer(0, encode_answer(outcome))
+        return outcome
+
+    def _new_context(self, session_id: int, credentials: Credentials) -> PlanContext:
+        if len(self._contexts) >= CONTEXTS_KEPT_MAX:
+            self._contexts.clear()
+        rules = self._rules
+        context = self._contexts[session_id] = PlanContext(
+            self._keyspace,
+            session_id,
+            credentials,
+            is_ttl_enabled=rules.is_ttl_enabled,
+            enforces_quota=rules.enforces_quota,
+            acl_schemes=rules.acl_schemes,
+        )
+        return context
+
+    # What came back, and what waited
+
+    def refused(self, request: _Request) -> None:
+        """It took no effect, and stands before all that its session has asked for since."""
+        if self._is_writer:
+            queue = self._queues.get(request.session_id)
+            if queue is None:
+                queue = self._queues[request.session_id] = _SessionQueue(None)
+            queue.refused.append(request)
+
+    def wait(self, session_id: int) -> None:
+        """`place_waiting` follows when the plans in flight are decided. Without any, the store has no room or there is
+        no fence: then it follows when that changes."""
+        if self._committer.in_flight_count:
+            self._committer.follow(_Waiting(self, session_id))
+
+    def place_waiting(self, session_id: int) -> None:
+        """The session's requests may be planned."""
+        queue = self._queues.get(session_id)
+        if queue is None:
+            return
+        queue.merge()
+        waiting = queue.waiting
+        while waiting:
+            if not self._place(waiting[0]):
+                return
+            waiting.popleft()
+            if queue.refused:
+                return  # It came back at once: the store has no room. I2
+        del self._queues[session_id]
+
+
+@final
+class _SessionQueue:
+    """What one session has asked for and waits: `refused` came back from the store, `waiting` came after it."""
+
+    __slots__ = ("refused", "waiting")
+
+    def __init__(self, first: _Request | None) -> None:
+        self.refused: Final[list[_Request]] = []
+        self.waiting: Final[deque[_Request]] = deque() if first is None else deque((first,))
+
+    def merge(self) -> None:
+        self.waiting.extendleft(reversed(self.refused))
+        self.refused.clear()
+
+
+@final
+class _Request(PendingWrite):
+    """One forwarded request; once applied, its note has told everybody."""
+
+    __slots__ = ("_writes", "bridge", "message", "received_ms", "session_id")
+
+    def __init__(
+        self, writes: ForwardedWrites, bridge: _AskingBridge, message: NumberedMessage, received_ms: int
+    ) -> None:
+        self._writes: Final = writes
+        self.bridge: Final = bridge
+        self.message: Final = message
+        self.received_ms: Final = received_ms
+        self.session_id: Final = message.session_id
+
+    def applied(self, plan: Plan) -> None:
+        pass
+
+    def refused(self, plan: Plan) -> None:
+        self._writes.refused(self)
+
+    def plan_again(self) -> None:
+        self._writes.place_waiting(self.session_id)
+
+    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        """The store has no room, or too much to do, or another leader: it waits, or the next writer is asked."""
+        if is_decided:
+            self._writes.refused(self)
+            self._writes.wait(self.session_id)
+
+
+@final
+class _Waiting(PendingWrite):
+    """A session whose oldest request can't be planned before the plans in flight are decided."""
+
+    __slots__ = ("_session_id", "_writes")
+
+    def __init__(self, writes: ForwardedWrites, session_id: int) -> None:
+        self._writes: Final = writes
+        self._session_id: Final = session_id
+
+    def applied(self, plan: Plan) -> None:
+        self._writes.place_waiting(self._session_id)
+
+    def refused(self, plan: Plan) -> None:
+        pass
+
+    def plan_again(self) -> None:
+        self._writes.place_waiting(self._session_id)
+
+    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        self._writes.place_waiting(self._session_id)

@@ -1,0 +1,315 @@
+"""reconfig: the members of the ensemble change, then their record in /zookeeper/config.
+
+    request -> judged here, on what this server shows -> members added, promoted, removed, by the store's leader
+            -> the record, by the writer like any write, which also answers
+
+A server that is itself to leave goes last, behind the record: once it is no member it hears of no write any more.
+
+The store's members are the truth; `membership_record` mends a record that says something else. A request waits for
+that, since its lines are added to the record's: it would bring back a member that has just left.
+
+Differs: the changes of one request come one after the other, where ZooKeeper makes one new configuration of them. So
+what can be known of the outcome is checked before the first: a refusal takes back no change that was made.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from typing import Final, TypeVar, final
+
+import structlog
+
+from zkbridge import opcodes
+from zkbridge.backend.interface import Ensemble, EnsembleMember, MembershipRefused
+from zkbridge.config.quorum import peer_url
+from zkbridge.errors import BAD_ARGUMENTS, MARSHALLING_ERROR, NEW_CONFIG_NO_QUORUM, RECONFIG_IN_PROGRESS
+from zkbridge.jute.records import ReconfigRequest
+from zkbridge.jute.wire import JuteError
+from zkbridge.plan.reconfig import ConfigRefused, judge_reconfig, named_to_leave, read_config
+from zkbridge.protocol.server_lines import ServerLine
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.connection.connection import Connection
+from zkbridge.server.connection.pipeline import REFUSED, Pending
+from zkbridge.server.ensemble.config_node import MembershipRecord
+from zkbridge.server.ensemble.member_lines import line_of, member_of, quorum_places
+from zkbridge.server.writes.callbacks import PipelineOwner, Reconfigurer
+from zkbridge.tree.paths import CONFIG_PATH
+from zkbridge.tree.replica import Replica
+
+_log = structlog.get_logger()
+_Result = TypeVar("_Result")
+
+_BODY: Final = 8
+HEAL_S: Final = 10.0
+"""For so long members are waited for that are not there or don't keep up. The store's leader trusts nobody who has been
+there for less than 5 s."""
+HEAL_PAUSE_S: Final = 0.2
+LOOK_S: Final = 1.0
+"""Between two looks at the record."""
+KNOCK_S: Final = 2.0
+"""A server that is to join counts as running if its quorum port takes a connection within this time."""
+LEAVE_PAUSE_S: Final = 0.01
+"""Between two looks whether the record is written."""
+
+
+@final
+class Reconfiguration(Reconfigurer):
+    """One request at a time. `is_enabled`: `reconfigEnabled`."""
+
+    def __init__(
+        self,
+        ensemble: Ensemble,
+        replica: Replica,
+        record: MembershipRecord,
+        is_enabled: bool,
+        voters_min: int,
+        scheme: str,
+    ) -> None:
+        self._ensemble: Final = ensemble
+        self._replica: Final = replica
+        self._record: Final = record
+        self._is_enabled: Final = is_enabled
+        self._voters_min: Final = voters_min
+        self._scheme: Final = scheme
+        self._waiting: _Request | None = None
+        self._came: Final = asyncio.Event()
+
+    @property
+    def is_enabled(self) -> bool:
+        return self._is_enabled
+
+    def receive(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
+        if self._waiting is not None:
+            self._refuse(_Request(owner, client, pending), RECONFIG_IN_PROGRESS, "another one is on its way")
+            return
+        self._waiting = _Request(owner, client, pending)
+        self._came.set()
+
+    async def serve(self) -> None:
+        """Long-lived: obeys requests, and looks after the record."""
+        while True:
+            try:
+                async with asyncio.timeout(LOOK_S):
+                    await self._came.wait()
+            except TimeoutError:
+                self._record.look()
+                continue
+            self._came.clear()
+            request = self._waiting
+            assert request is not None, "somebody came"
+            await self._obey(request)
+            self._waiting = None
+
+    async def _obey(self, request: _Request) -> None:
+        pending = request.pending
+        try:
+            asked = ReconfigRequest.decode(pending.frame, _BODY)
+            await self._wait_for_true_record()
+            config = self._replica.znodes[CONFIG_PATH]
+            wanted = judge_reconfig(asked, config, pending.credentials, self._voters_min)
+            named = named_to_leave(asked, config)
+            shown = read_config(config.data).lines
+            is_leaving = await _patiently(lambda: self._change_members(wanted, named))
+        except JuteError as error:
+            self._refuse(request, MARSHALLING_ERROR, str(error))
+        except ConfigRefused as refused:
+            self._refuse(request, refused.code, str(refused))
+        except MembershipRefused as refused:
+            if refused.is_undecided:
+                _disconnect(request.client, refused)
+            else:
+                self._refuse(request, NEW_CONFIG_NO_QUORUM if refused.may_heal else BAD_ARGUMENTS, str(refused))
+        else:
+            _warn_of_client_ports(shown, wanted)
+            if is_leaving:
+                pending.hold()
+            client = request.client
+            if not client.is_closing:
+                client.pipeline.end_barrier()
+                client.pipeline.plan_later(pending)
+                request.owner.place_again(client)
+                client.flush()
+            if is_leaving:
+                await self._leave(request)
+
+    async def _wait_for_true_record(self) -> None:
+        """Raises ConfigRefused if no writer mends it in time."""
+        deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
+        while not self._record.is_true():
+            if monotonic_ms() > deadline_ms:
+                raise ConfigRefused(RECONFIG_IN_PROGRESS, f"{CONFIG_PATH} is not as `etcdctl member list` has it yet")
+            await asyncio.sleep(LOOK_S)
+            self._record.look()
+
+    async def _leave(self, request: _Request) -> None:
+        """This server goes, and the client whose wish it was hears of it, once the record is written without it."""
+        client, pending = request.client, request.pending
+        while not (pending.body or pending.kind == REFUSED or client.is_closing):  # noqa: ASYNC110  # rare
+            await asyncio.sleep(LEAVE_PAUSE_S)
+        if pending.kind == REFUSED or not pending.body:
+            return
+        try:
+            await _patiently(lambda: self._ensemble.remove_member(self._ensemble.member_id))
+        except MembershipRefused as refused:
+            if refused.is_undecided:
+                _disconnect(client, refused)
+                return
+            _log.warning("reconfig_refused", peer=client.peer, reason=str(refused))
+            pending.be_refused(NEW_CONFIG_NO_QUORUM, b"", True)
+        else:
+            pending.release()
+        if not client.is_closing:
+            request.owner.drain(client)
+            client.flush()
+            if pending.kind != REFUSED:
+                client.close_refused()  # Its next request has to go to a server that can answer it.
+
+    def _refuse(self, request: _Request, code: int, reason: str) -> None:
+        _log.warning("reconfig_refused", peer=request.client.peer, code=code, reason=reason)
+        if not request.client.is_closing:
+            request.client.pipeline.end_barrier()
+            request.pending.be_refused(code, b"", True)
+            request.owner.place_again(request.client)
+            request.client.flush()
+
+    async def _change_members(self, wanted: Sequence[ServerLine], named: Sequence[ServerLine] | None) -> bool:
+        """Who comes before who goes, so that there are never fewer than in the end.
+
+        Raises ConfigRefused before the first change, MembershipRefused at any.
+        `named`: who leaves; None: whoever is not wanted. True: this server is to leave, and has not. Others may be
+        adding a member meanwhile, by a door of their own: it leaves only if somebody means it.
+        """
+        ensemble = self._ensemble
+        members = ensemble.members()
+        places = [(line, self._member_of(line, members)) for line in wanted]
+        await self._check_outcome(places)
+        staying = {member.member_id for _, member in places if member is not None}
+        leaving = [
+            member
+            for member in members
+            if member.member_id not in staying and (named is None or line_of(member, named) is not None)
+        ]
+        others = [member for member in leaving if member.member_id != ensemble.member_id]
+        is_leaving = len(others) < len(leaving)
+        for line, member in places:
+            urls = [peer_url(host, port, self._scheme) for host, port, _ in line.addresses]
+            if member is None:
+                await self._add(line, urls, others)
+                continue
+            if member_of(line, members) is None or self._has_other_places(line):
+                await ensemble.update_member(member.member_id, urls)
+            if member.is_learner and not line.is_observer:
+                await ensemble.promote_member(member.member_id)
+        await self._remove(others)
+        if is_leaving:
+            # Any wait has to come before the record is written, or the writer would write this server back.
+            ensemble.check_removal(ensemble.member_id)
+        return is_leaving
+
+    async def _check_outcome(self, places: Sequence[tuple[ServerLine, EnsembleMember | None]]) -> None:
+        """Raises ConfigRefused if a voter is to lose its vote, or no majority of the wanted voters runs."""
+        for line, member in places:
+            if line.is_observer and member is not None and not member.is_learner:
+                raise ConfigRefused(
+                    BAD_ARGUMENTS,
+                    f"server.{line.server_id} has a vote and can't become an observer: remove it, empty its data "
+                    "directory, and let it join as one",
+                )
+        voters = [(line, member) for line, member in places if not line.is_observer]
+        is_connected = self._ensemble.is_connected
+        absent = [line for line, member in voters if member is None or not is_connected(member.member_id)]
+        if 2 * len(absent) < len(voters):
+            return
+        # A server that waits to be added has no connection to the members yet.
+        missing = [line for line in absent if not await _is_listening(line)]
+        if 2 * len(missing) >= len(voters):
+            names = ", ".join(f"server.{line.server_id}" for line in missing)
+            raise ConfigRefused(NEW_CONFIG_NO_QUORUM, f"the new participants have no majority: start {names}")
+
+    def _member_of(self, line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
+        """Whom the line is about, who may have been elsewhere up to now."""
+        member = member_of(line, members)
+        if member is not None:
+            return member
+        before = self._shown_line(line.server_id)
+        return None if before is None else member_of(before, members)
+
+    def _has_other_places(self, line: ServerLine) -> bool:
+        """Whether the request gives the server other hosts or quorum ports than the record does."""
+        before = self._shown_line(line.server_id)
+        return before is not None and quorum_places(before) != quorum_places(line)
+
+    def _shown_line(self, server_id: int) -> ServerLine | None:
+        shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
+        return next((one for one in shown if one.server_id == server_id), None)
+
+    async def _add(self, line: ServerLine, urls: list[str], leaving: list[EnsembleMember]) -> None:
+        try:
+            await self._ensemble.add_member(urls, line.is_observer)
+        except MembershipRefused as refused:
+            # The store lets nobody in beside a member that is away. If that one leaves, it may go first, and then the
+            # new one may come; none of the others may go at such a time.
+            if refused.may_heal and not refused.is_undecided:
+                await self._remove(leaving)
+            raise
+        _log.info("member_added", server=line.server_id, peer_urls=urls, is_observer=line.is_observer)
+
+    async def _remove(self, leaving: list[EnsembleMember]) -> None:
+        while leaving:
+            await self._ensemble.remove_member(leaving[0].member_id)
+            gone = leaving.pop(0)
+            _log.info("member_removed", name=gone.name, peer_urls=gone.peer_urls)
+
+
+async def _is_listening(line: ServerLine) -> bool:
+    """Whether one of the server's quorum ports takes a connection."""
+    for host, port, _ in line.addresses:
+        with suppress(OSError, UnicodeError):  # a timeout is the first, and a host that is no name the second
+            async with asyncio.timeout(KNOCK_S):
+                _, writer = await asyncio.open_connection(host, port)
+            writer.close()
+            return True
+    return False
+
+
+def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLine]) -> None:
+    before = {line.server_id: line.client for line in shown}
+    for line in wanted:
+        if before.get(line.server_id) not in (None, line.client):
+            cure = "clients are told the new address; write it into that server's zoo.cfg, and restart the server"
+            _log.warning("client_port_not_moved", server=line.server_id, cure=cure)
+
+
+def _disconnect(client: Connection, refused: MembershipRefused) -> None:
+    """Reports an unknown outcome as ZooKeeper does. Any error code would tell the client that nothing has changed."""
+    _log.warning("reconfig_left_undecided", peer=client.peer, reason=str(refused))
+    client.abort()
+
+
+async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:
+    """What it comes to. Raises MembershipRefused if that does not heal in time, undecided if any attempt was."""
+    deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
+    is_undecided = False
+    while True:
+        try:
+            return await change()
+        except MembershipRefused as refused:
+            is_undecided = is_undecided or refused.is_undecided
+            if not refused.may_heal or monotonic_ms() > deadline_ms:
+                raise MembershipRefused(str(refused), refused.may_heal, is_undecided) from refused
+            await asyncio.sleep(HEAL_PAUSE_S)
+
+
+@final
+class _Request:
+    """Whose it is."""
+
+    __slots__ = ("client", "owner", "pending")
+
+    def __init__(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
+        assert pending.opcode == opcodes.RECONFIG
+        self.owner: Final = owner
+        self.client: Final = client
+        self.pending: Final = pending

@@ -1,0 +1,1 @@
+"""Accepts clients and routes their requests. Start with `dispatcher`."""

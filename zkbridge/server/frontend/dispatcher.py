@@ -1,0 +1,451 @@
+"""Requests of connections with a session: to the replica or to the planner, and their answers back in order.
+
+A read with nothing before it is answered in the call that brought it. A write is planned, submitted, and answered when
+its revision is applied. What can't be answered yet stands in the connection's pipeline; see `pipeline` for when each
+kind of entry leaves it.
+
+Invariants:
+1. A connection's answers leave in the order of its requests, but for auth and SASL, which are answered at once as in
+   ZooKeeper.
+2. An error about a view with plans in flight is answered when those have taken effect. If one has not, the request is
+   planned anew (docs/design.md#writes-in-flight).
+3. A request runs with the ids that its connection had when the request came.
+4. Requests wait in the pipeline while the peer does not take its answers, and while the slicer has no time for long
+   work: a long read, more than one step of answers, more than one step of writes that waited, or a large reply after
+   the first one of an event-loop iteration.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final, final
+
+import structlog
+
+from zkbridge import opcodes
+from zkbridge.backend.interface import Backend
+from zkbridge.errors import (
+    AUTH_FAILED,
+    MARSHALLING_ERROR,
+    NOT_READ_ONLY,
+    SESSION_CLOSED_REQUIRE_AUTH,
+    SESSION_EXPIRED,
+    SYSTEM_ERROR,
+    UNIMPLEMENTED,
+    ProtocolError,
+)
+from zkbridge.jute.records import AuthPacket, SyncRequest
+from zkbridge.jute.wire import LAYOUT_ERROR, JuteError, read_int
+from zkbridge.protocol.replies import (
+    RefusedAnswer,
+    ReplyEncoder,
+    encode_error,
+    encode_refused_answer,
+    encode_reply,
+)
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.connection.connection import OUTPUT_STEP_BYTES, Connection
+from zkbridge.server.connection.pipeline import BARRIER, READ, REFUSED, UNPLANNED, Pending
+from zkbridge.server.frontend.read_requests import ReadRequests
+from zkbridge.server.frontend.sasl import SaslDesk
+from zkbridge.server.request_cost import LARGE_REPLY_BYTES, REQUEST_COST, STEP_COST, is_long_read
+from zkbridge.server.sessions.tracker import SessionKeeper
+from zkbridge.server.statistics import ServerStatistics
+from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writes.callbacks import ClientBarrier, PipelineOwner, Reconfigurer
+from zkbridge.server.writes.local import WriteDesk
+from zkbridge.server.writes.planners import PLANNERS
+from zkbridge.sessions.credentials import AuthRules, authenticate, is_let_in, is_of_other_ensemble
+from zkbridge.tree.replica import Replica
+
+_log = structlog.get_logger()
+
+READS_UNTIMED_MAX: Final = 16
+BYTES_UNTIMED_MAX: Final = 32 * 1024
+"""Reads that come together, up to so many and so much, take less than a millisecond."""
+
+_BODY: Final = 8
+_UNKNOWN_OPCODE_ZXID: Final = -1
+_OUT_OF_ORDER_ZXID: Final = 0
+
+
+@final
+class Dispatcher(PipelineOwner, WriterDuty):
+    """Owner of every connection's pipeline."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        replica: Replica,
+        reads: ReadRequests,
+        desk: WriteDesk,
+        keeper: SessionKeeper,
+        auth_rules: AuthRules,
+        sasl: SaslDesk,
+        statistics: ServerStatistics,
+        reconfigurer: Reconfigurer | None = None,
+    ) -> None:
+        self._backend: Final = backend
+        self._replica: Final = replica
+        self._reads: Final = reads
+        self._readers: Final = reads.handlers
+        self._reply_encoder: Final = ReplyEncoder()
+        self._desk: Final = desk
+        self._reconfigurer: Final = reconfigurer
+        self._keeper: Final = keeper
+        self._auth_rules: Final = auth_rules
+        self._sasl: Final = sasl
+        self._is_enforcing: Final = bool(auth_rules.enforced_schemes)
+        self._read_latency_ms: Final = statistics.read_latency_ms
+        self._update_latency_ms: Final = statistics.update_latency_ms
+        self._refusal_reason: str | None = None
+        self._has_large_reply = False
+        """Whether this event-loop iteration has built one. Until then, no read pays for an estimate."""
+        self._is_receiving = True
+        self._is_submitting = True
+
+    # Requests in
+
+    def receive(self, client: Connection, frames: list[bytes]) -> None:
+        """Frames of a connection whose session exists. Raises ProtocolError on one without a whole header."""
+        now_ms = monotonic_ms()
+        session = client.session
+        assert session is not None
+        if session.is_closing or not self._is_receiving:
+            return  # Dropped without a reply, as in ZooKeeper; the connection ends with its session, or the server.
+        if self._is_enforcing and not is_let_in(client.credentials, self._auth_rules):
+            self._receive_unknown(client, frames)
+            return
+        replica = self._replica
+        readers = self._readers
+        output = client.output
+        pipeline = client.pipeline
+        entries = pipeline.entries
+        is_heard = False
+        is_full = client.is_peer_full
+        step_bytes = 0
+        read_count = 0
+        xid = opcode = 0
+        for frame in frames:
+            try:
+                xid = read_int(frame, 0)
+                opcode = read_int(frame, 4)
+            except LAYOUT_ERROR:
+                raise ProtocolError(f"frame of {len(frame)} bytes, expected at least the request header") from None
+            reader = readers.get(opcode)
+            if reader is None:
+                if opcode == opcodes.AUTH:
+                    self._authenticate(client, xid, frame)
+                elif opcode == opcodes.SASL:
+                    self._sasl.receive(client, xid, frame)
+                else:
+                    is_heard = True
+                    self._receive_other(client, xid, opcode, frame, now_ms)
+                if client.is_closing:
+                    return
+                continue
+            is_heard = True
+            may_be_long = opcode >= opcodes.MULTI_READ or self._has_large_reply
+            if entries or is_full or (may_be_long and self._must_wait(client, opcode, frame)):
+                pipeline.append(Pending(READ, xid, opcode, frame, client.credentials, now_ms))
+                continue
+            read_count += 1
+            try:
+                answer = reader(client, frame, client.credentials)
+            except JuteError:
+                answer = MARSHALLING_ERROR
+            if isinstance(answer, int):
+                output.append(encode_error(xid, replica.zxid, answer))
+            elif isinstance(answer, RefusedAnswer):
+                output.append(encode_refused_answer(xid, replica.zxid, answer))
+            elif opcode == opcodes.PING:
+                xid = opcodes.PING_XID
+                output.append(encode_reply(xid, replica.zxid, answer))
+            else:
+                output.append(self._reply_encoder.encode(frame, replica.zxid, answer))
+                step_bytes += len(answer)
+                if len(answer) > LARGE_REPLY_BYTES:
+                    self._note_large_reply()
+                if step_bytes > OUTPUT_STEP_BYTES:  # I4
+                    client.end_turn()
+                    step_bytes = 0
+                    is_full = client.is_peer_full
+                    if client.is_closing:
+                        return
+        client.counts.note_answered(xid, opcode, replica.zxid, now_ms)
+        if read_count:
+            # A clock would cost a small read a tenth of its time, to say 0.
+            latency_ms = 0
+            if (
+                read_count > READS_UNTIMED_MAX
+                or step_bytes > BYTES_UNTIMED_MAX
+                or (opcode >= opcodes.MULTI_READ and is_long_read(opcode))
+            ):
+                latency_ms = monotonic_ms() - now_ms
+            client.counts.note_latency(latency_ms)
+            self._read_latency_ms.note_many(latency_ms, read_count)
+        if is_heard and now_ms >= session.fresh_until_ms:
+            self._keeper.touch(session, now_ms)
+
+    def _receive_unknown(self, client: Connection, frames: list[bytes]) -> None:
+        """Frames of a client that must show an identity first: it may try to, and anything else ends its connection.
+        Even a ping does, as in ZooKeeper."""
+        for index, frame in enumerate(frames):
+            try:
+                xid = read_int(frame, 0)
+                opcode = read_int(frame, 4)
+            except LAYOUT_ERROR:
+                raise ProtocolError(f"frame of {len(frame)} bytes, expected at least the request header") from None
+            if opcode == opcodes.AUTH:
+                self._authenticate(client, xid, frame)
+            elif opcode == opcodes.SASL:
+                self._sasl.receive(client, xid, frame)
+            else:
+                _log.info("client_sent_away", peer=client.peer, reason="it has no identity of enforce.auth.schemes")
+                client.output.append(encode_error(xid, _OUT_OF_ORDER_ZXID, SESSION_CLOSED_REQUIRE_AUTH))
+                client.close_refused()
+            if client.is_closing:
+                return
+            if is_let_in(client.credentials, self._auth_rules):
+                if index + 1 < len(frames):
+                    self.receive(client, frames[index + 1 :])
+                return
+
+    def _receive_other(self, client: Connection, xid: int, opcode: int, frame: bytes, now_ms: int) -> None:
+        if client.is_read_only and (opcode in PLANNERS or opcode == opcodes.SYNC):
+            self._refuse_read_only(client, Pending(REFUSED, xid, opcode, frame, client.credentials, now_ms))
+        elif opcode == opcodes.RECONFIG and self._reconfigurer is not None and self._reconfigurer.is_enabled:
+            pending = Pending(BARRIER, xid, opcode, frame, client.credentials, now_ms)
+            client.pipeline.append(pending)
+            client.pipeline.begin_barrier()
+            self._reconfigurer.receive(self, client, pending)
+        elif opcode in PLANNERS:
+            pending = Pending(UNPLANNED, xid, opcode, frame, client.credentials, now_ms)
+            client.pipeline.append(pending)
+            if client.pipeline.unplanned_count or client.pipeline.barrier_count:
+                client.pipeline.plan_later(pending)
+            else:
+                self._place(client, pending)
+        elif opcode == opcodes.SYNC:
+            self._sync(client, xid, frame, now_ms)
+        else:
+            pending = Pending(REFUSED, xid, opcode, frame, client.credentials, now_ms)
+            # ZooKeeper knows createSession as its own request, finds no timeout in it, and goes on.
+            code = MARSHALLING_ERROR if opcode == opcodes.CREATE_SESSION else UNIMPLEMENTED
+            pending.be_refused(code, b"", True)
+            client.pipeline.append(pending)
+            self.drain(client)
+
+    def _refuse_read_only(self, client: Connection, pending: Pending) -> None:
+        """A session that is this connection's alone may end; the others are the majority's."""
+        client.pipeline.append(pending)
+        if pending.opcode == opcodes.CLOSE_SESSION and not self._keeper.knows(client.session_id):
+            pending.be_submitted()
+            pending.be_ready(b"")
+        else:
+            pending.be_refused(NOT_READ_ONLY, b"", True)
+        self.drain(client)
+
+    def _sync(self, client: Connection, xid: int, frame: bytes, now_ms: int) -> None:
+        pending = Pending(BARRIER, xid, opcodes.SYNC, frame, client.credentials, now_ms)
+        client.pipeline.append(pending)
+        try:
+            pending.keep_body(SyncRequest.decode(frame, _BODY).encode())
+        except JuteError:
+            pending.be_refused(MARSHALLING_ERROR, b"", True)
+            self.drain(client)
+            return
+        client.pipeline.begin_barrier()
+        self._backend.request_barrier(ClientBarrier(self, client, pending))
+
+    def _authenticate(self, client: Connection, xid: int, frame: bytes) -> None:
+        try:
+            packet = AuthPacket.decode(frame, _BODY)
+        except JuteError as error:
+            # ZooKeeper decodes these two where it reads the socket, so they end as a bad frame does.
+            raise ProtocolError(f"auth packet: {error}") from error
+        if is_of_other_ensemble(packet.scheme, packet.auth, self._auth_rules):
+            _log.info("client_of_other_ensemble", peer=client.peer)
+            client.abort()
+            return
+        credentials = authenticate(client.credentials, packet.scheme, packet.auth, client.peer_host, self._auth_rules)
+        if credentials is None:
+            _log.info("client_auth_failed", peer=client.peer, scheme=packet.scheme)
+            client.output.append(encode_error(xid, _OUT_OF_ORDER_ZXID, AUTH_FAILED))
+            client.close_refused()
+            return
+        client.authenticated(credentials)
+        client.output.append(encode_reply(xid, _OUT_OF_ORDER_ZXID, b""))
+
+    def _place(self, client: Connection, pending: Pending) -> bool:
+        """Has an UNPLANNED entry of the client's pipeline decided. False if it has to wait."""
+        if self._refusal_reason is not None:
+            pending.be_refused(SYSTEM_ERROR, b"", True)
+            self.drain(client)
+            return True
+        if not self._is_submitting:
+            client.pipeline.plan_later(pending)
+            return False
+        return self._desk.place(self, client, pending)
+
+    # Answers out
+
+    def drain(self, client: Connection) -> None:
+        """Answers what can be answered at the head of the client's pipeline."""
+        pipeline = client.pipeline
+        entries = pipeline.entries
+        if not pipeline.begin_drain():
+            return
+        step_bytes = 0
+        cost = 0
+        while entries and not client.is_closing and not client.is_peer_full:  # I4
+            head = entries[0]
+            kind = head.kind
+            if kind == READ:
+                if self._must_wait(client, head.opcode, head.frame):
+                    break
+                pipeline.popleft()
+                step_bytes += self._answer_read(client, head)
+                if step_bytes > OUTPUT_STEP_BYTES:
+                    client.end_turn()
+                    step_bytes = 0
+            elif kind == REFUSED:
+                if not head.is_ready:
+                    break  # I2
+                pipeline.popleft()
+                self._answer_refused(client, head)
+            elif kind == UNPLANNED:
+                cost += REQUEST_COST + len(head.frame)
+                if cost > STEP_COST and not client.has_time():
+                    break
+                pipeline.begin_planning()
+                if not self._place(client, head):
+                    break
+            elif head.is_ready:
+                pipeline.popleft()
+                self._answer_ready(client, head)
+            else:
+                break
+        pipeline.end_drain()
+
+    def place_again(self, client: Connection) -> None:
+        """Those behind the head too: they need not wait for it to be answered, as when they came."""
+        self.drain(client)
+        pipeline = client.pipeline
+        if not (pipeline.unplanned_count and self._desk.takes_any) or client.is_closing:
+            return
+        if pipeline.begin_drain():
+            cost = 0
+            for entry in list(pipeline.entries):
+                if entry.kind == BARRIER and not entry.is_ready:
+                    break
+                if entry.kind == UNPLANNED:
+                    cost += REQUEST_COST + len(entry.frame)
+                    if cost > STEP_COST and not client.has_time():
+                        break
+                    pipeline.begin_planning()
+                    if not self._place(client, entry) or client.is_closing:
+                        break
+            pipeline.end_drain()
+            self.drain(client)
+
+    def _answer_read(self, client: Connection, pending: Pending) -> int:
+        """Returns the size of the answer."""
+        try:
+            answer = self._readers[pending.opcode](client, pending.frame, pending.credentials)
+        except JuteError:
+            answer = MARSHALLING_ERROR
+        except ProtocolError as error:
+            _log.info("client_protocol_violated", peer=client.peer, reason=str(error))
+            client.abort()
+            return 0
+        latency_ms = monotonic_ms() - pending.received_ms
+        client.counts.note_latency(latency_ms)
+        self._read_latency_ms.note(latency_ms)
+        if isinstance(answer, int):
+            client.send(encode_error(pending.xid, self._replica.zxid, answer))
+            return 0
+        if isinstance(answer, RefusedAnswer):
+            client.send(encode_refused_answer(pending.xid, self._replica.zxid, answer))
+            return len(answer.body)
+        if pending.opcode == opcodes.PING:
+            client.send(encode_reply(opcodes.PING_XID, self._replica.zxid, answer))
+        else:
+            client.send(self._reply_encoder.encode(pending.frame, self._replica.zxid, answer))
+            if len(answer) > LARGE_REPLY_BYTES:
+                self._note_large_reply()
+        return len(answer)
+
+    def _must_wait(self, client: Connection, opcode: int, frame: bytes) -> bool:
+        """Whether the read is long work for which the slicer has no time. The client's turn has ended then (I4)."""
+        is_long = is_long_read(opcode) or (
+            self._has_large_reply and self._reads.estimate_reply_bytes(opcode, frame) > LARGE_REPLY_BYTES
+        )
+        return is_long and not client.has_time()
+
+    def _note_large_reply(self) -> None:
+        if not self._has_large_reply:
+            self._has_large_reply = True
+            asyncio.get_running_loop().call_soon(self._forget_large_reply)
+
+    def _forget_large_reply(self) -> None:
+        self._has_large_reply = False
+
+    def _answer_refused(self, client: Connection, pending: Pending) -> None:
+        latency_ms = monotonic_ms() - pending.received_ms
+        client.counts.note_latency(latency_ms)
+        self._update_latency_ms.note(latency_ms)
+        if pending.code == UNIMPLEMENTED and pending.opcode not in PLANNERS:
+            client.send(encode_error(pending.xid, _UNKNOWN_OPCODE_ZXID, UNIMPLEMENTED))
+            client.close_refused()
+        elif pending.opcode == opcodes.CLOSE_SESSION and client.is_leaving:
+            # A session that has ended in another way meanwhile is over, as its client wanted.
+            code = 0 if pending.code == SESSION_EXPIRED else pending.code
+            client.send(encode_error(pending.xid, self._replica.zxid, code))
+            client.close()
+        elif pending.code:
+            client.send(encode_error(pending.xid, self._replica.zxid, pending.code))
+        else:
+            client.send(encode_reply(pending.xid, self._replica.zxid, pending.body))
+
+    def _answer_ready(self, client: Connection, pending: Pending) -> None:
+        client.send(encode_reply(pending.xid, self._replica.zxid, pending.body))
+        latency_ms = monotonic_ms() - pending.received_ms
+        client.counts.note_applied(self._replica.zxid, latency_ms)
+        if pending.kind == BARRIER:
+            self._read_latency_ms.note(latency_ms)  # as in ZooKeeper: a sync changes nothing
+        else:
+            self._update_latency_ms.note(latency_ms)
+        if pending.opcode == opcodes.CLOSE_SESSION:
+            client.close()
+
+    # When writes go on
+
+    def writer_began(self) -> None:
+        """Those whose writes waited for that are planned."""
+        self._place_waiting()
+
+    def writer_ended(self) -> None:
+        """Their writes go to the next writer."""
+        self._place_waiting()
+
+    def _place_waiting(self) -> None:
+        for client in self._desk.take_waiting():
+            self.place_again(client)
+
+    def stop_receiving(self) -> None:
+        """The server shuts down: requests that arrive from now on are dropped."""
+        self._is_receiving = False
+
+    def stop_submitting(self) -> None:
+        """The server shuts down: writes that are not in flight stay in their pipelines."""
+        self._is_submitting = False
+
+    def write_state_changed(self, reason: str | None) -> None:
+        """Writes are refused for this reason from now on; None: they go through again."""
+        self._refusal_reason = reason
+
+    @property
+    def refusal_reason(self) -> str | None:
+        """Why no write can be taken now, None if they can."""
+        return self._refusal_reason

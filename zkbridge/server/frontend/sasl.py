@@ -1,0 +1,69 @@
+"""SASL packets of clients with a session: `zkbridge.sasl` has the exchange; what becomes of the client is decided here.
+
+Source: ZooKeeper ZooKeeperServer.processSasl.
+"""
+
+from __future__ import annotations
+
+import secrets
+from typing import Final, final
+
+import structlog
+
+from zkbridge.config.sasl import SaslSettings
+from zkbridge.config.sasl_users import read_users
+from zkbridge.errors import AUTH_FAILED, SESSION_CLOSED_REQUIRE_AUTH, ProtocolError
+from zkbridge.jute.records import GetSASLRequest, SetSASLResponse
+from zkbridge.jute.wire import JuteError
+from zkbridge.protocol.replies import RefusedAnswer, encode_refused_answer, encode_reply
+from zkbridge.sasl.digest_md5 import DigestMd5Exchange
+from zkbridge.server.connection.connection import Connection
+from zkbridge.sessions.credentials import AuthRules, sasl_credentials
+
+_log = structlog.get_logger()
+
+NONCE_BYTES: Final = 30
+_BODY: Final = 8
+_ZXID: Final = 0
+"""Answers that are made out of order carry this."""
+
+
+@final
+class SaslDesk:
+    """Owner of the users' passwords. Without users every packet is answered with a null token, and the connection goes
+    on (docs/zookeeper-protocol.md#acls)."""
+
+    def __init__(self, settings: SaslSettings | None, auth_rules: AuthRules) -> None:
+        """Raises ConfigError, which names the users' file and the cure."""
+        self._passwords: Final = None if settings is None else read_users(settings)
+        self._auth_rules: Final = auth_rules
+        self._is_enforced: Final = "sasl" in auth_rules.enforced_schemes
+        self._keeps_refused: Final = settings is not None and settings.keeps_refused and not self._is_enforced
+
+    def receive(self, client: Connection, xid: int, frame: bytes) -> None:
+        """Answers at once, before what the client has asked for earlier. Raises ProtocolError."""
+        try:
+            token = GetSASLRequest.decode(frame, _BODY).token
+        except JuteError as error:
+            raise ProtocolError(f"sasl packet: {error}") from error
+        if token is None:
+            raise ProtocolError("sasl packet: null token")
+        if self._passwords is None:
+            client.output.append(encode_reply(xid, _ZXID, SetSASLResponse(None).encode()))
+            return
+        exchange = client.sasl_exchange
+        if exchange is None:
+            exchange = DigestMd5Exchange(self._passwords, secrets.token_urlsafe(NONCE_BYTES))
+            client.begin_sasl(exchange)
+        verdict = exchange.receive(token)
+        answer = SetSASLResponse(verdict.token).encode()
+        if verdict.token is None:
+            _log.info("client_auth_failed", peer=client.peer, scheme="sasl", reason=verdict.reason)
+            if not self._keeps_refused:
+                code = SESSION_CLOSED_REQUIRE_AUTH if self._is_enforced else AUTH_FAILED
+                client.output.append(encode_refused_answer(xid, _ZXID, RefusedAnswer(code, answer)))
+                client.close_refused()
+                return
+        elif verdict.user is not None:
+            client.authenticated(sasl_credentials(client.credentials, verdict.user, self._auth_rules))
+        client.output.append(encode_reply(xid, _ZXID, answer))

@@ -1,0 +1,1 @@
+"""Collects what the four-letter words, the AdminServer and Prometheus report."""

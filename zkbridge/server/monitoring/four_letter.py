@@ -1,0 +1,287 @@
+"""Where the four-letter words get their facts: the live server behind `protocol.four_letter`'s ABC."""
+
+from __future__ import annotations
+
+import os
+import resource
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Final, final
+
+from zkbridge.admin.status import AdminFacts
+from zkbridge.backend.interface import Backend
+from zkbridge.commit.committer import Committer
+from zkbridge.config.load import Config
+from zkbridge.opcodes import SHORT_NAMES
+from zkbridge.protocol.four_letter import (
+    TRACE_MASK,
+    ConfigurationFacts,
+    ConnectionFacts,
+    ServerSummary,
+    answer_four_letter_word,
+)
+from zkbridge.protocol.monitor import Metric
+from zkbridge.protocol.quorum import QuorumFacts
+from zkbridge.server.availability import Availability
+from zkbridge.server.clock import monotonic_ms, wall_ms
+from zkbridge.server.connection.connection import Connection
+from zkbridge.server.connection.registry import OpenConnections
+from zkbridge.server.frontend.dispatcher import Dispatcher
+from zkbridge.server.frontend.listener import FourLetterDesk, SecureClients
+from zkbridge.server.monitoring.environment import environment_of_process
+from zkbridge.server.monitoring.metrics import Meters, process_metrics
+from zkbridge.server.monitoring.quorum import QuorumView
+from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.statistics import ServerStatistics
+from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.acl import Acl
+from zkbridge.tree.paths import CONFIG_PATH
+from zkbridge.tree.replica import Replica
+from zkbridge.watches.table import WatchTable
+
+STANDALONE_SERVER_ID: Final = 0
+"""What `conf` says. ZooKeeper alone says so too, though its sessions' ids are of server 1."""
+
+
+@final
+class LiveDesk(FourLetterDesk):
+    """Answers from the live facts. A class of its own: one class cannot have two compiled bases."""
+
+    def __init__(self, facts: LiveFacts, whitelist: frozenset[str]) -> None:
+        self._facts: Final = facts
+        self._whitelist: Final = whitelist
+
+    def answer(self, word: str, mask: bytes, is_secure: bool) -> bytes | Iterator[bytes]:
+        return answer_four_letter_word(word, mask, self._facts, self._whitelist, is_secure)
+
+    def allows(self, word: str) -> bool:
+        return word in self._whitelist
+
+
+@final
+class LiveFacts(AdminFacts):
+    """Reads the rooms when a word asks; keeps nothing."""
+
+    def __init__(
+        self,
+        config: Config,
+        replica: Replica,
+        watches: WatchTable,
+        sessions: SessionTable,
+        connections: OpenConnections,
+        committer: Committer,
+        statistics: ServerStatistics,
+        closer: SessionCloser,
+        backend: Backend,
+        dispatcher: Dispatcher,
+        availability: Availability,
+        quorum: QuorumView | None,
+        secure_clients: SecureClients | None,
+    ) -> None:
+        self._secure_clients: Final = secure_clients
+        self._availability: Final = availability
+        self._quorum: Final = quorum
+        self._config: Final = config
+        self._replica: Final = replica
+        self._watches: Final = watches
+        self._sessions: Final = sessions
+        self._connections: Final = connections
+        self._committer: Final = committer
+        self._statistics: Final = statistics
+        self._closer: Final = closer
+        self._backend: Final = backend
+        self._trace_mask = TRACE_MASK
+        self._meters: Final = Meters(replica, watches, connections, committer, statistics, closer, backend, dispatcher)
+
+    def is_serving(self) -> bool:
+        return self._availability.reason == "" or self.is_read_only()
+
+    def is_read_only(self) -> bool:
+        return self._availability.is_read_only
+
+    def why_not_serving(self) -> str:
+        return self._availability.reason
+
+    def summary(self) -> ServerSummary:
+        statistics = self._statistics
+        sizes = statistics.response_sizes
+        store = self._backend.facts()
+        return ServerSummary(
+            zxid=self._replica.zxid,
+            znode_count=len(self._replica.znodes),
+            connection_count=len(self._connections.clients),
+            outstanding_count=sum(len(client.pipeline) for client in self._connections.clients),
+            received_count=statistics.received_count,
+            sent_count=self._connections.sent_count,
+            latency_min_ms=statistics.latency_min_ms,
+            latency_average_ms=statistics.latency_average_ms,
+            latency_max_ms=statistics.latency_max_ms,
+            uptime_ms=monotonic_ms() - statistics.started_ms,
+            watch_count=self._watches.watch_count(),
+            ephemeral_count=self._replica.ephemeral_count,
+            data_bytes=self._replica.data_bytes,
+            session_count=self._sessions.session_count(),
+            open_file_count=len(os.listdir("/proc/self/fd")) if Path("/proc/self/fd").exists() else -1,
+            open_file_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
+            auth_failed_count=statistics.handshakes_failed_count,
+            plain_remote_count=statistics.plain_remote_count,
+            plain_local_count=statistics.plain_local_count,
+            handshakes_waiting_count=0 if self._secure_clients is None else self._secure_clients.waiting_count,
+            response_bytes_last=sizes.last,
+            response_bytes_min=sizes.lowest,
+            response_bytes_max=sizes.highest,
+            slow_sync_count=0 if store is None else store.slow_sync_count,
+            metrics=self._meters.zookeeper_metrics(),
+            quorum=self.quorum(),
+            is_read_only=self.is_read_only(),
+        )
+
+    def own_metrics(self, with_process: bool) -> list[Metric]:
+        metrics = self._meters.own_metrics()
+        return metrics + process_metrics() if with_process else metrics
+
+    def quorum(self) -> QuorumFacts | None:
+        return None if self._quorum is None else self._quorum.facts()
+
+    def last_snapshot(self) -> tuple[int, int]:
+        store = self._backend.facts()
+        if store is None or store.checkpoint_revision < 0:
+            return -1, -1
+        return store.checkpoint_revision, wall_ms() // 1000 - int(store.checkpoint_age_s)
+
+    def initial_configuration(self) -> str:
+        return self._config.initial_text
+
+    def root_acl(self) -> Acl:
+        return self._replica.znodes["/"].acl
+
+    def watches_by_session(self) -> Iterator[tuple[int, Iterator[str]]]:
+        for watcher in self._watches.listed_watchers():
+            if isinstance(watcher, Connection):
+                yield watcher.session_id, _distinct(self._watches.data_path_lists(watcher))
+
+    def watches_by_path(self) -> Iterator[tuple[str, list[int]]]:
+        for path in _distinct(self._watches.all_data_path_lists()):
+            session_ids = [
+                each.session_id for each in self._watches.data_watchers(path) if isinstance(each, Connection)
+            ]
+            if session_ids:
+                yield path, session_ids
+
+    def configuration(self) -> ConfigurationFacts:
+        config = self._config
+        quorum = self.quorum()
+        peer: tuple[tuple[str, int], ...] = ()
+        if quorum is not None:
+            _, quorum_port, election_port = quorum.own.addresses[0]
+            limits = config.quorum_peer
+            peer = (
+                ("initLimit", 0 if limits is None else limits.init_limit),
+                ("syncLimit", 0 if limits is None else limits.sync_limit),
+                ("electionAlg", 3),
+                ("electionPort", election_port),
+                ("quorumPort", quorum_port),
+                ("peerType", int(quorum.own.is_observer)),
+            )
+        return ConfigurationFacts(
+            client_port=self._connections.port,
+            data_dir=str(config.data_dir),
+            data_dir_bytes=_bytes_below(config.data_dir),
+            tick_time_ms=config.tick_time_ms,
+            max_client_cnxns=config.max_client_cnxns,
+            min_session_timeout_ms=config.min_session_timeout_ms,
+            max_session_timeout_ms=config.max_session_timeout_ms,
+            client_port_backlog=config.client_backlog,
+            server_id=STANDALONE_SERVER_ID if quorum is None else quorum.own.server_id,
+            secure_client_port=-1 if self._secure_clients is None else self._secure_clients.port,
+            peer=peer,
+            membership="" if quorum is None else (self._replica.znodes[CONFIG_PATH].data or b"").decode(),
+        )
+
+    def connections(self) -> Sequence[ConnectionFacts]:
+        offset_ms = wall_ms() - monotonic_ms()
+        silence_ms = self._config.sessionless_timeout_ms
+        return [_connection_facts(client, offset_ms, silence_ms) for client in self._connections.clients]
+
+    def environment(self) -> Sequence[tuple[str, str]]:
+        return environment_of_process()
+
+    def session_deadlines(self) -> Sequence[tuple[int, Sequence[int]]]:
+        offset_ms = wall_ms() - monotonic_ms()
+        return [
+            (deadline_ms + offset_ms, [session.session_id for session in sessions])
+            for deadline_ms, sessions in self._sessions.deadlines()
+        ]
+
+    def ephemeral_owners(self) -> Sequence[int]:
+        return list(self._replica.ephemerals)
+
+    def ephemerals_of(self, session_id: int) -> Sequence[str]:
+        paths = self._replica.ephemerals.get(session_id)
+        return [] if paths is None else paths.ordered()
+
+    def data_watch_summary(self) -> tuple[int, int, int]:
+        return self._watches.data_summary()
+
+    def reset_connections(self) -> None:
+        for client in self._connections.clients:
+            self._statistics.sent_count += client.counts.sent_count  # the server's own count goes on
+            client.counts.reset()
+
+    def reset_server(self) -> None:
+        self._statistics.reset(sum(client.counts.sent_count for client in self._connections.clients))
+        self._meters.reset()
+
+    def trace_mask(self) -> int:
+        return self._trace_mask
+
+    def set_trace_mask(self, mask: int) -> None:
+        self._trace_mask = mask
+
+
+def _distinct(lists: list[list[str]]) -> Iterator[str]:
+    """Each path once. Few are in two lists: only a persistent watch may stand beside one of another kind."""
+    first, *others = lists
+    yield from first
+    if any(others):
+        seen = set(first)
+        for paths in others:
+            for path in paths:
+                if path not in seen:
+                    seen.add(path)
+                    yield path
+
+
+def _connection_facts(client: Connection, offset_ms: int, silence_ms: int) -> ConnectionFacts:
+    answered = client.counts.sent_count
+    session = client.session
+    return ConnectionFacts(
+        address=client.peer,
+        outstanding_count=len(client.pipeline),
+        received_count=client.counts.received_count,
+        sent_count=client.counts.sent_count,
+        session_id=client.session_id,
+        timeout_ms=session.timeout_ms if session is not None else 0,
+        expires_ms=session.deadline_ms + offset_ms if session is not None else client.connected_ms + silence_ms,
+        last_operation=SHORT_NAMES.get(client.counts.last_opcode, "NA"),
+        established_ms=client.connected_ms,
+        last_xid=client.counts.last_xid,
+        last_zxid=client.counts.last_zxid,
+        last_response_ms=client.counts.last_response_ms,
+        last_latency_ms=client.counts.last_latency_ms,
+        latency_average_ms=client.counts.latency_total_ms // answered if answered else 0,
+        latency_max_ms=client.counts.latency_max_ms,
+        is_reading=client.is_reading,
+        is_secure=client.is_secure,
+    )
+
+
+def _bytes_below(directory: Path) -> int:
+    total = 0
+    for folder, _, names in os.walk(directory):
+        for name in names:
+            try:
+                total += os.stat(os.path.join(folder, name)).st_size
+            except FileNotFoundError:
+                continue  # a log segment that was released meanwhile
+    return total

@@ -1,0 +1,87 @@
+"""This server as one of an ensemble, for the words, the metrics and the AdminServer: gathered when somebody asks."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from zkbridge.backend.interface import Ensemble
+from zkbridge.config.load import Config
+from zkbridge.plan.reconfig import read_config
+from zkbridge.protocol.quorum import FOLLOWER, LEADER, OBSERVER, QuorumFacts
+from zkbridge.protocol.server_lines import Membership, ServerLine
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.connection.pipeline import BARRIER
+from zkbridge.server.connection.registry import OpenConnections
+from zkbridge.server.ensemble.member_lines import line_of, lines_of
+from zkbridge.server.ensemble.peers import LeadershipWatcher
+from zkbridge.server.modes import WriteSide
+from zkbridge.tree.paths import CONFIG_PATH
+from zkbridge.tree.replica import Replica
+
+
+@final
+class QuorumView(LeadershipWatcher):
+    """Keeps nothing but since when this member leads."""
+
+    def __init__(
+        self, config: Config, ensemble: Ensemble, replica: Replica, connections: OpenConnections, side: WriteSide
+    ) -> None:
+        self._config: Final = config
+        self._ensemble: Final = ensemble
+        self._replica: Final = replica
+        self._connections: Final = connections
+        self._side: Final = side
+        self._leads_since_ms = -1
+
+    def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
+        """`is_writer`: this member leads, and has all that came before."""
+        if not is_writer:
+            self._leads_since_ms = -1
+        elif self._leads_since_ms < 0:
+            self._leads_since_ms = monotonic_ms()
+
+    def membership(self) -> Membership:
+        """As /zookeeper/config has it, or the file as long as nothing is there."""
+        shown = read_config(self._replica.znodes[CONFIG_PATH].data)
+        peer = self._config.quorum_peer
+        return shown if shown.lines or peer is None else peer.membership
+
+    def _lines(self) -> tuple[ServerLine, ...]:
+        return lines_of(self._ensemble.members(), self.membership().lines)
+
+    def facts(self) -> QuorumFacts:
+        ensemble = self._ensemble
+        members = ensemble.members()
+        lines = self._lines()
+        numbers: dict[int, int] = {}
+        own = lines[0]
+        for member in members:
+            line = line_of(member, lines)
+            assert line is not None, "every member has a line"
+            numbers[member.member_id] = line.server_id
+            if member.member_id == ensemble.member_id:
+                own = line
+        leads = ensemble.leader_id == ensemble.member_id
+        heard = [follower for follower in ensemble.followers() if follower.is_heard and follower.member_id in numbers]
+        link, forwarded = self._side.link, self._side.forwarded
+        host, port = own.client or (self._config.client_host, self._connections.port)
+        return QuorumFacts(
+            own=own,
+            client_address=f"{host or '0.0.0.0'}:{port}",
+            lines=lines,
+            mode=LEADER if leads else OBSERVER if own.is_observer else FOLLOWER,
+            leader_id=numbers.get(ensemble.leader_id, -1),
+            learner_ids=tuple(numbers[follower.member_id] for follower in heard),
+            synced_ids=frozenset(numbers[follower.member_id] for follower in heard if follower.is_synced),
+            led_ms=monotonic_ms() - self._leads_since_ms if self._leads_since_ms >= 0 else 0,
+            pending_sync_count=self._pending_sync_count() if leads else 0,
+            proposal_bytes=ensemble.proposal_bytes(),
+            writer_id=-1 if link is None else numbers.get(link.writer_id, -1),
+            forwards=0 if link is None else link.undecided_count,
+            forward_lag_ms=0 if link is None else link.lag_ms(),
+            forwards_waiting=0 if forwarded is None else forwarded.waiting_count,
+        )
+
+    def _pending_sync_count(self) -> int:
+        clients = self._connections.clients
+        return sum(entry.kind == BARRIER for client in clients for entry in client.pipeline.entries)

@@ -1,0 +1,1 @@
+"""Opens, moves, touches and expires sessions. Start with `tracker`."""

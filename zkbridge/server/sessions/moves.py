@@ -1,0 +1,153 @@
+"""Clients who come with a session that another bridge holds, or that this one has not heard of yet.
+
+    client -> here: attach     the session's key is put with our name, if nobody has touched it since
+    replica shows it           here: the client is answered; there: the old connection is cut
+
+Invariants:
+1. A client is answered when the replica shows that its session is ours, so nothing of the old connection follows.
+2. A session is unknown only if the store says so: the replica has caught up with a barrier before a client hears it.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from hmac import compare_digest
+from typing import Final, final
+
+import structlog
+from mypy_extensions import mypyc_attr
+
+from zkbridge.backend.interface import Backend, BarrierToken
+from zkbridge.commit.committer import Committer
+from zkbridge.jute.records import ConnectRequest
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.plan.plan import PendingWrite, Plan, server_context
+from zkbridge.plan.session import plan_change_session
+from zkbridge.server.clock import monotonic_ms, wall_ms
+from zkbridge.server.connection.connection import Connection
+from zkbridge.sessions.owners import SessionOwners
+from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.overlay import Overlay
+
+_log = structlog.get_logger()
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class Attacher(ABC):
+    """Who answers a client whose session is here."""
+
+    @abstractmethod
+    def attach_here(self, client: Connection, request: ConnectRequest) -> None:
+        """The session is ours, or it is refused for good."""
+
+
+@final
+class ReturningClient:
+    """A client who comes with a session, until it is answered."""
+
+    __slots__ = ("_attacher", "client", "request")
+
+    def __init__(self, attacher: Attacher, client: Connection, request: ConnectRequest) -> None:
+        self._attacher: Final = attacher
+        self.client: Final = client
+        self.request: Final = request
+
+    def attach_here(self) -> None:
+        """See `Attacher`. A client who has gone meanwhile leaves its session as it is."""
+        if not self.client.is_closing:
+            self._attacher.attach_here(self.client, self.request)
+
+
+@final
+class SessionMoves:
+    """Nothing moves as long as this bridge has no name (`SessionOwners.own`)."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        committer: Committer,
+        overlay: Overlay,
+        table: SessionTable,
+        keyspace: Keyspace,
+        owners: SessionOwners,
+    ) -> None:
+        self._backend: Final = backend
+        self._committer: Final = committer
+        self._overlay: Final = overlay
+        self._table: Final = table
+        self._keyspace: Final = keyspace
+        self._owners: Final = owners
+
+    def fetch(self, returning: ReturningClient) -> None:
+        """`attach_here` follows, at once if the session is here already."""
+        record = self._overlay.replica.sessions.get(returning.request.session_id)
+        if self._owners.own == "" or (record is not None and record.bridge == self._owners.own):
+            returning.attach_here()
+        elif record is None:
+            self._backend.request_barrier(_Asked(self, returning))  # I2
+        else:
+            self.take_over(returning)
+
+    def take_over(self, returning: ReturningClient) -> None:
+        """The replica is as new as the client's question."""
+        client, request = returning.client, returning.request
+        if client.is_closing:
+            return
+        record = self._overlay.replica.sessions.get(request.session_id)
+        if record is None or request.passwd is None or not compare_digest(request.passwd, record.password):
+            returning.attach_here()
+            return
+        if not self._committer.can_submit:
+            client.abort()  # It comes again, here or elsewhere.
+            return
+        timeout_ms = self._table.negotiate(request.time_out)
+        context = server_context(self._keyspace, wall_ms())
+        plan = plan_change_session(request.session_id, timeout_ms, self._overlay, context, self._owners.own)
+        if isinstance(plan, Plan):
+            self._table.heard_elsewhere(request.session_id, monotonic_ms())
+            self._committer.submit(plan, _Move(self, returning))
+        else:
+            client.abort()  # A plan in flight ends the session. When the client comes again, that is decided.
+
+
+@final
+class _Asked(BarrierToken):
+    """An attach to a session that the replica did not show."""
+
+    __slots__ = ("_moves", "_returning")
+
+    def __init__(self, moves: SessionMoves, returning: ReturningClient) -> None:
+        self._moves: Final = moves
+        self._returning: Final = returning
+
+    def barrier_reached(self, revision: int) -> None:
+        self._moves.take_over(self._returning)
+        self._returning.client.flush()
+
+    def barrier_dropped(self, reason: str) -> None:
+        client = self._returning.client
+        _log.info("session_not_asked_for", peer=client.peer, reason=reason)
+        client.abort()
+
+
+@final
+class _Move(PendingWrite):
+    """The session's key, on its way with our name."""
+
+    __slots__ = ("_moves", "_returning")
+
+    def __init__(self, moves: SessionMoves, returning: ReturningClient) -> None:
+        self._moves: Final = moves
+        self._returning: Final = returning
+
+    def applied(self, plan: Plan) -> None:
+        self._returning.attach_here()  # I1
+
+    def refused(self, plan: Plan) -> None:
+        pass
+
+    def plan_again(self) -> None:
+        self._moves.take_over(self._returning)
+
+    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        self._returning.client.abort()

@@ -1,0 +1,346 @@
+"""Clients and their sessions: opened, attached, renewed, let go. `session_closer` ends those that nobody closes.
+
+A session is a lease and a session key with the same number. The lease is the backstop for when every bridge is gone; it
+is renewed only because bytes came from the client, so a session that this bridge lost sight of ends all the same.
+
+Invariant: a session is opened, moved or over when the replica has applied it, never before.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from typing import Final, final
+
+import structlog
+
+from zkbridge.commit.committer import Committer
+from zkbridge.errors import ClientSentAway, ProtocolError
+from zkbridge.jute.records import ConnectRequest
+from zkbridge.jute.wire import JuteError
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.plan.plan import NOBODY, PendingWrite, Plan, PlanContext, server_context
+from zkbridge.plan.session import plan_change_session
+from zkbridge.protocol.replies import PASSWORD_BYTES, encode_connect_response, encode_session_expired
+from zkbridge.server.availability import Availability
+from zkbridge.server.clock import monotonic_ms, wall_ms
+from zkbridge.server.connection.connection import Connection
+from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.sessions.log import SessionLog
+from zkbridge.server.sessions.moves import ReturningClient
+from zkbridge.server.sessions.opener import SessionApplicant, SessionDesk
+from zkbridge.server.sessions.touches import HeardSessions
+from zkbridge.sessions.expiry import Session
+from zkbridge.sessions.ids import SessionIds
+from zkbridge.sessions.owners import SessionOwners
+from zkbridge.sessions.table import SessionTable
+from zkbridge.tree.changes import Change, SessionChanged, SessionClosed, SessionOpened, ZnodeDeleted
+from zkbridge.tree.overlay import Overlay
+from zkbridge.tree.replica import Replica
+
+_log = structlog.get_logger()
+
+
+@final
+class SessionKeeper(SessionApplicant):
+    """Owner of the session table."""
+
+    def __init__(
+        self,
+        desk: SessionDesk,
+        heard: HeardSessions,
+        committer: Committer,
+        overlay: Overlay,
+        replica: Replica,
+        table: SessionTable,
+        closer: SessionCloser,
+        owners: SessionOwners,
+        availability: Availability,
+        keyspace: Keyspace,
+        tick_ms: int,
+        server_id: int,
+        is_ttl_enabled: bool,
+        enforces_quota: bool,
+        acl_schemes: frozenset[str],
+    ) -> None:
+        self._desk: Final = desk
+        self._heard: Final = heard
+        self._committer: Final = committer
+        self._overlay: Final = overlay
+        self._replica: Final = replica
+        self._table: Final = table
+        self._closer: Final = closer
+        self._owners: Final = owners
+        self._availability: Final = availability
+        self._keyspace: Final = keyspace
+        self._tick_ms: Final = tick_ms
+        self._is_ttl_enabled: Final = is_ttl_enabled
+        self._enforces_quota: Final = enforces_quota
+        self._acl_schemes: Final = acl_schemes
+        self._ids = SessionIds(server_id, wall_ms())
+        self.log: Final = SessionLog()
+        self._opening: dict[int, tuple[Connection, bool]] = {}
+
+    # Handshake
+
+    def connect(self, client: Connection, frame: bytes, can_write: bool) -> None:
+        """The first frame of a connection. Raises ProtocolError if the connection has to end without an answer."""
+        try:
+            request = ConnectRequest.decode(frame)
+        except JuteError as error:
+            raise ProtocolError(f"connect request: {error}") from error
+        is_read_only = self._availability.is_read_only and request.read_only is True
+        reason = self._availability.reason or self._availability.newcomers_reason
+        if reason and not is_read_only:
+            raise ClientSentAway(reason)
+        if request.last_zxid_seen > self._replica.zxid:
+            raise ClientSentAway(
+                f"client has seen zxid {request.last_zxid_seen:#x}, this server is at {self._replica.zxid:#x}: "
+                "it must try another server"
+            )
+        if is_read_only:
+            client.be_read_only()
+            self._serve_read_only(client, request)
+        elif self._heard.silence_ms() >= self._table.negotiate(request.time_out):
+            raise ClientSentAway("the leader has not heard of this server's clients for a session's whole timeout")
+        elif request.session_id == 0:
+            if not (can_write and self._desk.can_open):
+                raise ClientSentAway("no session can be opened while the store takes no writes")
+            self._open(client, request)
+        else:
+            self._desk.fetch(ReturningClient(self, client, request))
+
+    def _open(self, client: Connection, request: ConnectRequest) -> None:
+        session_id = self._ids.next_id()
+        timeout_ms = self._table.negotiate(request.time_out)
+        password = os.urandom(PASSWORD_BYTES)
+        self._opening[session_id] = (client, request.read_only is not None)
+        self._desk.open(self, session_id, timeout_ms, password)
+
+    def _serve_read_only(self, client: Connection, request: ConnectRequest) -> None:
+        """A session that exists goes on with the tree as it is here, though the majority may end it meanwhile; a new
+        one is nobody's but this connection's.
+
+        Differs: ZooKeeper takes only sessions here that are local to one server.
+        """
+        if request.session_id != 0:
+            self.attach_here(client, request)
+            return
+        session = Session(self._ids.next_id(), self._table.negotiate(request.time_out), os.urandom(PASSWORD_BYTES))
+        session.be_unending()
+        self._establish(client, session, True)
+
+    def attach_here(self, client: Connection, request: ConnectRequest) -> None:
+        with_read_only = request.read_only is not None
+        attachment = self._table.attach(request.session_id, request.passwd, request.time_out, client, monotonic_ms())
+        displaced = attachment.displaced
+        if isinstance(displaced, Connection):
+            displaced.abort()
+        session = attachment.session
+        if session is None:
+            if isinstance(displaced, Connection):
+                self.log.disconnected(request.session_id, displaced.peer)
+            self.log.reattach_refused(request.session_id, client.peer)
+            client.send(encode_session_expired(with_read_only))
+            client.close_refused()
+            return
+        if attachment.timeout_changed and self._committer.can_submit:
+            # Best effort: if it can't be written, the session still has its old timeout after a restart.
+            context = server_context(self._keyspace, wall_ms())
+            own = self._owners.own
+            plan = plan_change_session(session.session_id, session.timeout_ms, self._overlay, context, own)
+            if isinstance(plan, Plan):
+                self._committer.submit(plan, NOBODY)
+        self._heard.hear(session.session_id)
+        session.seen_from(client.peer_host, client.peer_port)
+        self.log.reattached(session.session_id, session.peer, session.timeout_ms)
+        # The client shall see what its last connection has asked for, or it asks for it again: an ephemeral of a lock.
+        answer = _Reattachment(self, client, session, with_read_only)
+        if client.is_read_only or self._committer.follow_session(session.session_id, answer):
+            answer.leave()
+
+    def answer_returned(self, client: Connection, session: Session, with_read_only: bool) -> None:
+        """The client of `attach_here` need not wait any longer."""
+        if client.is_closing:
+            self._table.detach(session.session_id, client)
+        else:
+            self._establish(client, session, with_read_only)
+
+    def _establish(self, client: Connection, session: Session, with_read_only: bool) -> None:
+        context = PlanContext(
+            self._keyspace,
+            session.session_id,
+            client.credentials,
+            wall_ms(),
+            self._is_ttl_enabled,
+            self._enforces_quota,
+            self._acl_schemes,
+        )
+        client.attach(session, context)
+        client.send(
+            encode_connect_response(
+                session.timeout_ms, session.session_id, session.password, with_read_only, client.is_read_only
+            )
+        )
+        client.established()
+
+    def be(self, server_id: int) -> None:
+        """This bridge has a name among others; its sessions' ids begin with it."""
+        self._owners.be(str(server_id))
+        self._ids = SessionIds(server_id, wall_ms())
+
+    def begin_ids(self, first_byte: int, start: int) -> None:
+        """Sessions opened from now on have ids that begin with this byte. `start`: see `SessionIds`."""
+        self._ids = SessionIds(first_byte, start)
+
+    # What the replica says
+
+    def give_time(self) -> None:
+        """Every session has its whole timeout ahead, from now on."""
+        now_ms = monotonic_ms()
+        for record in self._replica.sessions.values():
+            self._table.changed(record.session_id, record.timeout_ms, record.password, now_ms)
+
+    def restored(self) -> None:
+        """The replica is loaded: every session in it gets its full timeout anew."""
+        self._heard.begin()
+        now_ms = monotonic_ms()
+        for record in self._replica.sessions.values():
+            self._table.opened(record.session_id, record.timeout_ms, record.password, now_ms)
+            if self._owners.own == "":
+                self._heard.hear(record.session_id)
+
+    def changes_applied(self, changes: list[Change]) -> None:
+        """A revision that concerned sessions has been applied (I2)."""
+        for change in changes:
+            if isinstance(change, SessionOpened):
+                self._opened(change)
+            elif isinstance(change, SessionClosed):
+                self._closed(change.session_id, changes)
+            elif isinstance(change, SessionChanged):
+                self._table.changed(change.session_id, change.timeout_ms, change.password, monotonic_ms())
+                if change.bridge != self._owners.own:
+                    self._moved(change.session_id)
+
+    def _opened(self, change: SessionOpened) -> None:
+        client, with_read_only = self._opening.pop(change.session_id, (None, False))
+        holder = client if client is not None and not client.is_closing else None
+        session = self._table.opened(change.session_id, change.timeout_ms, change.password, monotonic_ms(), holder)
+        if client is not None:
+            session.seen_from(client.peer_host, client.peer_port)
+        is_ours = change.bridge == self._owners.own
+        if is_ours and not self.log.only_counts_opened():
+            self.log.opened(change.session_id, session.peer, change.timeout_ms)
+        if client is not None and holder is None:
+            self.log.disconnected(change.session_id, session.peer)
+        if holder is not None:
+            self._heard.hear(change.session_id)
+            self._establish(holder, session, with_read_only)
+
+    def _moved(self, session_id: int) -> None:
+        """Another bridge holds it from now on; nothing that its old connection asks for takes effect any more."""
+        self._heard.forget(session_id)
+        session = self._table.get(session_id)
+        holder = None if session is None else session.let_go()
+        if isinstance(holder, Connection) and not holder.is_leaving:
+            self.log.disconnected(session_id, holder.peer)
+            holder.abort()
+
+    def _closed(self, session_id: int, changes: list[Change]) -> None:
+        session = self._table.closed(session_id)
+        self._heard.forget(session_id)
+        self._closer.session_closed(session_id)
+        if session is None:
+            return
+        if session.has_expired:
+            self.log.expired(session_id, session.peer, session.timeout_ms, _count_deleted(changes))
+        elif session.peer and not self.log.only_counts_closed():
+            self.log.closed(session_id, session.peer, _count_deleted(changes))
+        holder = session.let_go()
+        # A client that asked for the end gets its answer first; one whose session expired gets no packet.
+        if isinstance(holder, Connection) and not holder.is_leaving:
+            holder.abort()
+
+    # Liveness
+
+    def knows(self, session_id: int) -> bool:
+        """Whether the session is in the tree, and not just a read-only connection's."""
+        return self._table.get(session_id) is not None
+
+    def touch(self, session: Session, now_ms: int) -> None:
+        """Bytes came from the session's client."""
+        self._table.touch(session, now_ms)
+        self._heard.hear(session.session_id)
+
+    def detach(self, client: Connection) -> None:
+        """A connection is gone; its session is not."""
+        session_id = client.session_id
+        if session_id and self._table.detach(session_id, client):
+            self.log.disconnected(session_id, client.peer)
+            if client.has_left:
+                self._closer.client_left(session_id)
+                self._desk.forward_close(session_id)
+
+    # The fate of an opening
+
+    def opening_failed(self, session_id: int) -> None:
+        client, _ = self._opening.pop(session_id, (None, False))
+        if client is not None:
+            client.abort()
+
+    async def serve(self) -> None:
+        """Reports who was heard, twice a tick."""
+        pause_s = self._tick_ms / 2000
+        while True:
+            await asyncio.sleep(pause_s)
+            self._heard.report()
+            self._tell_quotas()
+
+    def _tell_quotas(self) -> None:
+        """Limits that were passed since the last time, one line a path and figure."""
+        for warning in self._replica.quotas.take_warnings():
+            _log.warning(
+                "quota_exceeded",
+                path=warning.path,
+                figure=warning.figure,
+                value=warning.value,
+                limit=warning.limit,
+                is_hard=warning.is_hard,
+                times=warning.times,
+            )
+
+
+def _count_deleted(changes: list[Change]) -> int:
+    """How many ephemerals the end of a session took along."""
+    return sum([isinstance(change, ZnodeDeleted) for change in changes])
+
+
+@final
+class _Reattachment(PendingWrite):
+    """The answer to a client who has come back to its session, behind what its last connection has asked for."""
+
+    __slots__ = ("_client", "_keeper", "_session", "_with_read_only")
+
+    def __init__(self, keeper: SessionKeeper, client: Connection, session: Session, with_read_only: bool) -> None:
+        self._keeper: Final = keeper
+        self._client: Final = client
+        self._session: Final = session
+        self._with_read_only: Final = with_read_only
+
+    def leave(self) -> None:
+        self._keeper.answer_returned(self._client, self._session, self._with_read_only)
+
+    def applied(self, plan: Plan) -> None:
+        self.leave()
+
+    def refused(self, plan: Plan) -> None:
+        pass
+
+    def plan_again(self) -> None:
+        self.leave()
+
+    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        if is_decided:
+            self.leave()
+        else:
+            self._client.abort()  # Nobody knows whether it will take effect; the client comes again.

@@ -1,0 +1,35 @@
+"""Marks a new tree with the schema version that its keys have; the loader has refused an unknown one."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from zkbridge import opcodes
+from zkbridge.commit.committer import Committer
+from zkbridge.keyspace.keys import FORMAT_VERSION, Keyspace
+from zkbridge.keyspace.records import encode_format
+from zkbridge.plan.plan import NOBODY, Plan
+from zkbridge.server.writer.role import WriterDuty
+
+
+@final
+class FormatMark(WriterDuty):
+    """Written by the first writer; one that loaded the tree before that may write it again."""
+
+    def __init__(self, committer: Committer, keyspace: Keyspace) -> None:
+        self._committer: Final = committer
+        self._keyspace: Final = keyspace
+        self._is_missing = False
+
+    def loaded(self, has_format: bool) -> None:
+        """What the store had."""
+        self._is_missing = not has_format
+
+    def writer_began(self) -> None:
+        if self._is_missing and self._committer.can_submit:
+            self._is_missing = False
+            record = (self._keyspace.format_key, encode_format(FORMAT_VERSION), 0)
+            self._committer.submit(Plan(opcodes.SET_DATA, 0, None, [], [record], [], []), NOBODY)
+
+    def writer_ended(self) -> None:
+        pass

@@ -1,0 +1,1 @@
+"""Plans the writes of clients on this server and answers them when the outcome is known."""

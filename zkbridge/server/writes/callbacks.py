@@ -1,0 +1,193 @@
+"""What clients' requests hear from the store: the fate of their plans, or of the view that they were decided on.
+
+Each leads from the store's word back to one entry of one connection's pipeline. Invariant: a connection that has ended
+is told nothing, and what it has asked for takes effect or not all the same.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import Final, final
+
+import structlog
+from mypy_extensions import mypyc_attr
+
+from zkbridge import opcodes
+from zkbridge.backend.interface import BarrierToken
+from zkbridge.errors import SYSTEM_ERROR
+from zkbridge.plan.plan import PendingWrite, Plan, encode_answer
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.connection.connection import Connection
+from zkbridge.server.connection.pipeline import Pending
+from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.sessions.table import SessionTable
+
+_log = structlog.get_logger()
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class PipelineOwner(ABC):
+    """Who answers what stands ready in a pipeline."""
+
+    @abstractmethod
+    def drain(self, client: Connection) -> None:
+        """Answers what can be answered at the head of the client's pipeline."""
+
+    @abstractmethod
+    def place_again(self, client: Connection) -> None:
+        """Places all writes of the client that wait to be planned, and answers what can be answered."""
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class Reconfigurer(ABC):
+    """Who changes the members of the ensemble for a client."""
+
+    @property
+    @abstractmethod
+    def is_enabled(self) -> bool:
+        """Whether the configuration allows it."""
+
+    @abstractmethod
+    def receive(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
+        """An entry of the client's pipeline. It is planned like a write once the members have changed."""
+
+
+def be_submitted(pending: Pending, client: Connection, table: SessionTable) -> None:
+    """A client's write goes to who decides it. A session that it ends takes nothing more from its client."""
+    pending.be_submitted()
+    if pending.opcode == opcodes.CLOSE_SESSION:
+        client.leave()
+        table.closing(client.session_id)
+
+
+@final
+class ClientBarrier(BarrierToken):
+    """A sync on its way."""
+
+    __slots__ = ("_client", "_owner", "_pending")
+
+    def __init__(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
+        self._owner: Final = owner
+        self._client: Final = client
+        self._pending: Final = pending
+
+    def barrier_reached(self, revision: int) -> None:
+        self._pending.be_ready(self._pending.body)
+        self._client.pipeline.end_barrier()
+        self._owner.place_again(self._client)
+        self._client.flush()
+        self._client.resume_if_drained()
+
+    def barrier_dropped(self, reason: str) -> None:
+        _log.info("sync_dropped", peer=self._client.peer, reason=reason)
+        self._client.abort()
+
+
+@final
+class ClientWrite(PendingWrite):
+    """A client's write on its way; its request stands in the connection's pipeline until it can be answered."""
+
+    __slots__ = ("_client", "_closer", "_owner", "_pending", "_table")
+
+    def __init__(
+        self, owner: PipelineOwner, table: SessionTable, closer: SessionCloser, client: Connection, pending: Pending
+    ) -> None:
+        self._owner: Final = owner
+        self._table: Final = table
+        self._closer: Final = closer
+        self._client: Final = client
+        self._pending: Final = pending
+
+    def applied(self, plan: Plan) -> None:
+        client = self._client
+        if not client.is_closing:
+            self._pending.be_ready(encode_answer(plan))
+            client.pipeline.pass_barriers(self._pending)
+            self._owner.drain(client)
+
+    def refused(self, plan: Plan) -> None:
+        client = self._client
+        if client.is_closing:
+            self._closer.close_failed(plan)
+            return
+        if plan.opcode == opcodes.CLOSE_SESSION:
+            self._table.reopened(plan.session_id, monotonic_ms())
+        client.pipeline.plan_later(self._pending)
+
+    def plan_again(self) -> None:
+        if self._client.is_closing:
+            self._closer.write_close(self._client.session_id)
+        else:
+            self._owner.place_again(self._client)
+
+    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        client = self._client
+        if plan.opcode == opcodes.CLOSE_SESSION:
+            self._table.reopened(plan.session_id, monotonic_ms())
+        if client.is_closing:
+            self._closer.close_failed(plan)
+        elif is_decided and plan.opcode != opcodes.CLOSE_SESSION:
+            self._pending.be_refused(SYSTEM_ERROR, b"", True)
+            self._owner.drain(client)
+        else:
+            # Nobody knows whether it will take effect; ZooKeeper's word for that is a closed connection.
+            _log.info("write_fate_unknown", peer=client.peer, reason=reason)
+            client.abort()
+
+
+@final
+class ClientFollower(PendingWrite):
+    """A request that was refused on a view with plans in flight."""
+
+    __slots__ = ("_client", "_owner", "_pending")
+
+    def __init__(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
+        self._owner: Final = owner
+        self._client: Final = client
+        self._pending: Final = pending
+
+    def applied(self, plan: Plan) -> None:
+        self._pending.be_ready(self._pending.body)
+        self._owner.drain(self._client)
+
+    def refused(self, plan: Plan) -> None:
+        if not self._client.is_closing:
+            self._client.pipeline.plan_later(self._pending)
+
+    def plan_again(self) -> None:
+        self._owner.place_again(self._client)
+
+    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        if is_decided and plan.opcode == opcodes.ERROR:
+            # No plan was in its way: the store will not say whether the view is true, and would not the next time.
+            self._pending.be_refused(SYSTEM_ERROR, b"", True)
+            self._owner.drain(self._client)
+        else:
+            self.refused(plan)
+            self.plan_again()
+
+
+@final
+class ClientWaiter(PendingWrite):
+    """A request that can't be planned before a plan in flight is decided; to be made if `Pending.begin_wait` says so.
+    The request may have been planned by then all the same, so this has no say in its answer."""
+
+    __slots__ = ("_client", "_owner", "_pending")
+
+    def __init__(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
+        self._owner: Final = owner
+        self._client: Final = client
+        self._pending: Final = pending
+
+    def applied(self, plan: Plan) -> None:
+        self.plan_again()
+
+    def refused(self, plan: Plan) -> None:
+        pass
+
+    def plan_again(self) -> None:
+        self._pending.end_wait()
+        self._owner.place_again(self._client)
+
+    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+        self.plan_again()

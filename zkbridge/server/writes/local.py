@@ -1,0 +1,98 @@
+"""Where clients' writes are decided: the interface that the dispatcher sees, and the desk that plans them here.
+
+A request comes as an entry of its connection's pipeline and stays there until it can be answered (`pipeline` has the
+kinds). Invariant: a request runs with the ids that its connection had when it came.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import Final, final
+
+from mypy_extensions import mypyc_attr
+
+from zkbridge import opcodes
+from zkbridge.commit.committer import Committer
+from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
+from zkbridge.server.connection.connection import Connection
+from zkbridge.server.connection.pipeline import Pending
+from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.writes.callbacks import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, be_submitted
+from zkbridge.server.writes.planners import WriteRequests
+from zkbridge.sessions.table import SessionTable
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class WriteDesk(ABC):
+    """Decides the writes of clients, or has them decided."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
+        """Takes an entry that the client's pipeline holds as UNPLANNED. False if it has to wait and stays so; the owner
+        is asked to drain the pipeline when it may be placed again, and when it can be answered."""
+
+    @property
+    def takes_any(self) -> bool:
+        """Whether an entry may be placed that stands behind others and is not the newest."""
+        return True
+
+    @abstractmethod
+    def take_waiting(self) -> list[Connection]:
+        """Whose writes wait until the desk takes any at all. They are the caller's to place again."""
+
+
+@final
+class PlanningDesk(WriteDesk):
+    """Plans each write on the overlay and hands the plan to the committer."""
+
+    __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
+
+    def __init__(self, writes: WriteRequests, committer: Committer, table: SessionTable, closer: SessionCloser) -> None:
+        self._writes: Final = writes
+        self._committer: Final = committer
+        self._table: Final = table
+        self._closer: Final = closer
+        self._waiting: list[Connection] = []
+
+    def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
+        committer = self._committer
+        outcome: Plan | FailedMulti | int = STALL
+        if committer.can_submit:
+            context = client.context
+            assert context is not None
+            context.credentials = pending.credentials
+            outcome = self._writes.plan(pending.opcode, pending.frame, context, pending.received_ms)
+        if isinstance(outcome, Plan):
+            if outcome.puts or outcome.deletes:
+                be_submitted(pending, client, self._table)
+                committer.submit(outcome, ClientWrite(owner, self._table, self._closer, client, pending))
+            else:
+                self._answer_view(owner, client, pending, 0, encode_answer(outcome))
+        elif isinstance(outcome, FailedMulti):
+            self._answer_view(owner, client, pending, 0, outcome.encode())
+        elif outcome == STALL:
+            if pending.opcode == opcodes.CLOSE_SESSION:
+                client.leave()  # It is answered also if its session ends by its lease.
+            client.pipeline.plan_later(pending)
+            if committer.in_flight_count:
+                if pending.begin_wait():
+                    committer.follow(ClientWaiter(owner, client, pending))
+            else:
+                self._waiting.append(client)
+            return False
+        else:
+            self._answer_view(owner, client, pending, outcome, b"")
+        return True
+
+    def _answer_view(self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes) -> None:
+        """An answer that changes nothing, and is right if the view is."""
+        pending.be_refused(code, body, False)
+        if self._committer.confirm(ClientFollower(owner, client, pending)):
+            pending.be_ready(body)
+            owner.drain(client)
+
+    def take_waiting(self) -> list[Connection]:
+        waiting, self._waiting = self._waiting, []
+        return waiting

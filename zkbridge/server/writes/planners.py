@@ -1,0 +1,117 @@
+"""Requests that change the tree: `PLANNERS` says which record each opcode carries and which planner decides it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, final
+
+from zkbridge import opcodes
+from zkbridge.errors import MARSHALLING_ERROR, RECONFIG_DISABLED, UNIMPLEMENTED
+from zkbridge.jute.multi import MultiRequest
+from zkbridge.jute.records import (
+    CreateRequest,
+    CreateTTLRequest,
+    DeleteRequest,
+    ReconfigRequest,
+    SetACLRequest,
+    SetDataRequest,
+)
+from zkbridge.jute.wire import JuteError
+from zkbridge.plan.create import plan_create
+from zkbridge.plan.delete import plan_delete
+from zkbridge.plan.multi import plan_multi
+from zkbridge.plan.plan import STALL, FailedMulti, Plan, PlanContext
+from zkbridge.plan.reconfig import plan_reconfig
+from zkbridge.plan.session import plan_close_session
+from zkbridge.plan.set_acl import plan_set_acl
+from zkbridge.plan.set_data import plan_set_data
+from zkbridge.server.clock import wall_ms
+from zkbridge.server.sessions.lease_close import LargeSessions
+from zkbridge.tree.overlay import Overlay
+
+_BODY: Final = 8
+
+
+Planner = Callable[[bytes, int, Overlay, PlanContext], Plan | FailedMulti | int]
+
+
+def _create(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_create(CreateRequest.decode(frame, _BODY), opcode, overlay, context)
+
+
+def _create_ttl(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_create(CreateTTLRequest.decode(frame, _BODY), opcode, overlay, context)
+
+
+def _delete(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_delete(DeleteRequest.decode(frame, _BODY), overlay, context)
+
+
+def _set_data(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_set_data(SetDataRequest.decode(frame, _BODY), overlay, context)
+
+
+def _set_acl(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_set_acl(SetACLRequest.decode(frame, _BODY), overlay, context)
+
+
+def _multi(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_multi(MultiRequest.decode(frame, _BODY), overlay, context)
+
+
+def _close_session(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_close_session(context.session_id, overlay, context)
+
+
+def _reconfig(frame: bytes, opcode: int, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
+    return plan_reconfig(ReconfigRequest.decode(frame, _BODY), overlay, context)
+
+
+PLANNERS: Final[dict[int, Planner]] = {
+    opcodes.CREATE: _create,
+    opcodes.CREATE2: _create,
+    opcodes.CREATE_CONTAINER: _create,
+    opcodes.CREATE_TTL: _create_ttl,
+    opcodes.DELETE: _delete,
+    opcodes.SET_DATA: _set_data,
+    opcodes.SET_ACL: _set_acl,
+    opcodes.MULTI: _multi,
+    opcodes.RECONFIG: _reconfig,
+    opcodes.CLOSE_SESSION: _close_session,
+}
+"""Each decodes the record that its opcode carries, and has it planned."""
+
+
+@final
+class WriteRequests:
+    """Plans on the overlay."""
+
+    def __init__(
+        self, overlay: Overlay, large: LargeSessions, is_reconfig_enabled: bool, is_standalone: bool = True
+    ) -> None:
+        self._overlay: Final = overlay
+        self._large: Final = large
+        self._is_reconfig_enabled: Final = is_reconfig_enabled
+        self._is_standalone: Final = is_standalone
+        self._received_ms = -1
+        self._now_ms = 0
+
+    def plan(self, opcode: int, frame: bytes, context: PlanContext, received_ms: int) -> Plan | FailedMulti | int:
+        """The plan, or an error code, or STALL. What came in one millisecond shares a look at the wall clock."""
+        if received_ms != self._received_ms:
+            self._received_ms = received_ms
+            self._now_ms = wall_ms()
+        context.now_ms = self._now_ms
+        planner = PLANNERS.get(opcode)
+        if planner is None:
+            return MARSHALLING_ERROR
+        if opcode == opcodes.CLOSE_SESSION and self._large.revoke_if_large(context.session_id):
+            return STALL
+        try:
+            if opcode == opcodes.RECONFIG and (self._is_standalone or not self._is_reconfig_enabled):
+                ReconfigRequest.decode(frame, _BODY)
+                # A standalone ZooKeeper knows no reconfiguration even where it is enabled.
+                return UNIMPLEMENTED if self._is_reconfig_enabled else RECONFIG_DISABLED
+            return planner(frame, opcode, self._overlay, context)
+        except JuteError:
+            return MARSHALLING_ERROR
