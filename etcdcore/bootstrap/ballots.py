@@ -8,11 +8,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import final
 
-from etcdcore.config.initial_cluster import Founder
+from etcdcore.config.initial_cluster import InitialMember
 
 Ballot = tuple[int, str]
 """A round, and the nonce of the process that proposes."""
-Founders = tuple[Founder, ...]
+Founders = tuple[InitialMember, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,8 +23,14 @@ from etcdcore.bootstrap.initial_members import Founding
 from etcdcore.bootstrap.messages import PLACE_PATH, Refused, ask
 from etcdcore.bootstrap.previous_id import FILE_NAME, forget_former_place, read_former_place, write_former_place
 from etcdcore.bootstrap.static import ask_others, has_log
-from etcdcore.config.initial_cluster import SALT_BITS, Founder, JoinedCluster, KnownMember, Roster
-from etcdcore.config.settings import ConfigError, MemberConfig, ServerConfig, check_founders, parse_initial_cluster
+from etcdcore.config.initial_cluster import SALT_BITS, InitialMember, JoinedCluster, KnownMember, Roster
+from etcdcore.config.settings import (
+    ConfigError,
+    MemberConfig,
+    ServerConfig,
+    check_initial_members,
+    parse_initial_cluster,
+)
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.listener import Listener
@@ -57,7 +63,7 @@ async def find_place(config: ServerConfig, roster: Roster) -> MemberConfig:
     """
     if has_log(config) or not roster.others:
         return config.member()
-    check_founders(config, roster.members)
+    check_initial_members(config, roster.members)
     with closing(DataDir.open(config.data_path)) as data_dir:
         _check_empty(data_dir)  # I3
         return await _listen_and_wait(config, roster)
@@ -180,7 +186,7 @@ class _Newcomer:
 
     def _settings(self, cluster: JoinedCluster) -> MemberConfig:
         """While the members are still the founders, this member begins as they did. Otherwise it needs a snapshot."""
-        founders = tuple(Founder(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
+        founders = tuple(InitialMember(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
         ids = {one.name: derive_member_id(one.peer_urls, self._config.cluster_token) for one in founders}
         salt = derive_cluster_id(list(ids.values())) ^ cluster.cluster_id
         if (
@@ -205,5 +211,5 @@ class _Newcomer:
         return is_news
 
 
-def _voter_names(founders: Sequence[Founder]) -> list[str]:
+def _voter_names(founders: Sequence[InitialMember]) -> list[str]:
     return sorted(one.name for one in founders if not one.is_learner)

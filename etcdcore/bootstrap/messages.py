@@ -4,7 +4,7 @@ import json
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
-from etcdcore.config.initial_cluster import SALT_BITS, Founder, KnownMember
+from etcdcore.config.initial_cluster import SALT_BITS, InitialMember, KnownMember
 from etcdcore.rpc.http import HttpRequest, HttpResponse
 from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.pages import ANSWER_TIMEOUT_S, NoPage, get_page
@@ -54,10 +54,10 @@ async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fiel
     return HttpResponse(200, {"Content-Type": "application/json"}, json.dumps(fields).encode())
 
 
-def decode_founder(fields: Fields) -> Founder:
+def decode_founder(fields: Fields) -> InitialMember:
     """Reads what `asdict` has made. Raises one of MALFORMED."""
     salt = int(fields["salt"]) % (1 << SALT_BITS) if "salt" in fields else 0
-    return Founder(str(fields["name"]), tuple(map(str, fields["peer_urls"])), bool(fields["is_learner"]), salt)
+    return InitialMember(str(fields["name"]), tuple(map(str, fields["peer_urls"])), bool(fields["is_learner"]), salt)
 
 
 def decode_place(fields: Fields) -> KnownMember:

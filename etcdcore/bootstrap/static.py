@@ -16,8 +16,14 @@ from pathlib import Path
 from typing import Final
 
 from etcdcore.apply.members import derive_member_id
-from etcdcore.config.initial_cluster import Founder, JoinedCluster, KnownMember
-from etcdcore.config.settings import ConfigError, MemberConfig, ServerConfig, check_founders, parse_initial_cluster
+from etcdcore.config.initial_cluster import InitialMember, JoinedCluster, KnownMember
+from etcdcore.config.settings import (
+    ConfigError,
+    MemberConfig,
+    ServerConfig,
+    check_initial_members,
+    parse_initial_cluster,
+)
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.listening import peer_tls_of
 from etcdcore.storage.errors import StorageError
@@ -62,7 +68,7 @@ async def own_settings(config: ServerConfig) -> MemberConfig:
 async def begin(config: ServerConfig) -> MemberConfig:
     """The settings of a member that has no log yet. Raises ConfigError, which says what to do."""
     founders = parse_initial_cluster(config.initial_cluster)
-    own = check_founders(config, founders)
+    own = check_initial_members(config, founders)
     others = [founder for founder in founders if founder.name != config.name]
     if config.initial_cluster_state == "existing":
         known = await _ask(config, others)
@@ -80,7 +86,7 @@ async def begin(config: ServerConfig) -> MemberConfig:
 
 
 def _join(
-    config: ServerConfig, founders: Sequence[Founder], own: Founder, known: Sequence[JoinedCluster]
+    config: ServerConfig, founders: Sequence[InitialMember], own: InitialMember, known: Sequence[JoinedCluster]
 ) -> JoinedCluster:
     """The cluster, from the first of the others that tells of the same members as the flag. Raises ConfigError."""
     if not known:
@@ -101,12 +107,12 @@ def _join(
     )
 
 
-async def _ask(config: ServerConfig, others: Sequence[Founder]) -> list[JoinedCluster]:
+async def _ask(config: ServerConfig, others: Sequence[InitialMember]) -> list[JoinedCluster]:
     """Raises ConfigError for our own TLS files."""
     return list((await ask_others(Dialer(peer_tls_of(config)), others, set())).values())
 
 
-async def ask_others(dialer: Dialer, others: Sequence[Founder], told: set[str]) -> dict[str, JoinedCluster]:
+async def ask_others(dialer: Dialer, others: Sequence[InitialMember], told: set[str]) -> dict[str, JoinedCluster]:
     """Returns what the others know of the cluster, by the URLs that have answered.
 
     `told`: URLs that the log has said to be without an answer, for who asks again and again.

@@ -16,7 +16,7 @@ from urllib.parse import unquote
 from mypy_extensions import mypyc_attr
 
 from etcdcore.errors import CANCELED, INTERNAL, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE, UNIMPLEMENTED, UNKNOWN
-from etcdcore.http2.client_connection import ClientConnection, ResponseAudience
+from etcdcore.http2.client_connection import ClientConnection, ResponseListener
 from etcdcore.http2.codes import CANCEL, REFUSED_STREAM
 from etcdcore.http2.stream import Stream
 from etcdcore.rpc.h2.grpc_messages import MessageReader, encode_message
@@ -37,7 +37,7 @@ _CODE_OF_HTTP: Final = {
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class CallOwner(ResponseAudience):
+class CallOwner(ResponseListener):
     """The connection's shell, as its calls need it."""
 
     __slots__ = ("connection", "loop")

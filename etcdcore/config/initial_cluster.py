@@ -8,7 +8,7 @@ SALT_BITS: Final = 32
 
 
 @dataclass(frozen=True, slots=True)
-class Founder:
+class InitialMember:
     """One of those with whom a new cluster begins. Its id is derived from its URLs and the cluster's token."""
 
     name: str
@@ -45,12 +45,12 @@ class Roster:
     """All members as one member's configuration lists them. Other rosters have the same names, maybe other URLs."""
 
     own_name: str
-    members: tuple[Founder, ...]
+    members: tuple[InitialMember, ...]
     is_own_url_guessed: bool = False
     """The configuration does not say where the others reach this member."""
 
     @property
-    def others(self) -> tuple[Founder, ...]:
+    def others(self) -> tuple[InitialMember, ...]:
         return tuple(one for one in self.members if one.name != self.own_name)
 
     @property

@@ -11,7 +11,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from etcdcore.config.cipher_suites import CIPHER_SUITES
-from etcdcore.config.initial_cluster import Founder, JoinedCluster
+from etcdcore.config.initial_cluster import InitialMember, JoinedCluster
 from etcdcore.deprecation import warn_deprecated
 
 ETCD_VERSION: Final = "3.6.16"
@@ -95,7 +95,7 @@ class MemberConfig:
     client_urls: tuple[str, ...] = ()
     """Told to whoever lists the members, once they are published."""
     cluster_token: str = "etcd-cluster"
-    founders: tuple[Founder, ...] = ()
+    founders: tuple[InitialMember, ...] = ()
     """The members of a new cluster, this one included; none: it begins alone. Read when the data directory is made."""
     joined: JoinedCluster | None = None
     """A running cluster in which this new member has a place. Read when the data directory is made."""
@@ -422,7 +422,7 @@ class ServerConfig:
     def check_new_cluster(self) -> None:
         """Deprecated. Raises ConfigError if `initial_cluster` contradicts this member's name or peer URLs."""
         warn_deprecated("ServerConfig.check_new_cluster is deprecated; a server makes this check at its first start")
-        check_founders(self, parse_initial_cluster(self.initial_cluster))
+        check_initial_members(self, parse_initial_cluster(self.initial_cluster))
 
     def member(self) -> MemberConfig:
         """The part that the member is told."""
@@ -456,21 +456,21 @@ class ServerConfig:
         )
 
 
-def parse_initial_cluster(text: str) -> tuple[Founder, ...]:
+def parse_initial_cluster(text: str) -> tuple[InitialMember, ...]:
     """`name=url,name=url,...`; a name that stands there twice has both URLs. Raises ConfigError."""
     urls: dict[str, list[str]] = {}
     for part in filter(None, text.split(",")):
         name, _, url = part.strip().partition("=")
         parse_url(url)
         urls.setdefault(name, []).append(url)
-    return tuple(Founder(name, tuple(named)) for name, named in urls.items())
+    return tuple(InitialMember(name, tuple(named)) for name, named in urls.items())
 
 
-def check_founders(config: ServerConfig, founders: Sequence[Founder]) -> Founder:
+def check_initial_members(config: ServerConfig, founders: Sequence[InitialMember]) -> InitialMember:
     """This member, as the initial cluster has it. Raises ConfigError."""
     advertised = config.initial_advertise_peer_urls
     if not founders:
-        return Founder(config.name, advertised)
+        return InitialMember(config.name, advertised)
     own = next((founder for founder in founders if founder.name == config.name), None)
     if own is None:
         raise ConfigError(

@@ -73,7 +73,7 @@ STREAM_ID_MAX: Final = 0x7FFFFFFF
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class ResponseAudience(ABC):
+class ResponseListener(ABC):
     """Hears what comes on the streams. It may send from within; it must not raise."""
 
     @abstractmethod
@@ -121,7 +121,7 @@ class ClientConnection:
         "streams",
     )
 
-    def __init__(self, audience: ResponseAudience) -> None:
+    def __init__(self, audience: ResponseListener) -> None:
         self._audience: Final = audience
         self._decoder: Final = HeaderDecoder()
         self._heads: Final[dict[bytes, dict[str, str]]] = {}

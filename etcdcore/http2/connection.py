@@ -62,7 +62,7 @@ from etcdcore.http2.frames import (
     u32,
 )
 from etcdcore.http2.header_decoder import HEADER_LIST_BYTES_MAX, HeaderDecoder
-from etcdcore.http2.listener import ConnectionAudience
+from etcdcore.http2.listener import ConnectionListener
 from etcdcore.http2.output import Output
 from etcdcore.http2.request_head import check_trailers
 from etcdcore.http2.stream import STREAM_WINDOW, Stream
@@ -121,7 +121,7 @@ class Connection:
         "unfinished_since_ms",
     )
 
-    def __init__(self, audience: ConnectionAudience, streams_max: int) -> None:
+    def __init__(self, audience: ConnectionListener, streams_max: int) -> None:
         self._audience: Final = audience
         self._streams_max: Final = min(streams_max, STREAMS_MAX)
         self._decoder: Final = HeaderDecoder()

@@ -9,7 +9,7 @@ from etcdcore.http2.stream import Stream
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class ConnectionAudience(ABC):
+class ConnectionListener(ABC):
     """It may send from within; it must not raise."""
 
     @abstractmethod

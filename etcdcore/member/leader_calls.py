@@ -78,7 +78,7 @@ class Reply(ABC):
         """By the leader, or since there was no answer."""
 
 
-class MembershipDesk(ABC):
+class MembershipHandler(ABC):
     """Where a leader has the changes made that others ask for."""
 
     @abstractmethod
@@ -245,7 +245,7 @@ class LeaderCalls:
             for message in early:
                 self.received(message)
 
-    async def serve(self, desk: MembershipDesk) -> None:
+    async def serve(self, desk: MembershipHandler) -> None:
         """Long-lived: the membership changes that others ask for."""
         while True:
             message = await self._changes.get()

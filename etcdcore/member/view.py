@@ -39,7 +39,7 @@ from etcdcore.storage.wal_writer import WalWriter
 from etcdcore.types import KeyValue, LogIndex, MemberId, Term
 
 
-class MemberFacts:
+class MemberStatus:
     """What is so here now."""
 
     _config: MemberConfig
@@ -199,7 +199,7 @@ class MemberFacts:
         return self._state.store.compacted_revision
 
 
-class MemberView(MemberFacts):
+class MemberView(MemberStatus):
     """What may be asked of it."""
 
     _life: Life

@@ -30,7 +30,7 @@ from etcdcore.transport.member_side import MemberSide
 from etcdcore.transport.pages import HASH_PATH
 from etcdcore.transport.transport import PeerTransport
 from etcdcore.web.pages import plain_error, version
-from etcdcore.web.status import MemberFacts
+from etcdcore.web.status import MemberStatus
 
 _log = get_logger()
 
@@ -160,7 +160,7 @@ class _PeerPages(HttpHandler):
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
         if request.path == "/version":
-            return version(request, MemberFacts(self._member))
+            return version(request, MemberStatus(self._member))
         if request.path == "/members" and request.method == "GET":
             headers = {"Content-Type": "application/json", "X-Etcd-Cluster-ID": f"{self._member.cluster_id:x}"}
             return HttpResponse(200, headers, self._members().encode())

@@ -27,7 +27,7 @@ from etcdcore.server.peer_port import PeerPort, publish
 from etcdcore.storage.errors import StorageError
 from etcdcore.storage.file_ops import UnsyncedFileOps
 from etcdcore.web.handler import WebHandler
-from etcdcore.web.status import MemberFacts
+from etcdcore.web.status import MemberStatus
 
 _log = get_logger()
 
@@ -59,7 +59,7 @@ class EtcdServer:
         self._serving = group.create_task(self.services.serve(), name="services")
         await self.services.tasks.wait_started()
         peers = None if self._peers is None else self._peers.transport
-        pages = WebHandler(self.config, table, MemberFacts(member), group, member, peers)
+        pages = WebHandler(self.config, table, MemberStatus(member), group, member, peers)
         try:
             await self._ports.start(group, table, pages)
         except ConfigError as error:

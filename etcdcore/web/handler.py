@@ -21,7 +21,7 @@ from etcdcore.web import pages
 from etcdcore.web.gateway import Gateway
 from etcdcore.web.health import CHECKS, HealthPages
 from etcdcore.web.metrics import MetricsPage
-from etcdcore.web.status import ServerFacts
+from etcdcore.web.status import ServerStatus
 
 _GATEWAY_PREFIX: Final = "/v3/"
 _BETA_PREFIX: Final = "/v3beta/"
@@ -49,7 +49,7 @@ class WebHandler(HttpHandler):
         self,
         config: ServerConfig,
         table: MethodTable,
-        facts: ServerFacts,
+        facts: ServerStatus,
         tasks: asyncio.TaskGroup,
         member: Member | None = None,
         peers: PeerTransport | None = None,

@@ -13,7 +13,7 @@ from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.http import HttpRequest, HttpResponse
 from etcdcore.web.json_write import quote
 from etcdcore.web.pages import TEXT, method_not_allowed, not_found, plain_error
-from etcdcore.web.status import ALARM_CORRUPT, ALARM_NOSPACE, ServerFacts
+from etcdcore.web.status import ALARM_CORRUPT, ALARM_NOSPACE, ServerStatus
 
 _log = get_logger()
 
@@ -51,7 +51,7 @@ class HealthCounts:
 
 @final
 class HealthPages:
-    def __init__(self, facts: ServerFacts) -> None:
+    def __init__(self, facts: ServerStatus) -> None:
         self._facts: Final = facts
         self.counts: Final = HealthCounts()
 

@@ -20,7 +20,7 @@ from etcdcore.web.health import HealthCounts
 from etcdcore.web.metrics_text import CONTENT_TYPE, MetricsText
 from etcdcore.web.peer_metrics import add_peer_metrics
 from etcdcore.web.process_metrics import add_process_metrics, wall_s
-from etcdcore.web.status import ServerFacts
+from etcdcore.web.status import ServerStatus
 
 _BETA_GATES: Final = frozenset({"TxnModeWriteWithSharedBuffer"})
 _ALARM_NAMES: Final = {1: "NOSPACE", 2: "CORRUPT"}
@@ -33,7 +33,7 @@ class MetricsPage:
         config: ServerConfig,
         member: Member,
         table: MethodTable,
-        facts: ServerFacts,
+        facts: ServerStatus,
         health: HealthCounts,
         peers: PeerTransport | None,
     ) -> None:

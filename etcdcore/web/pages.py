@@ -10,7 +10,7 @@ from typing import Final
 from etcdcore.config.flags.table import MASKER
 from etcdcore.config.settings import ETCD_VERSION
 from etcdcore.rpc.http import HttpRequest, HttpResponse
-from etcdcore.web.status import ServerFacts
+from etcdcore.web.status import ServerStatus
 
 TEXT: Final = "text/plain; charset=utf-8"
 
@@ -37,7 +37,7 @@ def redirect(request: HttpRequest, target: str) -> HttpResponse:
     return HttpResponse(307, headers, f'<a href="{html.escape(target)}">Temporary Redirect</a>.\n\n'.encode())
 
 
-def version(request: HttpRequest, facts: ServerFacts) -> HttpResponse:
+def version(request: HttpRequest, facts: ServerStatus) -> HttpResponse:
     if request.method != "GET":
         return method_not_allowed()
     cluster, storage = facts.versions()

@@ -19,7 +19,7 @@ ALARM_NOSPACE: Final = 1
 ALARM_CORRUPT: Final = 2
 
 
-class ServerFacts(ABC):
+class ServerStatus(ABC):
     """Fakes of the tests implement it too."""
 
     @abstractmethod
@@ -76,7 +76,7 @@ class _Barrier(Proposal):
 
 
 @final
-class MemberFacts(ServerFacts):
+class MemberStatus(ServerStatus):
     def __init__(self, member: Member) -> None:
         self._member: Final = member
 

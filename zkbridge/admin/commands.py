@@ -13,11 +13,11 @@ from typing import Final, final
 
 from zkbridge.admin.json_text import Entries, Items, Value, json_pieces
 from zkbridge.admin.pages import METHODS, PageAnswer, PageRequest, Pages, not_found, page, unserved_method
-from zkbridge.admin.status import AdminFacts
+from zkbridge.admin.status import AdminStatus
 from zkbridge.protocol.four_letter import (
     FULL_VERSION,
     NOT_SERVING,
-    ConnectionFacts,
+    ConnectionStatus,
     ServerSummary,
     monitor_values,
     shown_znode_count,
@@ -36,7 +36,7 @@ INSTEAD_OF_RESTORING: Final = (
 )
 
 Fields = dict[str, Value]
-Run = Callable[[AdminFacts, Mapping[str, list[str]]], Fields]
+Run = Callable[[AdminStatus, Mapping[str, list[str]]], Fields]
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class Command:
 class AdminPages(Pages):
     """The index and the commands, below `command_url`."""
 
-    def __init__(self, facts: AdminFacts, command_url: str, auth_rules: AuthRules) -> None:
+    def __init__(self, facts: AdminStatus, command_url: str, auth_rules: AuthRules) -> None:
         self._facts: Final = facts
         self._command_url: Final = "/" + command_url.strip("/")
         self._auth_rules: Final = auth_rules
@@ -118,7 +118,7 @@ def _json(fields: Fields, status: int = 200) -> PageAnswer:
 # The commands
 
 
-def _configuration(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _configuration(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     configuration = facts.configuration()
     return {
         "client_port": configuration.client_port,
@@ -133,7 +133,7 @@ def _configuration(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
     }
 
 
-def _connection(connection: ConnectionFacts, is_brief: bool) -> Value:
+def _connection(connection: ConnectionStatus, is_brief: bool) -> Value:
     fields: dict[str, Value] = {
         "remote_socket_address": connection.address,
         "interest_ops": 1 if connection.is_reading else 0,
@@ -158,7 +158,7 @@ def _connection(connection: ConnectionFacts, is_brief: bool) -> Value:
     return fields
 
 
-def _connection_lists(facts: AdminFacts, is_brief: bool) -> Fields:
+def _connection_lists(facts: AdminStatus, is_brief: bool) -> Fields:
     found = facts.connections()
     return {
         "connections": Items(_connection(one, is_brief) for one in found if not one.is_secure),
@@ -166,21 +166,21 @@ def _connection_lists(facts: AdminFacts, is_brief: bool) -> Fields:
     }
 
 
-def _connections(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _connections(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return _connection_lists(facts, False)
 
 
-def _connection_stat_reset(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _connection_stat_reset(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     facts.reset_connections()
     return {}
 
 
-def _dirs(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _dirs(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     size = facts.configuration().data_dir_bytes
     return {"datadir_size": size, "logdir_size": size}
 
 
-def _dump(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _dump(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     deadlines = facts.session_deadlines()
     return {
         "expiry_time_to_session_ids": Entries((str(at_ms), Items(ids)) for at_ms, ids in deadlines),
@@ -190,15 +190,15 @@ def _dump(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
     }
 
 
-def _environment(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _environment(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"zookeeper.version": FULL_VERSION, **dict(facts.environment())}
 
 
-def _get_trace_mask(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _get_trace_mask(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"tracemask": facts.trace_mask()}
 
 
-def _set_trace_mask(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _set_trace_mask(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     given = query.get("traceMask")
     if not given:
         return {"error": "setTraceMask requires long traceMask argument"}
@@ -212,24 +212,24 @@ def _set_trace_mask(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields
     return {"tracemask": mask}
 
 
-def _hash(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _hash(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"digests": []}  # see the four-letter word
 
 
-def _initial_configuration(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _initial_configuration(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"initial_configuration": facts.initial_configuration()}
 
 
-def _is_read_only(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _is_read_only(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"read_only": facts.is_read_only()}
 
 
-def _last_snapshot(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _last_snapshot(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     zxid, at_s = facts.last_snapshot()
     return {"zxid": f"{zxid & 0xFFFF_FFFF_FFFF_FFFF:x}", "timestamp": at_s}
 
 
-def _leader(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _leader(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     quorum = facts.quorum()
     if quorum is None:
         return {"error": "server is not initialized"}
@@ -239,15 +239,15 @@ def _leader(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
     return {"is_leader": quorum.mode == LEADER, "leader_id": leader.server_id, "leader_ip": leader.addresses[0][0]}
 
 
-def _monitor(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _monitor(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return dict(monitor_values(facts.summary()))
 
 
-def _nothing(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _nothing(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {}
 
 
-def _observers(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _observers(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     quorum = facts.quorum()
     if quorum is None or quorum.mode != LEADER:
         return {"synced_observers": 0, "observers": []}
@@ -259,7 +259,7 @@ def _observers(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
     return {"synced_observers": synced, "observers": observers}
 
 
-def _server_stats(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _server_stats(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     summary = facts.summary()
     sizes: dict[str, Value] = {
         "last_buffer_size": summary.response_bytes_last,
@@ -303,21 +303,21 @@ def _stats(summary: ServerSummary, sizes: Value, data_dir_bytes: int) -> dict[st
     }
 
 
-def _server_stats_with_connections(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _server_stats_with_connections(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {**_server_stats(facts, query), **_connection_lists(facts, True)}
 
 
-def _stat_reset(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _stat_reset(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     facts.reset_server()
     return {}
 
 
-def _system_properties(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _system_properties(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     """Java's; here the environment's names stand for those that somebody may look for."""
     return dict(sorted(facts.environment()))
 
 
-def _voting_view(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _voting_view(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     quorum = facts.quorum()
     if quorum is None:
         return {"current_config": {}}
@@ -333,12 +333,12 @@ def _voting_view(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
     return {"current_config": view}
 
 
-def _watch_summary(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _watch_summary(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     connections, paths, watches = facts.data_watch_summary()
     return {"num_connections": connections, "num_paths": paths, "num_total_watches": watches}
 
 
-def _watches(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _watches(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {
         "session_id_to_watched_paths": Entries(
             (str(session_id), Items(paths)) for session_id, paths in facts.watches_by_session()
@@ -346,16 +346,16 @@ def _watches(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
     }
 
 
-def _watches_by_path(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _watches_by_path(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"path_to_session_ids": Entries(_session_lists(facts))}
 
 
-def _session_lists(facts: AdminFacts) -> Iterator[tuple[str, Value]]:
+def _session_lists(facts: AdminStatus) -> Iterator[tuple[str, Value]]:
     for path, session_ids in facts.watches_by_path():
         yield path, Items(session_ids)
 
 
-def _zabstate(facts: AdminFacts, query: Mapping[str, list[str]]) -> Fields:
+def _zabstate(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     quorum = facts.quorum()
     if quorum is None:
         return {"voting": False, "zabstate": ""}

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Final, final
 
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, not_found, unserved_method
-from zkbridge.admin.status import AdminFacts
+from zkbridge.admin.status import AdminStatus
 from zkbridge.protocol.four_letter import gauges_of
 from zkbridge.protocol.monitor import Metric, prometheus_page
 
@@ -20,7 +20,7 @@ METRICS_A_PIECE: Final = 20
 class MetricsPages(Pages):
     """The metrics of one server; `with_process`: metricsProvider.exportJvmInfo."""
 
-    def __init__(self, facts: AdminFacts, with_process: bool) -> None:
+    def __init__(self, facts: AdminStatus, with_process: bool) -> None:
         self._facts: Final = facts
         self._with_process: Final = with_process
 

@@ -7,7 +7,7 @@ from zkbridge.admin.http_port import HttpPort
 from zkbridge.admin.metrics_page import MetricsPages
 from zkbridge.admin.pages import Pages
 from zkbridge.admin.probes import ProbePages
-from zkbridge.admin.status import AdminFacts
+from zkbridge.admin.status import AdminStatus
 from zkbridge.config.load import AdminSettings, MetricsSettings
 from zkbridge.sessions.credentials import AuthRules
 
@@ -16,7 +16,7 @@ METRICS_IDLE_S: Final = 30.0
 
 
 async def open_ports(
-    admin: AdminSettings | None, metrics: MetricsSettings | None, facts: AdminFacts, auth_rules: AuthRules
+    admin: AdminSettings | None, metrics: MetricsSettings | None, facts: AdminStatus, auth_rules: AuthRules
 ) -> list[HttpPort]:
     """Those that are asked for. Raises OSError, and then none is open."""
     ports: list[HttpPort] = []

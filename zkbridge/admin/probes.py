@@ -9,7 +9,7 @@
 from typing import Final, final
 
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, page, unserved_method
-from zkbridge.admin.status import AdminFacts
+from zkbridge.admin.status import AdminStatus
 
 LIVE: Final = "/live"
 READY: Final = "/ready"
@@ -19,7 +19,7 @@ READY: Final = "/ready"
 class ProbePages(Pages):
     """Answers the two, and hands on the rest."""
 
-    def __init__(self, facts: AdminFacts, others: Pages) -> None:
+    def __init__(self, facts: AdminStatus, others: Pages) -> None:
         self._facts: Final = facts
         self._others: Final = others
 

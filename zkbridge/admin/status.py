@@ -2,13 +2,13 @@
 
 from abc import abstractmethod
 
-from zkbridge.protocol.four_letter import FourLetterFacts
+from zkbridge.protocol.four_letter import FourLetterStatus
 from zkbridge.protocol.monitor import Metric
-from zkbridge.protocol.quorum import QuorumFacts
+from zkbridge.protocol.quorum import QuorumStatus
 from zkbridge.tree.acl import Acl
 
 
-class AdminFacts(FourLetterFacts):
+class AdminStatus(FourLetterStatus):
     """Listings that may be long come step by step: the server's tables change between two steps, so a long answer is of
     no single moment."""
 
@@ -21,7 +21,7 @@ class AdminFacts(FourLetterFacts):
         """What ZooKeeper has no name for: of the bridge, of the store, and, if asked for, of the process."""
 
     @abstractmethod
-    def quorum(self) -> QuorumFacts | None:
+    def quorum(self) -> QuorumStatus | None:
         """None: this server is standalone."""
 
     @abstractmethod

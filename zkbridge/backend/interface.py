@@ -67,7 +67,7 @@ class StoreEvent:
 
 
 @final
-class StoreFacts:
+class StoreStatistics:
     """What a store in this process counts and times, for `mntr` and Prometheus.
 
     `checkpoint_revision` is that of the last checkpoint, `checkpoint_age_s` seconds ago; -1 if there was none yet.
@@ -280,7 +280,7 @@ class Backend(ABC):
         """How much of the recent time must not count as a client's silence, because the store's members were paused."""
         return 0
 
-    def facts(self) -> StoreFacts | None:
+    def facts(self) -> StoreStatistics | None:
         """What the store counts; None when it is somebody else's."""
         return None
 
@@ -365,7 +365,7 @@ class MembershipRefused(Exception):
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class EnsembleAudience(ABC):
+class EnsembleListener(ABC):
     """What a bridge hears of the other members and from the bridges beside them."""
 
     __slots__ = ()
@@ -461,7 +461,7 @@ class Ensemble(ABC):
         """The last write to the log, the shortest and the longest; -1 before there was one."""
 
     @abstractmethod
-    def join(self, audience: EnsembleAudience) -> None:
+    def join(self, audience: EnsembleListener) -> None:
         """From now on the audience hears; first of all who leads."""
 
     @abstractmethod

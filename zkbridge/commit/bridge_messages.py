@@ -130,8 +130,8 @@ class AttachSession(SessionMessage):
 
 @final
 @mypyc_attr(acyclic=True)
-class SessionsHeard(BridgeMessage):
-    """Clients of these sessions have spoken since the last report. `stamp` comes back in a `HeardNoted`."""
+class SessionTouches(BridgeMessage):
+    """Clients of these sessions have spoken since the last report. `stamp` comes back in a `TouchesAcknowledged`."""
 
     __slots__ = ("session_ids", "stamp")
 
@@ -142,7 +142,7 @@ class SessionsHeard(BridgeMessage):
 
 @final
 @mypyc_attr(acyclic=True)
-class HeardNoted(BridgeMessage):
+class TouchesAcknowledged(BridgeMessage):
     """The writer has taken the report with this stamp."""
 
     __slots__ = ("stamp",)
@@ -163,12 +163,12 @@ def encode_message(message: BridgeMessage) -> bytes:
             _OPENING.pack(message.nonce, message.number, message.session_id, message.timeout_ms),
             message.password,
         ]
-    elif isinstance(message, SessionsHeard):
+    elif isinstance(message, SessionTouches):
         parts = [_KIND.pack(_SESSIONS_HEARD), _HEARD.pack(message.stamp, len(message.session_ids))]
         parts += [_SESSION.pack(session_id) for session_id in message.session_ids]
     elif isinstance(message, UnderFence):
         parts = [_KIND.pack(_UNDER_FENCE), message.value]
-    elif isinstance(message, HeardNoted):
+    elif isinstance(message, TouchesAcknowledged):
         parts = [_KIND.pack(_HEARD_NOTED), _STAMP.pack(message.stamp)]
     else:
         raise AssertionError(f"unknown message {message!r}")
@@ -294,11 +294,11 @@ def _decode(body: bytes) -> BridgeMessage:
         if len(body) != offset + count * _SESSION.size:
             raise MessageFormatError(f"{count} sessions in {len(body) - offset} bytes")
         sessions = [int(_SESSION.unpack_from(body, offset + place * _SESSION.size)[0]) for place in range(count)]
-        return SessionsHeard(stamp, sessions)
+        return SessionTouches(stamp, sessions)
     if kind == _UNDER_FENCE:
         return UnderFence(body[1:])
     if kind == _HEARD_NOTED:
-        return HeardNoted(_STAMP.unpack_from(body, 1)[0])
+        return TouchesAcknowledged(_STAMP.unpack_from(body, 1)[0])
     raise MessageFormatError(f"a message of kind {kind}")
 
 

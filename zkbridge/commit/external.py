@@ -30,7 +30,7 @@ from itertools import islice
 from typing import Final, final
 
 from zkbridge import opcodes
-from zkbridge.backend.external.interface import REFUSED_RACE, GuardedWrite, SharedBackend, ViewToken
+from zkbridge.backend.external.interface import REFUSED_RACE, ExternalBackend, GuardedWrite, ViewToken
 from zkbridge.backend.interface import BarrierToken
 from zkbridge.commit.committer import Committer
 from zkbridge.errors import NODE_EXISTS, NOT_EMPTY
@@ -87,7 +87,7 @@ class _Question(ViewToken):
 
     def __init__(
         self,
-        committer: "OptimisticCommitter",
+        committer: "ExternalCommitter",
         write: PendingWrite,
         guards: list[tuple[bytes, int]],
         view: int,
@@ -118,7 +118,7 @@ class _Barrier(BarrierToken):
 
     __slots__ = ("_committer", "_write")
 
-    def __init__(self, committer: "OptimisticCommitter", write: PendingWrite) -> None:
+    def __init__(self, committer: "ExternalCommitter", write: PendingWrite) -> None:
         self._committer: Final = committer
         self._write: Final = write
 
@@ -130,7 +130,7 @@ class _Barrier(BarrierToken):
 
 
 @final
-class OptimisticCommitter(Committer):
+class ExternalCommitter(Committer):
     """Owner of the plans in flight. Its overlay records reads."""
 
     __slots__ = (
@@ -147,7 +147,7 @@ class OptimisticCommitter(Committer):
         "_writers",
     )
 
-    def __init__(self, backend: SharedBackend, overlay: Overlay, keyspace: Keyspace) -> None:
+    def __init__(self, backend: ExternalBackend, overlay: Overlay, keyspace: Keyspace) -> None:
         super().__init__()
         self._backend: Final = backend
         self._close_operations_max: Final = min(CLOSE_OPERATIONS_MAX, backend.operations_max)

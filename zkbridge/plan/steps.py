@@ -139,7 +139,7 @@ def step_create(
         owner = session_id
     if znode.owner != 0:
         overlay.forget_ephemeral(znode)
-    znode.be_created(request.data, acl, owner, context.now_ms)
+    znode.mark_created(request.data, acl, owner, context.now_ms)
     znode.is_data_dirty = True
     znode.is_count_dirty = False
     if znode.existed:

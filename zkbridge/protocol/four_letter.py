@@ -1,7 +1,7 @@
-"""Four-letter words: what each prints, given the facts.
+"""Formats the replies to four-letter words.
 
-The server implements `FourLetterFacts`; each word asks for no more than it prints, since a listing of all watches costs
-what `ruok` must not. Formats are those of ZooKeeper 3.9.4, compared byte by byte with a running one.
+The server implements `FourLetterStatus`. Each word reads only what it prints, so that `ruok` stays cheap. The formats
+are those of ZooKeeper 3.9.4, compared byte by byte with a running server.
 
 Source: ZooKeeper command.FourLetterCommands and its commands; docs/zookeeper-protocol.md#four-letter-words.
 """
@@ -22,7 +22,7 @@ from zkbridge.protocol.quorum import (
     PEER_STATES,
     READ_ONLY,
     STANDALONE,
-    QuorumFacts,
+    QuorumStatus,
     proposal_line,
     quorum_gauges,
 )
@@ -76,7 +76,7 @@ class ServerSummary:
     response_bytes_max: int = -1
     slow_sync_count: int = 0
     metrics: Sequence[Metric] = ()
-    quorum: QuorumFacts | None = None
+    quorum: QuorumStatus | None = None
     """None: a standalone server."""
     is_read_only: bool = False
 
@@ -89,7 +89,7 @@ class ServerSummary:
 
 
 @dataclass(frozen=True, slots=True)
-class ConnectionFacts:
+class ConnectionStatus:
     """One connection. `address` is host:port; `session_id` 0 for none; `is_reading` is false for a throttled one.
 
     `expires_ms`, by the wall clock, is when it ends if its client stays silent.
@@ -117,7 +117,7 @@ class ConnectionFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class ConfigurationFacts:
+class ConfigurationStatus:
     """What `conf` prints."""
 
     client_port: int
@@ -143,7 +143,7 @@ class ConfigurationFacts:
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class FourLetterFacts(ABC):
+class FourLetterStatus(ABC):
     """Where the words get their facts. Times of deadlines are wall clock milliseconds."""
 
     @abstractmethod
@@ -158,10 +158,10 @@ class FourLetterFacts(ABC):
     def summary(self) -> ServerSummary: ...
 
     @abstractmethod
-    def configuration(self) -> ConfigurationFacts: ...
+    def configuration(self) -> ConfigurationStatus: ...
 
     @abstractmethod
-    def connections(self) -> Sequence[ConnectionFacts]: ...
+    def connections(self) -> Sequence[ConnectionStatus]: ...
 
     @abstractmethod
     def environment(self) -> Sequence[tuple[str, str]]:
@@ -208,7 +208,7 @@ class FourLetterFacts(ABC):
 
 
 def answer_four_letter_word(
-    word: str, mask: bytes, facts: FourLetterFacts, whitelist: frozenset[str], is_secure: bool = False
+    word: str, mask: bytes, facts: FourLetterStatus, whitelist: frozenset[str], is_secure: bool = False
 ) -> bytes | Iterator[bytes]:
     """All that is sent before the connection is closed. `word` is a known one; `mask` is what follows `stmk`.
 
@@ -224,7 +224,7 @@ def answer_four_letter_word(
     return _text_of(word, mask, facts).encode() if lines is None else _in_pieces(lines)
 
 
-def _listing_of(word: str, facts: FourLetterFacts, is_secure: bool) -> Iterator[str] | None:
+def _listing_of(word: str, facts: FourLetterStatus, is_secure: bool) -> Iterator[str] | None:
     """The lines of a word whose reply grows with the number of connections, ephemerals or watches."""
     match word:
         case "stat":
@@ -245,7 +245,7 @@ def _in_pieces(lines: Iterator[str]) -> Iterator[bytes]:
         yield piece.encode()
 
 
-def _text_of(word: str, mask: bytes, facts: FourLetterFacts) -> str:
+def _text_of(word: str, mask: bytes, facts: FourLetterStatus) -> str:
     match word:
         case "ruok":
             return "imok"
@@ -284,7 +284,7 @@ def _text_of(word: str, mask: bytes, facts: FourLetterFacts) -> str:
     raise AssertionError(f"four-letter word {word!r}")
 
 
-def _version_line(facts: FourLetterFacts) -> str:
+def _version_line(facts: FourLetterStatus) -> str:
     read_only = "READ-ONLY mode; serving only read-only clients\n" if facts.is_read_only() else ""
     return f"Zookeeper version: {FULL_VERSION}\n{read_only}"
 
@@ -309,20 +309,20 @@ def shown_znode_count(summary: ServerSummary) -> int:
     return summary.znode_count + 1
 
 
-def _status_lines(facts: FourLetterFacts, is_secure: bool) -> Iterator[str]:
+def _status_lines(facts: FourLetterStatus, is_secure: bool) -> Iterator[str]:
     yield f"{_version_line(facts)}Clients:\n"
     yield from _connection_lines(facts, True, is_secure)
     yield _summary_lines(facts.summary())
 
 
-def _connection_lines(facts: FourLetterFacts, is_brief: bool, is_secure: bool) -> Iterator[str]:
+def _connection_lines(facts: FourLetterStatus, is_brief: bool, is_secure: bool) -> Iterator[str]:
     for connection in facts.connections():
         if connection.is_secure == is_secure:
             yield f"{_connection_line(connection, is_brief)}\n"
     yield "\n"
 
 
-def _connection_line(connection: ConnectionFacts, is_brief: bool) -> str:
+def _connection_line(connection: ConnectionStatus, is_brief: bool) -> str:
     interest = 1 if connection.is_reading else 0
     text = (
         f" /{connection.address}[{interest}](queued={connection.outstanding_count},"
@@ -340,7 +340,7 @@ def _connection_line(connection: ConnectionFacts, is_brief: bool) -> str:
     return text + ")"
 
 
-def _configuration_lines(configuration: ConfigurationFacts) -> str:
+def _configuration_lines(configuration: ConfigurationStatus) -> str:
     lines: list[tuple[str, int | str]] = [
         ("clientPort", configuration.client_port),
         ("secureClientPort", configuration.secure_client_port),
@@ -361,7 +361,7 @@ def _configuration_lines(configuration: ConfigurationFacts) -> str:
     return f"{text}membership: \n{configuration.membership}" if configuration.peer else text
 
 
-def _dump_lines(facts: FourLetterFacts) -> Iterator[str]:
+def _dump_lines(facts: FourLetterStatus) -> Iterator[str]:
     deadlines = facts.session_deadlines()
     session_count = sum(len(session_ids) for _, session_ids in deadlines)
     yield f"SessionTracker dump:\nSession Sets ({len(deadlines)})/({session_count}):\n"
@@ -382,13 +382,13 @@ def _dump_lines(facts: FourLetterFacts) -> Iterator[str]:
         yield from _indented(f"{len(by_end[end_ms])} expire at {_java_date(end_ms)}:", by_end[end_ms])
 
 
-def _watches_by_session(facts: FourLetterFacts) -> Iterator[str]:
+def _watches_by_session(facts: FourLetterStatus) -> Iterator[str]:
     for session_id, paths in facts.watches_by_session():
         yield from _indented(hex_of(session_id), paths)
     yield "\n"
 
 
-def _watches_by_path(facts: FourLetterFacts) -> Iterator[str]:
+def _watches_by_path(facts: FourLetterStatus) -> Iterator[str]:
     for path, session_ids in facts.watches_by_path():
         yield from _indented(path, [hex_of(session_id) for session_id in session_ids])
     yield "\n"

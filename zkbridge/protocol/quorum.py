@@ -20,7 +20,7 @@ PEER_STATES: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class QuorumFacts:
+class QuorumStatus:
     """`leader_id` is a server's number, -1 if no leader is known. What only a leader knows is 0 elsewhere.
 
     `learner_ids`: the others that the leader hears of, observers included. `proposal_bytes`: last, least, greatest; -1
@@ -62,7 +62,7 @@ class QuorumFacts:
         return None
 
 
-def quorum_gauges(quorum: QuorumFacts) -> list[Metric]:
+def quorum_gauges(quorum: QuorumStatus) -> list[Metric]:
     """What mntr has beside a standalone server's figures."""
     gauges: list[Metric] = [
         gauge("quorum_size", len(quorum.voters), "Members that vote."),
@@ -91,7 +91,7 @@ def quorum_gauges(quorum: QuorumFacts) -> list[Metric]:
     return gauges
 
 
-def proposal_line(quorum: QuorumFacts) -> str:
+def proposal_line(quorum: QuorumStatus) -> str:
     """What srvr says on a leader."""
     last, lowest, highest = quorum.proposal_bytes
     return f"Proposal sizes last/min/max: {last}/{lowest}/{highest}\n"

@@ -39,13 +39,13 @@ from zkbridge.server.flag_names import with_own_flags
 from zkbridge.server.frontend.dispatcher import Dispatcher
 from zkbridge.server.frontend.listener import Listener
 from zkbridge.server.frontend.read_requests import ReadRequests
-from zkbridge.server.frontend.sasl import SaslDesk
+from zkbridge.server.frontend.sasl import SaslHandler
 from zkbridge.server.loading import load_tree
 from zkbridge.server.modes import write_side_of
-from zkbridge.server.monitoring.four_letter import LiveDesk, LiveFacts
+from zkbridge.server.monitoring.four_letter import LiveFourLetterHandler, LiveStatus
 from zkbridge.server.monitoring.pauses import note_pauses
-from zkbridge.server.sessions.expirer import SessionCloser
-from zkbridge.server.sessions.tracker import SessionKeeper
+from zkbridge.server.sessions.expirer import SessionExpirer
+from zkbridge.server.sessions.tracker import SessionTracker
 from zkbridge.server.start_report import WaitReport, report_wait
 from zkbridge.server.statistics import ServerStatistics
 from zkbridge.server.stopping import unless_stopped, unless_stranded
@@ -59,7 +59,7 @@ from zkbridge.watches.table import WatchTable
 
 if TYPE_CHECKING:
     from zkbridge.admin.http_port import HttpPort
-    from zkbridge.server.frontend.tls_listener import SecureDoor
+    from zkbridge.server.frontend.tls_listener import TlsListener
 
 _log = structlog.get_logger()
 
@@ -102,10 +102,10 @@ class Bridge:
         overlay = side.overlay
         auth_rules = config.auth_rules()
         self.committer: Final = side.committer
-        self.closer: Final = SessionCloser(
+        self.closer: Final = SessionExpirer(
             backend, self.committer, overlay, sessions, owners, self._keyspace, config.tick_time_ms
         )
-        self.keeper: Final = SessionKeeper(
+        self.keeper: Final = SessionTracker(
             side.sessions,
             side.heard,
             self.committer,
@@ -133,12 +133,12 @@ class Bridge:
             side.desk(WriteRequests(overlay, self.closer.large, config.reconfig_enabled, quorum is None), self.closer),
             self.keeper,
             auth_rules,
-            SaslDesk(config.sasl, auth_rules),
+            SaslHandler(config.sasl, auth_rules),
             statistics,
             None if quorum is None else quorum.reconfiguration,
         )
         self._secure_door: Final = None if config.tls is None else _secure_door(config, config.tls, statistics)
-        facts = self.facts = LiveFacts(
+        facts = self.facts = LiveStatus(
             config,
             self.replica,
             self.watches,
@@ -158,7 +158,7 @@ class Bridge:
             dispatcher,
             self.keeper,
             self.watches,
-            LiveDesk(facts, config.whitelist),
+            LiveFourLetterHandler(facts, config.whitelist),
             statistics,
             auth_rules,
             config.jute_maxbuffer,
@@ -380,11 +380,11 @@ class Bridge:
         self.connections.close()
 
 
-def _secure_door(config: Config, tls: TlsSettings, statistics: ServerStatistics) -> SecureDoor:
+def _secure_door(config: Config, tls: TlsSettings, statistics: ServerStatistics) -> TlsListener:
     """Late: a bridge without TLS does not wait for its libraries."""
-    from zkbridge.server.frontend.tls_listener import SecureDoor
+    from zkbridge.server.frontend.tls_listener import TlsListener
 
-    return SecureDoor(tls, config.auth_rules(), statistics)
+    return TlsListener(tls, config.auth_rules(), statistics)
 
 
 def _unavailable(host: str, port: int, cure: str, error: OSError) -> OSError:

@@ -29,8 +29,8 @@ from zkbridge.server.availability import Availability
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.frontend.dispatcher import Dispatcher
-from zkbridge.server.sessions.expirer import SessionCloser
-from zkbridge.server.sessions.tracker import SessionKeeper
+from zkbridge.server.sessions.expirer import SessionExpirer
+from zkbridge.server.sessions.tracker import SessionTracker
 from zkbridge.server.statistics import ServerStatistics
 from zkbridge.server.writer.link import WriterLink
 from zkbridge.server.writer.role import WriterRole, writer_of
@@ -58,8 +58,8 @@ class RevisionFeed(RevisionSink):
         committer: Committer,
         role: WriterRole,
         dispatcher: Dispatcher,
-        keeper: SessionKeeper,
-        closer: SessionCloser,
+        keeper: SessionTracker,
+        closer: SessionExpirer,
         keyspace: Keyspace,
         connections: OpenConnections,
         statistics: ServerStatistics,

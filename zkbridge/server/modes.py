@@ -3,7 +3,7 @@
 | store | view | committer | who writes |
 |---|---|---|---|
 | in this process (`FencedBackend`) | the replica under plans in flight | ordered | who has the fence; others ask |
-| shared (`SharedBackend`) | the replica alone | optimistic | every bridge |
+| shared (`ExternalBackend`) | the replica alone | optimistic | every bridge |
 """
 
 from __future__ import annotations
@@ -13,25 +13,25 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import Final, final
 
-from zkbridge.backend.external.interface import SharedBackend, as_shared
+from zkbridge.backend.external.interface import ExternalBackend, as_shared
 from zkbridge.backend.interface import Backend, FencedBackend, as_fenced
 from zkbridge.commit.committer import Committer
-from zkbridge.commit.external import OptimisticCommitter
+from zkbridge.commit.external import ExternalCommitter
 from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.keyspace.keys import Keyspace
-from zkbridge.server.ensemble.follower import EnsembleSessionDesk, EnsembleWriteDesk
+from zkbridge.server.ensemble.follower import EnsembleSessionOpener, EnsembleWriteHandler
 from zkbridge.server.ensemble.leader import ForwardedWrites, PlanRules
 from zkbridge.server.ensemble.peers import EnsembleBridge, LeadershipWatcher
-from zkbridge.server.external.role import SharedRole
-from zkbridge.server.external.writes import SharedDesk
-from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.external.role import ExternalRole
+from zkbridge.server.external.writes import ExternalWriteHandler
+from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.sessions.moves import SessionMoves
-from zkbridge.server.sessions.opener import PlanningSessionDesk, SessionDesk
-from zkbridge.server.sessions.touches import HeardSessions
-from zkbridge.server.sessions.tracker import SessionKeeper
+from zkbridge.server.sessions.opener import LocalSessionOpener, SessionOpener
+from zkbridge.server.sessions.touches import TouchReporter
+from zkbridge.server.sessions.tracker import SessionTracker
 from zkbridge.server.writer.link import WriterLink
-from zkbridge.server.writer.role import FencedRole, WritePermit, WriterDuty, WriterRole
-from zkbridge.server.writes.local import PlanningDesk, WriteDesk
+from zkbridge.server.writer.role import FencedRole, WritePermit, WriterRole, WriterTask
+from zkbridge.server.writes.local import LocalWriteHandler, WriteHandler
 from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.ids import SERVER_ID_MAX
 from zkbridge.sessions.owners import SessionOwners, bridge_name
@@ -52,19 +52,19 @@ class WriteSide(ABC):
 
     overlay: Overlay
     committer: Committer
-    sessions: SessionDesk
-    heard: HeardSessions
+    sessions: SessionOpener
+    heard: TouchReporter
     link: WriterLink | None = None
     forwarded: ForwardedWrites | None = None
     member_id: int = 0
     """Names the member beside which this bridge is, if there are others."""
 
     @abstractmethod
-    def desk(self, writes: WriteRequests, closer: SessionCloser) -> WriteDesk:
+    def desk(self, writes: WriteRequests, closer: SessionExpirer) -> WriteHandler:
         """Where clients' writes are decided."""
 
     @abstractmethod
-    def role(self, duties: Sequence[WriterDuty], keeper: SessionKeeper, server_id: int) -> WriterRole:
+    def role(self, duties: Sequence[WriterTask], keeper: SessionTracker, server_id: int) -> WriterRole:
         """When this bridge may write. `server_id` is 0 if nobody has numbered the servers."""
 
     def begin(self, watchers: Sequence[LeadershipWatcher]) -> None:  # noqa: B027  # only an ensemble has a leader
@@ -92,29 +92,29 @@ class FencedSide(WriteSide):
         self.overlay = Overlay(replica)
         self.committer = self._committer = OrderedCommitter(backend, self.overlay, keyspace.fence_key)
         moves = SessionMoves(backend, self.committer, self.overlay, table, keyspace, owners)
-        planning = PlanningSessionDesk(backend, self.committer, self.overlay, keyspace, owners, moves)
+        planning = LocalSessionOpener(backend, self.committer, self.overlay, keyspace, owners, moves)
         ensemble = self._ensemble = backend.ensemble()
         self._permit: Final = WritePermit(ensemble is None)
         self._audience: EnsembleBridge | None = None
         if ensemble is None:
             self.sessions = planning
-            self.heard = HeardSessions(backend, table)
+            self.heard = TouchReporter(backend, table)
         else:
             self.member_id = ensemble.member_id
             owners.be(bridge_name(self.member_id))
             self._nonce = int.from_bytes(os.urandom(8), "big")
             self.link = link = WriterLink(ensemble, self._nonce)
-            self.sessions = EnsembleSessionDesk(self._permit, planning, link, self.overlay, table, owners)
-            self.heard = HeardSessions(backend, table, ensemble, link, self._permit)
+            self.sessions = EnsembleSessionOpener(self._permit, planning, link, self.overlay, table, owners)
+            self.heard = TouchReporter(backend, table, ensemble, link, self._permit)
 
-    def desk(self, writes: WriteRequests, closer: SessionCloser) -> WriteDesk:
-        planning = PlanningDesk(writes, self.committer, self._table, closer)
+    def desk(self, writes: WriteRequests, closer: SessionExpirer) -> WriteHandler:
+        planning = LocalWriteHandler(writes, self.committer, self._table, closer)
         if self._ensemble is None or self.link is None:
             return planning
         self.forwarded = ForwardedWrites(
             self._backend, self.committer, writes, self.overlay, self._table, self._keyspace, self._rules
         )
-        return EnsembleWriteDesk(
+        return EnsembleWriteHandler(
             self._ensemble,
             self.committer,
             self._permit,
@@ -125,7 +125,7 @@ class FencedSide(WriteSide):
             self._owners,
         )
 
-    def role(self, duties: Sequence[WriterDuty], keeper: SessionKeeper, server_id: int) -> WriterRole:
+    def role(self, duties: Sequence[WriterTask], keeper: SessionTracker, server_id: int) -> WriterRole:
         ensemble, link, forwarded = self._ensemble, self.link, self.forwarded
         if ensemble is None or link is None or forwarded is None:
             return FencedRole(self._committer, self._permit, duties)
@@ -148,24 +148,24 @@ class SharedSide(WriteSide):
     """Any number of writers."""
 
     def __init__(
-        self, backend: SharedBackend, replica: Replica, keyspace: Keyspace, table: SessionTable, owners: SessionOwners
+        self, backend: ExternalBackend, replica: Replica, keyspace: Keyspace, table: SessionTable, owners: SessionOwners
     ) -> None:
         self._backend: Final = backend
         self._table: Final = table
         self.overlay = Overlay(replica, records_reads=True)
-        self.committer = self._committer = OptimisticCommitter(backend, self.overlay, keyspace)
+        self.committer = self._committer = ExternalCommitter(backend, self.overlay, keyspace)
         moves = SessionMoves(backend, self.committer, self.overlay, table, keyspace, owners)
         lease_slack_ms = SHARED_LEASE_SLACK_MS + 2 * table.negotiate(INT32_MAX)
-        self.sessions = PlanningSessionDesk(
+        self.sessions = LocalSessionOpener(
             backend, self.committer, self.overlay, keyspace, owners, moves, lease_slack_ms
         )
-        self.heard = HeardSessions(backend, table)
+        self.heard = TouchReporter(backend, table)
 
-    def desk(self, writes: WriteRequests, closer: SessionCloser) -> WriteDesk:
-        return SharedDesk(writes, self._committer, self._table, closer)
+    def desk(self, writes: WriteRequests, closer: SessionExpirer) -> WriteHandler:
+        return ExternalWriteHandler(writes, self._committer, self._table, closer)
 
-    def role(self, duties: Sequence[WriterDuty], keeper: SessionKeeper, server_id: int) -> WriterRole:
-        return SharedRole(self._backend, self._committer, duties, keeper)
+    def role(self, duties: Sequence[WriterTask], keeper: SessionTracker, server_id: int) -> WriterRole:
+        return ExternalRole(self._backend, self._committer, duties, keeper)
 
 
 def write_side_of(

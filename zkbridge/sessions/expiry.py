@@ -63,7 +63,7 @@ class Session:
         self.peer_host = host
         self.peer_port = port
 
-    def be_unending(self) -> None:
+    def mark_never_expiring(self) -> None:
         """No queue looks at it: it lives as long as its connection."""
         self.fresh_until_ms = _NEVER_MS
 

@@ -102,7 +102,7 @@ class PendingZnode:
         self.child_count = child_count
         self.czxid_override = czxid_override
 
-    def be_created(self, data: bytes | None, acl: Acl, owner: int, now_ms: int) -> None:
+    def mark_created(self, data: bytes | None, acl: Acl, owner: int, now_ms: int) -> None:
         """Becomes a new znode."""
         self.exists = True
         self.data = data

@@ -40,7 +40,7 @@ from etcdcore.errors import (
     is_outcome_unknown,
 )
 from etcdcore.member.driver.driver import Driver
-from etcdcore.member.leader_calls import CHANGE, LeaderCalls, LeaderReply, MembershipDesk
+from etcdcore.member.leader_calls import CHANGE, LeaderCalls, LeaderReply, MembershipHandler
 from etcdcore.member.waiter import Waiter
 from etcdcore.raft.messages import CHANGE_ADD_LEARNER, CHANGE_ADD_VOTER, ConfChange, ConfChangeV2
 from etcdcore.raft.messages import CHANGE_REMOVE as RAFT_REMOVE
@@ -57,7 +57,7 @@ _RAFT_KINDS: Final = {CHANGE_PROMOTE: CHANGE_ADD_VOTER, CHANGE_REMOVE: RAFT_REMO
 
 
 @final
-class MembershipChanges(MembershipDesk):
+class MembershipChanges(MembershipHandler):
     """`changing` is held by whoever checks and makes one (I3)."""
 
     __slots__ = (

@@ -22,7 +22,7 @@ from etcdcore.errors import CANCELED, DEADLINE_EXCEEDED, INTERNAL, OK, RESOURCE_
 from etcdcore.http2.connection import Connection
 from etcdcore.http2.frames import u32
 from etcdcore.http2.header_encoder import ResponseFields
-from etcdcore.http2.listener import ConnectionAudience
+from etcdcore.http2.listener import ConnectionListener
 from etcdcore.http2.stream import Stream
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import Call, CallListener, MethodTable
@@ -34,7 +34,7 @@ _log = get_logger()
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class CallHost(ConnectionAudience):
+class CallHost(ConnectionListener):
     """What the calls of one connection share."""
 
     __slots__ = ("loop", "message_bytes_max", "slow_call_s", "table")

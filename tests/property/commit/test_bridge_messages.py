@@ -6,10 +6,10 @@ from hypothesis import strategies as st
 from zkbridge.commit.bridge_messages import (
     AttachSession,
     BridgeMessage,
-    HeardNoted,
     MessageFormatError,
     OpenSession,
-    SessionsHeard,
+    SessionTouches,
+    TouchesAcknowledged,
     UnderFence,
     WriteRequest,
     decode_messages,
@@ -28,8 +28,8 @@ _messages = st.one_of(
     st.builds(WriteRequest, _uint64, _uint64, _int64, _int32, _credentials, st.binary(max_size=50)),
     st.builds(OpenSession, _uint64, _uint64, _int64, _int32, st.binary(max_size=20)),
     st.builds(AttachSession, _uint64, _uint64, _int64, _int32, st.binary(max_size=20)),
-    st.builds(SessionsHeard, _uint64, st.lists(_int64, max_size=5)),
-    st.builds(HeardNoted, _uint64),
+    st.builds(SessionTouches, _uint64, st.lists(_int64, max_size=5)),
+    st.builds(TouchesAcknowledged, _uint64),
     st.builds(UnderFence, st.binary(max_size=20)),
 )
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from etcdcore.config.initial_cluster import Founder
+from etcdcore.config.initial_cluster import InitialMember
 from tests.simulation.ensemble.client import Client
 from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
@@ -95,7 +95,7 @@ class BridgedMachine(MemberMachine):
         links: Links,
         judge: Judge,
         name: str,
-        founders: tuple[Founder, ...],
+        founders: tuple[InitialMember, ...],
         network: SimNetwork,
         port: int,
     ) -> None:
@@ -143,7 +143,7 @@ class BridgedScenario(Scenario):
         """The machines that belong to the ensemble now."""
         return [machine for machine in self.machines if isinstance(machine, BridgedMachine)]
 
-    def _new_machine(self, name: str, founders: tuple[Founder, ...] = ()) -> BridgedMachine:
+    def _new_machine(self, name: str, founders: tuple[InitialMember, ...] = ()) -> BridgedMachine:
         port = FIRST_PORT + len(self._ports)
         self._ports.append(port)
         return BridgedMachine(self.world, self.links, self.judge, name, founders, self.network, port)

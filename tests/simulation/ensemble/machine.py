@@ -7,7 +7,7 @@ from collections.abc import Coroutine
 from pathlib import Path
 from typing import Any, Final
 
-from etcdcore.config.initial_cluster import Founder, JoinedCluster
+from etcdcore.config.initial_cluster import InitialMember, JoinedCluster
 from etcdcore.config.settings import MemberConfig
 from etcdcore.member.inbox import PeerInbox
 from etcdcore.member.member import Member
@@ -95,7 +95,9 @@ class MemberMachine:
     process_type = MemberProcess
     data_dir = DATA_DIR
 
-    def __init__(self, world: World, links: Links, judge: Judge, name: str, founders: tuple[Founder, ...]) -> None:
+    def __init__(
+        self, world: World, links: Links, judge: Judge, name: str, founders: tuple[InitialMember, ...]
+    ) -> None:
         self.world: Final = world
         self.links: Final = links
         self.judge: Final = judge

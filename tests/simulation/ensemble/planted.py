@@ -19,8 +19,8 @@ from etcdcore.snapshot.blocks import BlockWriter
 from etcdcore.types import Term
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import Fence
-from zkbridge.commit.bridge_messages import HeardNoted, SessionsHeard, encode_message
-from zkbridge.server.sessions.touches import HeardSessions
+from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, encode_message
+from zkbridge.server.sessions.touches import TouchReporter
 
 
 @contextmanager
@@ -110,11 +110,11 @@ def fence_forgotten() -> Iterator[None]:
 def session_expired_by_two() -> Iterator[None]:
     """The writer ends sessions by what it has heard itself, though another bridge hears their clients."""
 
-    def noted_only(self: HeardSessions, member_id: int, report: SessionsHeard) -> None:
+    def noted_only(self: TouchReporter, member_id: int, report: SessionTouches) -> None:
         if self._is_writer and self._ensemble is not None:
-            self._ensemble.send(member_id, encode_message(HeardNoted(report.stamp)))
+            self._ensemble.send(member_id, encode_message(TouchesAcknowledged(report.stamp)))
 
-    with patch.object(HeardSessions, "take", noted_only):
+    with patch.object(TouchReporter, "take", noted_only):
         yield
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from etcdcore.apply.commands import Compaction
-from etcdcore.config.initial_cluster import Founder
+from etcdcore.config.initial_cluster import InitialMember
 from etcdcore.errors import CoreError, EngineError
 from etcdcore.mvcc.hashing import KvHash
 from etcdcore.storage.errors import StorageError
@@ -56,7 +56,7 @@ class Scenario:
         self.links: Final = Links(self.world)
         self.judge: Final = Judge()
         self.votes: Final = Votes()
-        founders = tuple(Founder(name, (f"http://{name}:2380",)) for name in "abcde"[:count])
+        founders = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in "abcde"[:count])
         self.machines: Final = [
             MemberMachine(self.world, self.links, self.judge, founder.name, founders) for founder in founders
         ]

@@ -12,7 +12,7 @@ from typing import Final, final
 
 from zkbridge.backend.external.arrivals import Arrivals, EventList, RevisionWaiter
 from zkbridge.backend.external.batches import Chain, Limits
-from zkbridge.backend.external.interface import GuardedWrite, SharedBackend
+from zkbridge.backend.external.interface import ExternalBackend, GuardedWrite
 from zkbridge.backend.external.outbox import Outbox
 from zkbridge.backend.interface import BarrierToken, RevisionSink, StoreEvent
 
@@ -88,7 +88,7 @@ class _Reached(RevisionWaiter):
         self._token.barrier_reached(revision)
 
 
-class StepBackend(SharedBackend):
+class StepBackend(ExternalBackend):
     """One bridge's way to the store."""
 
     def __init__(self, store: SharedStore, limits: Limits = LIMITS) -> None:

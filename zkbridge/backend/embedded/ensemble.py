@@ -9,7 +9,7 @@ from etcdcore import CoreError, Member, MemberId, MemberNotFound, PeerUrlsExist,
 from zkbridge.backend.embedded.pages import state_pages
 from zkbridge.backend.interface import (
     Ensemble,
-    EnsembleAudience,
+    EnsembleListener,
     EnsembleMember,
     Follower,
     MembershipRefused,
@@ -23,7 +23,7 @@ _KEEPS_UP: Final = "replicate"
 
 
 @final
-class _NoAudience(EnsembleAudience):
+class _NullListener(EnsembleListener):
     """Before the bridge is loaded."""
 
     __slots__ = ()
@@ -46,7 +46,7 @@ class EmbeddedEnsemble(Ensemble):
 
     def __init__(self, member: Member) -> None:
         self.member: Final = member
-        self.audience: EnsembleAudience = _NoAudience()
+        self.audience: EnsembleListener = _NullListener()
         # If this member led before its bridge has loaded the tree and joined, all writes would wait for that.
         member.set_reluctant(True)
 
@@ -119,7 +119,7 @@ class EmbeddedEnsemble(Ensemble):
     def proposal_bytes(self) -> tuple[int, int, int]:
         return self.member.log_writer.write_bytes
 
-    def join(self, audience: EnsembleAudience) -> None:
+    def join(self, audience: EnsembleListener) -> None:
         self.audience = audience
         self.member.set_reluctant(False)
         audience.leadership_changed(self.member.leader_id, self.member.is_writer)

@@ -4,7 +4,7 @@ import asyncio
 from typing import Final, final
 
 from etcdcore import Member
-from zkbridge.backend.interface import StoreFacts
+from zkbridge.backend.interface import StoreStatistics
 from zkbridge.backend.store_statistics import Family, TimesSinceReset, histogram, number
 
 SLOW_SYNC_S: Final = 1.0
@@ -24,7 +24,7 @@ class OpeningFact:
 
 
 @final
-class MemberFacts:
+class MemberStatus:
     """What one member's counts say; `open_ms` is how long it took to open."""
 
     __slots__ = ("_checkpoint_times", "_member", "_open_ms", "_sync_times")
@@ -58,11 +58,11 @@ class MemberFacts:
         facts.append(OpeningFact("info", "store_opened", fields))
         return facts
 
-    def now(self) -> StoreFacts:
+    def now(self) -> StoreStatistics:
         counts = self._member.counts
         report = self._member.recovery_report
         sync_s, checkpoint_s = self._member.log_writer.write_s, counts.checkpoint_s
-        return StoreFacts(
+        return StoreStatistics(
             self._sync_times.summary_ms(sync_s.bounds, sync_s.counts, sync_s.sum, sync_s.lowest, sync_s.highest),
             self._checkpoint_times.summary_ms(
                 checkpoint_s.bounds,

@@ -20,7 +20,7 @@ from zkbridge.backend.barriers import reach_barrier
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
 from zkbridge.backend.embedded.listener import ForeignWrites, StoreListener
 from zkbridge.backend.embedded.pages import Pages
-from zkbridge.backend.embedded.statistics import MemberFacts, OpeningFact
+from zkbridge.backend.embedded.statistics import MemberStatus, OpeningFact
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import (
     BackendError,
@@ -30,7 +30,7 @@ from zkbridge.backend.interface import (
     FencedBackend,
     RevisionSink,
     StoreEvent,
-    StoreFacts,
+    StoreStatistics,
     WriteToken,
 )
 
@@ -79,7 +79,7 @@ class EmbeddedBackend(FencedBackend):
         self._peers: Final = peers
         self._ensemble: Final = EmbeddedEnsemble(member)
         self._etcd_urls: Final = etcd_urls
-        self._facts: Final = MemberFacts(member, open_ms)
+        self._facts: Final = MemberStatus(member, open_ms)
 
     def opening_facts(self) -> list[OpeningFact]:
         """What opening the store found, for the log."""
@@ -190,7 +190,7 @@ class EmbeddedBackend(FencedBackend):
     def expiry_delay_ms(self) -> int:
         return self.member.expiry_delay_ms()
 
-    def facts(self) -> StoreFacts | None:
+    def facts(self) -> StoreStatistics | None:
         return self._facts.now()
 
     def reset_facts(self) -> None:

@@ -83,11 +83,11 @@ class GuardedWrite:
         self.order = 0
         self.is_doubtful = False
 
-    def be_submitted(self, order: int) -> None:
+    def mark_submitted(self, order: int) -> None:
         """The store has taken it as its `order`th."""
         self.order = order
 
-    def be_doubtful(self) -> None:
+    def mark_outcome_unknown(self) -> None:
         """It was sent, and no answer came: it may have taken effect."""
         self.is_doubtful = True
 
@@ -104,7 +104,7 @@ class GuardedWrite:
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class SharedBackend(Backend):
+class ExternalBackend(Backend):
     """A store with many writers."""
 
     __slots__ = ()
@@ -131,6 +131,6 @@ class SharedBackend(Backend):
         """
 
 
-def as_shared(backend: Backend) -> SharedBackend | None:
+def as_shared(backend: Backend) -> ExternalBackend | None:
     """As `as_fenced`."""
-    return backend if isinstance(backend, SharedBackend) else None
+    return backend if isinstance(backend, ExternalBackend) else None

@@ -54,7 +54,7 @@ class _Ended(RevisionWaiter):
 
 @final
 class Outbox:
-    """`problems`: what the log should hear of; the shell takes them. `reload` is `SharedBackend.reload`."""
+    """`problems`: what the log should hear of; the shell takes them. `reload` is `ExternalBackend.reload`."""
 
     def __init__(self, sink: RevisionSink, arrivals: Arrivals, limits: Limits, reload: Callable[[str], None]) -> None:
         self._sink: Final = sink
@@ -71,7 +71,7 @@ class Outbox:
     def submit(self, write: GuardedWrite) -> None:
         """It waits for the next transaction."""
         self._order += 1
-        write.be_submitted(self._order)
+        write.mark_submitted(self._order)
         self._waiting.append(write)
 
     def hold(self, lane: int) -> None:
@@ -104,7 +104,7 @@ class Outbox:
         """They were sent, and will be again."""
         for chain in chains:
             for write in chain:
-                write.be_doubtful()
+                write.mark_outcome_unknown()
 
     def answered(self, chains: list[Chain], counts: Sequence[int], revision: int) -> Chain:
         """At this revision so many of each chain took effect. Returns those whose lease has to be ended now."""

@@ -30,7 +30,7 @@ from zkbridge.backend.external.arrivals import Arrivals, EventList, RevisionWait
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.external.commits import Commits
 from zkbridge.backend.external.endpoints import BridgeEndpoints, Endpoints, connect_checked
-from zkbridge.backend.external.interface import GuardedWrite, SharedBackend
+from zkbridge.backend.external.interface import ExternalBackend, GuardedWrite
 from zkbridge.backend.external.leases import Leases
 from zkbridge.backend.external.names import Names
 from zkbridge.backend.external.outbox import Outbox
@@ -100,7 +100,7 @@ class _Watched(SeenEvents):
 
 
 @final
-class RemoteBackend(SharedBackend):
+class EtcdBackend(ExternalBackend):
     """`prefix`: where the tree lies; more than one tree can. `endpoints`: the check of the client's connections."""
 
     def __init__(self, client: Client, prefix: bytes, limits: Limits, endpoints: Endpoints | None = None) -> None:
@@ -450,9 +450,9 @@ def connect_remote(
     certificates: tuple[str, str, str] | None,
     prefix: bytes,
     limits: Limits,
-) -> RemoteBackend:
+) -> EtcdBackend:
     """A store that nothing was asked of yet. `certificates`: files of the authority, ours and its key; None: no TLS.
     Raises BackendError over files that can't be read."""
     check = BridgeEndpoints(endpoints, prefix + _CHECK_KEY)
     client = connect_checked(endpoints, (user, password), certificates, check, keepalive_s=KEEPALIVE_S)
-    return RemoteBackend(client, prefix, limits, check)
+    return EtcdBackend(client, prefix, limits, check)

@@ -50,7 +50,7 @@ LINGER_S: Final = 1.0
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class ConnectionAudience(ABC):
+class ConnectionListener(ABC):
     """What a connection tells the server."""
 
     @abstractmethod
@@ -114,7 +114,7 @@ class Connection(Watcher, SessionHolder):
 
     def __init__(
         self,
-        audience: ConnectionAudience,
+        audience: ConnectionListener,
         dirty: list[Connection],
         frame_bytes_max: int,
         intake: Intake,
@@ -184,7 +184,7 @@ class Connection(Watcher, SessionHolder):
         self.session_id = session.session_id
         self.context = context
 
-    def be_read_only(self) -> None:
+    def mark_read_only(self) -> None:
         """Nothing that it asks for may change anything."""
         self.is_read_only = True
 

@@ -90,12 +90,12 @@ class Pending:
         self.awaited_key = b""
         self.is_awaited = False
 
-    def be_submitted(self) -> None:
+    def mark_submitted(self) -> None:
         """Its plan is with the store."""
         self.kind = IN_FLIGHT
         self.is_ready = False
 
-    def be_unplanned(self) -> None:
+    def mark_unplanned(self) -> None:
         """The pipeline that it stands in counts it: see `Pipeline.plan_later`."""
         self.kind = UNPLANNED
 
@@ -117,7 +117,7 @@ class Pending:
         """What a barrier is answered with once it is reached."""
         self.body = body
 
-    def be_ready(self, body: bytes) -> None:
+    def mark_ready(self, body: bytes) -> None:
         """It may be answered when its turn comes."""
         self.body = body
         self.is_ready = not self.is_held
@@ -131,7 +131,7 @@ class Pending:
         self.is_held = False
         self.is_ready = True
 
-    def be_refused(self, code: int, body: bytes, is_ready: bool) -> None:
+    def mark_refused(self, code: int, body: bytes, is_ready: bool) -> None:
         """`is_ready`: the refusal waits for nothing."""
         self.kind = REFUSED
         self.code = code
@@ -202,7 +202,7 @@ class Pipeline:
 
     def plan_later(self, pending: Pending) -> None:
         """An entry of this pipeline has to wait, or has to be planned once more."""
-        pending.be_unplanned()
+        pending.mark_unplanned()
         self.unplanned_count += 1
 
     def begin_barrier(self) -> None:
@@ -226,7 +226,7 @@ class Pipeline:
                 if entry is decided:
                     break
                 if entry.kind == BARRIER:
-                    entry.be_ready(entry.body)
+                    entry.mark_ready(entry.body)
 
     def begin_drain(self) -> bool:
         """False if somebody further up in the stack drains it already."""

@@ -20,11 +20,11 @@ from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
 from zkbridge.server.sessions.moves import ReturningClient
-from zkbridge.server.sessions.opener import PlanningSessionDesk, SessionApplicant, SessionDesk
+from zkbridge.server.sessions.opener import LocalSessionOpener, SessionApplicant, SessionOpener
 from zkbridge.server.writer.link import ForwardedRequest, WriterLink
 from zkbridge.server.writer.role import WritePermit
-from zkbridge.server.writes.callbacks import ClientWaiter, PipelineOwner, be_submitted
-from zkbridge.server.writes.local import PlanningDesk, WriteDesk
+from zkbridge.server.writes.callbacks import ClientWaiter, PipelineOwner, mark_submitted
+from zkbridge.server.writes.local import LocalWriteHandler, WriteHandler
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.acl import Credentials
@@ -34,7 +34,7 @@ _log = structlog.get_logger()
 
 
 @final
-class EnsembleWriteDesk(WriteDesk):
+class EnsembleWriteHandler(WriteHandler):
     """Where clients' writes go."""
 
     __slots__ = ("_committer", "_ensemble", "_link", "_overlay", "_owners", "_permit", "_planning", "_table")
@@ -44,7 +44,7 @@ class EnsembleWriteDesk(WriteDesk):
         ensemble: Ensemble,
         committer: Committer,
         permit: WritePermit,
-        planning: PlanningDesk,
+        planning: LocalWriteHandler,
         link: WriterLink,
         overlay: Overlay,
         table: SessionTable,
@@ -71,7 +71,7 @@ class EnsembleWriteDesk(WriteDesk):
             if pending.begin_wait():
                 self._committer.follow(ClientWaiter(owner, client, pending))
             return False
-        be_submitted(pending, client, self._table)
+        mark_submitted(pending, client, self._table)
         self._link.ask(_ForwardedWrite(owner, self._table, client, pending))
         return True
 
@@ -111,9 +111,9 @@ class _ForwardedWrite(ForwardedRequest):
         if client.is_closing:
             return
         if isinstance(outcome, Plan):
-            self._pending.be_ready(encode_answer(outcome))
+            self._pending.mark_ready(encode_answer(outcome))
         else:
-            self._pending.be_refused(outcome.code, outcome.body, True)
+            self._pending.mark_refused(outcome.code, outcome.body, True)
         client.pipeline.pass_barriers(self._pending)
         self._owner.drain(client)
 
@@ -123,8 +123,8 @@ class _ForwardedWrite(ForwardedRequest):
         if not client.is_closing:
             client.pipeline.plan_later(self._pending)
 
-    def place_again(self) -> None:
-        self._owner.place_again(self._client)
+    def resubmit(self) -> None:
+        self._owner.resubmit(self._client)
 
     def lost(self) -> None:
         client = self._client
@@ -141,7 +141,7 @@ class _ForwardedWrite(ForwardedRequest):
 
 
 @final
-class EnsembleSessionDesk(SessionDesk):
+class EnsembleSessionOpener(SessionOpener):
     """Where sessions are written down."""
 
     __slots__ = ("_link", "_overlay", "_owners", "_permit", "_planning", "_table")
@@ -149,7 +149,7 @@ class EnsembleSessionDesk(SessionDesk):
     def __init__(
         self,
         permit: WritePermit,
-        planning: PlanningSessionDesk,
+        planning: LocalSessionOpener,
         link: WriterLink,
         overlay: Overlay,
         table: SessionTable,
@@ -220,7 +220,7 @@ class _ForwardedClose(ForwardedRequest):
     def returned(self) -> None:
         self.lost()
 
-    def place_again(self) -> None:
+    def resubmit(self) -> None:
         pass
 
     def lost(self) -> None:
@@ -234,7 +234,7 @@ class _ForwardedOpening(ForwardedRequest):
     __slots__ = ("_applicant", "_desk", "_password", "_session_id", "_timeout_ms")
 
     def __init__(
-        self, desk: SessionDesk, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes
+        self, desk: SessionOpener, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes
     ) -> None:
         self._desk: Final = desk
         self._applicant: Final = applicant
@@ -256,7 +256,7 @@ class _ForwardedOpening(ForwardedRequest):
     def returned(self) -> None:
         pass
 
-    def place_again(self) -> None:
+    def resubmit(self) -> None:
         self._desk.open(self._applicant, self._session_id, self._timeout_ms, self._password)
 
     def lost(self) -> None:
@@ -269,7 +269,7 @@ class _ForwardedAttaching(ForwardedRequest):
 
     __slots__ = ("_desk", "_returning", "_timeout_ms")
 
-    def __init__(self, desk: SessionDesk, returning: ReturningClient, timeout_ms: int) -> None:
+    def __init__(self, desk: SessionOpener, returning: ReturningClient, timeout_ms: int) -> None:
         self._desk: Final = desk
         self._returning: Final = returning
         self._timeout_ms: Final = timeout_ms
@@ -288,7 +288,7 @@ class _ForwardedAttaching(ForwardedRequest):
     def returned(self) -> None:
         pass
 
-    def place_again(self) -> None:
+    def resubmit(self) -> None:
         if self.is_wanted:
             self._desk.fetch(self._returning)
 

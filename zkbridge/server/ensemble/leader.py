@@ -34,7 +34,7 @@ from zkbridge.plan.plan import (
 from zkbridge.plan.session import plan_attach_session, plan_open_session
 from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.sessions.opener import LEASE_SLACK_MS, lease_ttl_s
-from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writer.role import WriterTask
 from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.owners import bridge_name
 from zkbridge.sessions.table import SessionTable
@@ -95,7 +95,7 @@ class _AskingBridge:
 
 
 @final
-class ForwardedWrites(WriterDuty):
+class ForwardedWrites(WriterTask):
     """Owner of what other bridges have asked for and is not on its way to the store yet."""
 
     def __init__(

@@ -9,18 +9,18 @@ from typing import Final, final
 import structlog
 from mypy_extensions import mypyc_attr
 
-from zkbridge.backend.interface import EnsembleAudience
+from zkbridge.backend.interface import EnsembleListener
 from zkbridge.commit.bridge_messages import (
-    HeardNoted,
     MessageFormatError,
     NumberedMessage,
-    SessionsHeard,
+    SessionTouches,
+    TouchesAcknowledged,
     UnderFence,
     decode_messages,
 )
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.ensemble.leader import ForwardedWrites
-from zkbridge.server.sessions.touches import HeardSessions
+from zkbridge.server.sessions.touches import TouchReporter
 from zkbridge.server.writer.link import WriterLink
 from zkbridge.server.writer.role import FencedRole
 
@@ -33,15 +33,15 @@ class LeadershipWatcher(ABC):
 
     @abstractmethod
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """As `EnsembleAudience` hears it."""
+        """As `EnsembleListener` hears it."""
 
 
 @final
-class EnsembleBridge(EnsembleAudience):
+class EnsembleBridge(EnsembleListener):
     """`leader_id` is the member that leads, 0 if none is known."""
 
     def __init__(
-        self, member_id: int, role: FencedRole, link: WriterLink, forwarded: ForwardedWrites, heard: HeardSessions
+        self, member_id: int, role: FencedRole, link: WriterLink, forwarded: ForwardedWrites, heard: TouchReporter
     ) -> None:
         self._member_id: Final = member_id
         self._role: Final = role
@@ -81,9 +81,9 @@ class EnsembleBridge(EnsembleAudience):
             elif isinstance(message, NumberedMessage):
                 if is_for_us:
                     self._forwarded.receive(member_id, message, now_ms)
-            elif isinstance(message, SessionsHeard):
+            elif isinstance(message, SessionTouches):
                 self._heard.take(member_id, message)
-            elif isinstance(message, HeardNoted):
+            elif isinstance(message, TouchesAcknowledged):
                 self._heard.noted(message)
 
     def connection_lost(self, member_id: int) -> None:

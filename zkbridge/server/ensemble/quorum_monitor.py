@@ -39,7 +39,7 @@ from zkbridge.backend.interface import Backend, BarrierToken, Ensemble, Revision
 from zkbridge.server.availability import Availability
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.ensemble.peers import LeadershipWatcher
-from zkbridge.server.sessions.touches import HeardSessions
+from zkbridge.server.sessions.touches import TouchReporter
 
 _log = structlog.get_logger()
 
@@ -67,7 +67,7 @@ class LeaderReach(LeadershipWatcher):
         backend: Backend,
         ensemble: Ensemble,
         sink: RevisionSink,
-        heard: HeardSessions,
+        heard: TouchReporter,
         connections: OpenConnections,
         availability: Availability,
         election_timeout_ms: int,

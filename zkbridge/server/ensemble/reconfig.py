@@ -129,7 +129,7 @@ class Reconfiguration(Reconfigurer):
             if not client.is_closing:
                 client.pipeline.end_barrier()
                 client.pipeline.plan_later(pending)
-                request.owner.place_again(client)
+                request.owner.resubmit(client)
                 client.flush()
             if is_leaving:
                 await self._leave(request)
@@ -157,7 +157,7 @@ class Reconfiguration(Reconfigurer):
                 _disconnect(client, refused)
                 return
             _log.warning("reconfig_refused", peer=client.peer, reason=str(refused))
-            pending.be_refused(NEW_CONFIG_NO_QUORUM, b"", True)
+            pending.mark_refused(NEW_CONFIG_NO_QUORUM, b"", True)
         else:
             pending.release()
         if not client.is_closing:
@@ -170,8 +170,8 @@ class Reconfiguration(Reconfigurer):
         _log.warning("reconfig_refused", peer=request.client.peer, code=code, reason=reason)
         if not request.client.is_closing:
             request.client.pipeline.end_barrier()
-            request.pending.be_refused(code, b"", True)
-            request.owner.place_again(request.client)
+            request.pending.mark_refused(code, b"", True)
+            request.owner.resubmit(request.client)
             request.client.flush()
 
     async def _change_members(self, wanted: Sequence[ServerLine], named: Sequence[ServerLine] | None) -> bool:

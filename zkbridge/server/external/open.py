@@ -1,11 +1,11 @@
 """From the settings to a store that is a cluster of its own."""
 
 from zkbridge.backend.external.batches import Limits
-from zkbridge.backend.external.store import RemoteBackend, connect_remote
+from zkbridge.backend.external.store import EtcdBackend, connect_remote
 from zkbridge.config.external_etcd import ExternalEtcd
 
 
-def open_external(settings: ExternalEtcd, prefix: str) -> RemoteBackend:
+def open_external(settings: ExternalEtcd, prefix: str) -> EtcdBackend:
     """Connects when it is served. Raises BackendError over certificates that can't be read."""
     return connect_remote(
         settings.endpoints,

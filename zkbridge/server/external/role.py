@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, final
 
-from zkbridge.backend.external.interface import SharedBackend
+from zkbridge.backend.external.interface import ExternalBackend
 from zkbridge.backend.interface import WriteToken
-from zkbridge.commit.external import OptimisticCommitter
-from zkbridge.server.sessions.tracker import SessionKeeper
-from zkbridge.server.writer.role import WriterDuty, WriterRole
+from zkbridge.commit.external import ExternalCommitter
+from zkbridge.server.sessions.tracker import SessionTracker
+from zkbridge.server.writer.role import WriterRole, WriterTask
 
 
 @final
-class SharedRole(WriterRole):
+class ExternalRole(WriterRole):
     """There is no fence."""
 
     def __init__(
         self,
-        backend: SharedBackend,
-        committer: OptimisticCommitter,
-        duties: Sequence[WriterDuty],
-        keeper: SessionKeeper,
+        backend: ExternalBackend,
+        committer: ExternalCommitter,
+        duties: Sequence[WriterTask],
+        keeper: SessionTracker,
     ) -> None:
         self._backend: Final = backend
         self._committer: Final = committer

@@ -16,14 +16,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, final
 
-from zkbridge.commit.external import CREATES, OptimisticCommitter
+from zkbridge.commit.external import CREATES, ExternalCommitter
 from zkbridge.jute.wire import read_int
 from zkbridge.plan.plan import FailedMulti, Plan, encode_answer
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import IN_FLIGHT, UNPLANNED, Pending
-from zkbridge.server.sessions.expirer import SessionCloser
-from zkbridge.server.writes.callbacks import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, be_submitted
-from zkbridge.server.writes.local import WriteDesk
+from zkbridge.server.sessions.expirer import SessionExpirer
+from zkbridge.server.writes.callbacks import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, mark_submitted
+from zkbridge.server.writes.local import WriteHandler
 from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.table import SessionTable
 
@@ -32,13 +32,13 @@ _PATH: Final = 12
 
 
 @final
-class SharedDesk(WriteDesk):
+class ExternalWriteHandler(WriteHandler):
     """Hands plans to the optimistic committer."""
 
     __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
 
     def __init__(
-        self, writes: WriteRequests, committer: OptimisticCommitter, table: SessionTable, closer: SessionCloser
+        self, writes: WriteRequests, committer: ExternalCommitter, table: SessionTable, closer: SessionExpirer
     ) -> None:
         self._writes: Final = writes
         self._committer: Final = committer
@@ -98,7 +98,7 @@ class SharedDesk(WriteDesk):
             write = ClientWrite(owner, self._table, self._closer, client, pending)
             obstacle = self._committer.submit_if_free(outcome, write)
             if obstacle is None:
-                be_submitted(pending, client, self._table)
+                mark_submitted(pending, client, self._table)
                 return True
             pending.await_key(obstacle.key)
             if is_head and pending.begin_wait():
@@ -118,9 +118,9 @@ class SharedDesk(WriteDesk):
     def _answer_view(
         self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes, codes: Sequence[int]
     ) -> None:
-        pending.be_refused(code, body, False)
+        pending.mark_refused(code, body, False)
         if self._committer.confirm_codes(ClientFollower(owner, client, pending), codes):
-            pending.be_ready(body)
+            pending.mark_ready(body)
             owner.drain(client)
 
     def take_waiting(self) -> list[Connection]:

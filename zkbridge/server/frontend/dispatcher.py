@@ -47,13 +47,13 @@ from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.connection import OUTPUT_STEP_BYTES, Connection
 from zkbridge.server.connection.pipeline import BARRIER, READ, REFUSED, UNPLANNED, Pending
 from zkbridge.server.frontend.read_requests import ReadRequests
-from zkbridge.server.frontend.sasl import SaslDesk
+from zkbridge.server.frontend.sasl import SaslHandler
 from zkbridge.server.request_cost import LARGE_REPLY_BYTES, REQUEST_COST, STEP_COST, is_long_read
-from zkbridge.server.sessions.tracker import SessionKeeper
+from zkbridge.server.sessions.tracker import SessionTracker
 from zkbridge.server.statistics import ServerStatistics
-from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writer.role import WriterTask
 from zkbridge.server.writes.callbacks import ClientBarrier, PipelineOwner, Reconfigurer
-from zkbridge.server.writes.local import WriteDesk
+from zkbridge.server.writes.local import WriteHandler
 from zkbridge.server.writes.planners import PLANNERS
 from zkbridge.sessions.credentials import AuthRules, authenticate, is_let_in, is_of_other_ensemble
 from zkbridge.tree.replica import Replica
@@ -70,7 +70,7 @@ _OUT_OF_ORDER_ZXID: Final = 0
 
 
 @final
-class Dispatcher(PipelineOwner, WriterDuty):
+class Dispatcher(PipelineOwner, WriterTask):
     """Owner of every connection's pipeline."""
 
     def __init__(
@@ -78,10 +78,10 @@ class Dispatcher(PipelineOwner, WriterDuty):
         backend: Backend,
         replica: Replica,
         reads: ReadRequests,
-        desk: WriteDesk,
-        keeper: SessionKeeper,
+        desk: WriteHandler,
+        keeper: SessionTracker,
         auth_rules: AuthRules,
-        sasl: SaslDesk,
+        sasl: SaslHandler,
         statistics: ServerStatistics,
         reconfigurer: Reconfigurer | None = None,
     ) -> None:
@@ -232,7 +232,7 @@ class Dispatcher(PipelineOwner, WriterDuty):
             pending = Pending(REFUSED, xid, opcode, frame, client.credentials, now_ms)
             # ZooKeeper knows createSession as its own request, finds no timeout in it, and goes on.
             code = MARSHALLING_ERROR if opcode == opcodes.CREATE_SESSION else UNIMPLEMENTED
-            pending.be_refused(code, b"", True)
+            pending.mark_refused(code, b"", True)
             client.pipeline.append(pending)
             self.drain(client)
 
@@ -240,10 +240,10 @@ class Dispatcher(PipelineOwner, WriterDuty):
         """A session that is this connection's alone may end; the others are the majority's."""
         client.pipeline.append(pending)
         if pending.opcode == opcodes.CLOSE_SESSION and not self._keeper.knows(client.session_id):
-            pending.be_submitted()
-            pending.be_ready(b"")
+            pending.mark_submitted()
+            pending.mark_ready(b"")
         else:
-            pending.be_refused(NOT_READ_ONLY, b"", True)
+            pending.mark_refused(NOT_READ_ONLY, b"", True)
         self.drain(client)
 
     def _sync(self, client: Connection, xid: int, frame: bytes, now_ms: int) -> None:
@@ -252,7 +252,7 @@ class Dispatcher(PipelineOwner, WriterDuty):
         try:
             pending.keep_body(SyncRequest.decode(frame, _BODY).encode())
         except JuteError:
-            pending.be_refused(MARSHALLING_ERROR, b"", True)
+            pending.mark_refused(MARSHALLING_ERROR, b"", True)
             self.drain(client)
             return
         client.pipeline.begin_barrier()
@@ -280,7 +280,7 @@ class Dispatcher(PipelineOwner, WriterDuty):
     def _place(self, client: Connection, pending: Pending) -> bool:
         """Has an UNPLANNED entry of the client's pipeline decided. False if it has to wait."""
         if self._refusal_reason is not None:
-            pending.be_refused(SYSTEM_ERROR, b"", True)
+            pending.mark_refused(SYSTEM_ERROR, b"", True)
             self.drain(client)
             return True
         if not self._is_submitting:
@@ -328,7 +328,7 @@ class Dispatcher(PipelineOwner, WriterDuty):
                 break
         pipeline.end_drain()
 
-    def place_again(self, client: Connection) -> None:
+    def resubmit(self, client: Connection) -> None:
         """Those behind the head too: they need not wait for it to be answered, as when they came."""
         self.drain(client)
         pipeline = client.pipeline
@@ -431,7 +431,7 @@ class Dispatcher(PipelineOwner, WriterDuty):
 
     def _place_waiting(self) -> None:
         for client in self._desk.take_waiting():
-            self.place_again(client)
+            self.resubmit(client)
 
     def stop_receiving(self) -> None:
         """The server shuts down: requests that arrive from now on are dropped."""

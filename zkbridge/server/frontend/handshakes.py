@@ -20,7 +20,7 @@ from zkbridge.errors import ProtocolError
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.frontend.dispatcher import Dispatcher
-from zkbridge.server.sessions.tracker import SessionKeeper
+from zkbridge.server.sessions.tracker import SessionTracker
 
 BURST_MAX: Final = 64
 SLICE_MAX: Final = 16
@@ -32,7 +32,7 @@ PAUSE_S: Final = 0.002
 class Handshakes:
     """Owner of the connect requests that wait."""
 
-    def __init__(self, keeper: SessionKeeper, dispatcher: Dispatcher, connections: OpenConnections) -> None:
+    def __init__(self, keeper: SessionTracker, dispatcher: Dispatcher, connections: OpenConnections) -> None:
         self._keeper: Final = keeper
         self._dispatcher: Final = dispatcher
         self._connections: Final = connections

@@ -19,13 +19,13 @@ from mypy_extensions import mypyc_attr
 from etcdcore.slicing import current_slicer
 from zkbridge.protocol.connection import MASK_BYTES
 from zkbridge.server.clock import monotonic_ms, wall_ms
-from zkbridge.server.connection.connection import Connection, ConnectionAudience
+from zkbridge.server.connection.connection import Connection, ConnectionListener
 from zkbridge.server.connection.pipeline import Intake
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.frontend.dispatcher import Dispatcher
 from zkbridge.server.frontend.four_letter_replies import WordReplies
 from zkbridge.server.frontend.handshakes import Handshakes
-from zkbridge.server.sessions.tracker import SessionKeeper
+from zkbridge.server.sessions.tracker import SessionTracker
 from zkbridge.server.statistics import ServerStatistics
 from zkbridge.sessions.credentials import AuthRules, Credentials, initial_credentials
 from zkbridge.watches.table import WatchTable
@@ -36,7 +36,7 @@ BACKLOG: Final = 1024
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class FourLetterDesk(ABC):
+class FourLetterHandler(ABC):
     """Answers four-letter words."""
 
     @abstractmethod
@@ -67,16 +67,16 @@ class SecureClients(ABC):
 
 
 @final
-class Listener(ConnectionAudience):
+class Listener(ConnectionListener):
     """Owner of the client port."""
 
     def __init__(
         self,
         connections: OpenConnections,
         dispatcher: Dispatcher,
-        keeper: SessionKeeper,
+        keeper: SessionTracker,
         watches: WatchTable,
-        desk: FourLetterDesk,
+        desk: FourLetterHandler,
         statistics: ServerStatistics,
         auth_rules: AuthRules,
         frame_bytes_max: int,
@@ -193,7 +193,7 @@ class Listener(ConnectionAudience):
     def client_writable(self, client: Connection) -> None:
         """The peer takes answers again: those that waited for it are made."""
         if client.session is not None:
-            self._dispatcher.place_again(client)
+            self._dispatcher.resubmit(client)
         else:
             self._word_replies.resume(client)
         client.flush()

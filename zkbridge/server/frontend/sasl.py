@@ -29,7 +29,7 @@ _ZXID: Final = 0
 
 
 @final
-class SaslDesk:
+class SaslHandler:
     """Owner of the users' passwords. Without users every packet is answered with a null token, and the connection goes
     on (docs/zookeeper-protocol.md#acls)."""
 

@@ -33,7 +33,7 @@ _NO_SUCH_FAMILY: Final = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
 
 
 @final
-class SecureDoor(SecureClients):
+class TlsListener(SecureClients):
     """Owner of the ports that speak TLS, from `open` to `close`."""
 
     def __init__(self, settings: TlsSettings, auth_rules: AuthRules, statistics: ServerStatistics) -> None:

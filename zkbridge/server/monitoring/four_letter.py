@@ -8,30 +8,30 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
-from zkbridge.admin.status import AdminFacts
+from zkbridge.admin.status import AdminStatus
 from zkbridge.backend.interface import Backend
 from zkbridge.commit.committer import Committer
 from zkbridge.config.load import Config
 from zkbridge.opcodes import SHORT_NAMES
 from zkbridge.protocol.four_letter import (
     TRACE_MASK,
-    ConfigurationFacts,
-    ConnectionFacts,
+    ConfigurationStatus,
+    ConnectionStatus,
     ServerSummary,
     answer_four_letter_word,
 )
 from zkbridge.protocol.monitor import Metric
-from zkbridge.protocol.quorum import QuorumFacts
+from zkbridge.protocol.quorum import QuorumStatus
 from zkbridge.server.availability import Availability
 from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.frontend.dispatcher import Dispatcher
-from zkbridge.server.frontend.listener import FourLetterDesk, SecureClients
+from zkbridge.server.frontend.listener import FourLetterHandler, SecureClients
 from zkbridge.server.monitoring.environment import environment_of_process
 from zkbridge.server.monitoring.metrics import Meters, process_metrics
 from zkbridge.server.monitoring.quorum import QuorumView
-from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.statistics import ServerStatistics
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.acl import Acl
@@ -44,10 +44,10 @@ STANDALONE_SERVER_ID: Final = 0
 
 
 @final
-class LiveDesk(FourLetterDesk):
+class LiveFourLetterHandler(FourLetterHandler):
     """Answers from the live facts. A class of its own: one class cannot have two compiled bases."""
 
-    def __init__(self, facts: LiveFacts, whitelist: frozenset[str]) -> None:
+    def __init__(self, facts: LiveStatus, whitelist: frozenset[str]) -> None:
         self._facts: Final = facts
         self._whitelist: Final = whitelist
 
@@ -59,7 +59,7 @@ class LiveDesk(FourLetterDesk):
 
 
 @final
-class LiveFacts(AdminFacts):
+class LiveStatus(AdminStatus):
     """Reads the rooms when a word asks; keeps nothing."""
 
     def __init__(
@@ -71,7 +71,7 @@ class LiveFacts(AdminFacts):
         connections: OpenConnections,
         committer: Committer,
         statistics: ServerStatistics,
-        closer: SessionCloser,
+        closer: SessionExpirer,
         backend: Backend,
         dispatcher: Dispatcher,
         availability: Availability,
@@ -140,7 +140,7 @@ class LiveFacts(AdminFacts):
         metrics = self._meters.own_metrics()
         return metrics + process_metrics() if with_process else metrics
 
-    def quorum(self) -> QuorumFacts | None:
+    def quorum(self) -> QuorumStatus | None:
         return None if self._quorum is None else self._quorum.facts()
 
     def last_snapshot(self) -> tuple[int, int]:
@@ -168,7 +168,7 @@ class LiveFacts(AdminFacts):
             if session_ids:
                 yield path, session_ids
 
-    def configuration(self) -> ConfigurationFacts:
+    def configuration(self) -> ConfigurationStatus:
         config = self._config
         quorum = self.quorum()
         peer: tuple[tuple[str, int], ...] = ()
@@ -183,7 +183,7 @@ class LiveFacts(AdminFacts):
                 ("quorumPort", quorum_port),
                 ("peerType", int(quorum.own.is_observer)),
             )
-        return ConfigurationFacts(
+        return ConfigurationStatus(
             client_port=self._connections.port,
             data_dir=str(config.data_dir),
             data_dir_bytes=_bytes_below(config.data_dir),
@@ -198,7 +198,7 @@ class LiveFacts(AdminFacts):
             membership="" if quorum is None else (self._replica.znodes[CONFIG_PATH].data or b"").decode(),
         )
 
-    def connections(self) -> Sequence[ConnectionFacts]:
+    def connections(self) -> Sequence[ConnectionStatus]:
         offset_ms = wall_ms() - monotonic_ms()
         silence_ms = self._config.sessionless_timeout_ms
         return [_connection_facts(client, offset_ms, silence_ms) for client in self._connections.clients]
@@ -252,10 +252,10 @@ def _distinct(lists: list[list[str]]) -> Iterator[str]:
                     yield path
 
 
-def _connection_facts(client: Connection, offset_ms: int, silence_ms: int) -> ConnectionFacts:
+def _connection_facts(client: Connection, offset_ms: int, silence_ms: int) -> ConnectionStatus:
     answered = client.counts.sent_count
     session = client.session
-    return ConnectionFacts(
+    return ConnectionStatus(
         address=client.peer,
         outstanding_count=len(client.pipeline),
         received_count=client.counts.received_count,

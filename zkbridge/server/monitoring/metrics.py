@@ -32,7 +32,7 @@ from zkbridge.protocol.monitor import (
 from zkbridge.server.clock import wall_ms
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.frontend.dispatcher import Dispatcher
-from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.statistics import ServerStatistics
 from zkbridge.summary import Summary
 from zkbridge.tree.quota import namespace_figures
@@ -77,7 +77,7 @@ class Meters:
         connections: OpenConnections,
         committer: Committer,
         statistics: ServerStatistics,
-        closer: SessionCloser,
+        closer: SessionExpirer,
         backend: Backend,
         dispatcher: Dispatcher,
     ) -> None:

@@ -7,7 +7,7 @@ from typing import Final, final
 from zkbridge.backend.interface import Ensemble
 from zkbridge.config.load import Config
 from zkbridge.plan.reconfig import read_config
-from zkbridge.protocol.quorum import FOLLOWER, LEADER, OBSERVER, QuorumFacts
+from zkbridge.protocol.quorum import FOLLOWER, LEADER, OBSERVER, QuorumStatus
 from zkbridge.protocol.server_lines import Membership, ServerLine
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.pipeline import BARRIER
@@ -49,7 +49,7 @@ class QuorumView(LeadershipWatcher):
     def _lines(self) -> tuple[ServerLine, ...]:
         return lines_of(self._ensemble.members(), self.membership().lines)
 
-    def facts(self) -> QuorumFacts:
+    def facts(self) -> QuorumStatus:
         ensemble = self._ensemble
         members = ensemble.members()
         lines = self._lines()
@@ -65,7 +65,7 @@ class QuorumView(LeadershipWatcher):
         heard = [follower for follower in ensemble.followers() if follower.is_heard and follower.member_id in numbers]
         link, forwarded = self._side.link, self._side.forwarded
         host, port = own.client or (self._config.client_host, self._connections.port)
-        return QuorumFacts(
+        return QuorumStatus(
             own=own,
             client_address=f"{host or '0.0.0.0'}:{port}",
             lines=lines,

@@ -27,7 +27,7 @@ from zkbridge.plan.plan import STALL, PendingWrite, Plan, server_context
 from zkbridge.plan.session import plan_close_session, plan_settle_parents
 from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.sessions.lease_close import LargeSessions
-from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writer.role import WriterTask
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.changes import CreatedCountSet
@@ -44,7 +44,7 @@ BULK_LENGTH_MAX: Final = 1024 * 1024
 
 
 @final
-class SessionCloser(WriterDuty):
+class SessionExpirer(WriterTask):
     """`expired_count`: sessions that were silent for too long, since the start."""
 
     def __init__(
@@ -234,7 +234,7 @@ class _Close(PendingWrite):
 
     __slots__ = ("_closer", "_session_id")
 
-    def __init__(self, closer: SessionCloser, session_id: int) -> None:
+    def __init__(self, closer: SessionExpirer, session_id: int) -> None:
         self._closer: Final = closer
         self._session_id: Final = session_id
 
@@ -257,7 +257,7 @@ class _Settlement(PendingWrite):
 
     __slots__ = ("_closer",)
 
-    def __init__(self, closer: SessionCloser) -> None:
+    def __init__(self, closer: SessionExpirer) -> None:
         self._closer: Final = closer
 
     def applied(self, plan: Plan) -> None:

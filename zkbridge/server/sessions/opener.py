@@ -39,7 +39,7 @@ class SessionApplicant(Attacher):
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class SessionDesk(ABC):
+class SessionOpener(ABC):
     """Has sessions written down."""
 
     __slots__ = ()
@@ -62,7 +62,7 @@ class SessionDesk(ABC):
 
 
 @final
-class PlanningSessionDesk(SessionDesk):
+class LocalSessionOpener(SessionOpener):
     """Plans them here. Invariant: a lease is granted before the transaction that opens its session."""
 
     __slots__ = ("_backend", "_committer", "_keyspace", "_lease_slack_ms", "_moves", "_overlay", "_owners")

@@ -12,15 +12,15 @@ from __future__ import annotations
 from typing import Final, final
 
 from zkbridge.backend.interface import Backend, Ensemble
-from zkbridge.commit.bridge_messages import HeardNoted, SessionsHeard, encode_message
+from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, encode_message
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.writer.link import WriterLink
-from zkbridge.server.writer.role import WritePermit, WriterDuty
+from zkbridge.server.writer.role import WritePermit, WriterTask
 from zkbridge.sessions.table import SessionTable
 
 
 @final
-class HeardSessions(WriterDuty):
+class TouchReporter(WriterTask):
     """Owner of this bridge's reports, and of the writer's book of all."""
 
     __slots__ = (
@@ -84,14 +84,14 @@ class HeardSessions(WriterDuty):
         for session_id in heard:
             unnoted[session_id] = now_ms
         if link.writer_id:
-            ensemble.send(link.writer_id, encode_message(SessionsHeard(now_ms, list(unnoted))))
+            ensemble.send(link.writer_id, encode_message(SessionTouches(now_ms, list(unnoted))))
 
     def silence_ms(self) -> int:
         """For how long the writer may not have heard of this bridge's clients."""
         is_writer = self._permit is None or self._permit.may_write
         return 0 if is_writer else monotonic_ms() - self._noted_ms
 
-    def noted(self, answer: HeardNoted) -> None:
+    def noted(self, answer: TouchesAcknowledged) -> None:
         """The writer has taken a report."""
         stamp = answer.stamp
         self._noted_ms = max(self._noted_ms, stamp)
@@ -107,7 +107,7 @@ class HeardSessions(WriterDuty):
     def writer_ended(self) -> None:
         self._is_writer = False
 
-    def take(self, member_id: int, report: SessionsHeard) -> None:
+    def take(self, member_id: int, report: SessionTouches) -> None:
         """Another bridge's report."""
         if not self._is_writer or self._ensemble is None:
             return
@@ -115,4 +115,4 @@ class HeardSessions(WriterDuty):
         for session_id in report.session_ids:
             self._table.heard_elsewhere(session_id, now_ms)
         self._backend.renew_leases(report.session_ids)
-        self._ensemble.send(member_id, encode_message(HeardNoted(report.stamp)))
+        self._ensemble.send(member_id, encode_message(TouchesAcknowledged(report.stamp)))

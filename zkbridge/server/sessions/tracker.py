@@ -25,11 +25,11 @@ from zkbridge.protocol.replies import PASSWORD_BYTES, encode_connect_response, e
 from zkbridge.server.availability import Availability
 from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.connection.connection import Connection
-from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.sessions.log import SessionLog
 from zkbridge.server.sessions.moves import ReturningClient
-from zkbridge.server.sessions.opener import SessionApplicant, SessionDesk
-from zkbridge.server.sessions.touches import HeardSessions
+from zkbridge.server.sessions.opener import SessionApplicant, SessionOpener
+from zkbridge.server.sessions.touches import TouchReporter
 from zkbridge.sessions.expiry import Session
 from zkbridge.sessions.ids import SessionIds
 from zkbridge.sessions.owners import SessionOwners
@@ -42,18 +42,18 @@ _log = structlog.get_logger()
 
 
 @final
-class SessionKeeper(SessionApplicant):
+class SessionTracker(SessionApplicant):
     """Owner of the session table."""
 
     def __init__(
         self,
-        desk: SessionDesk,
-        heard: HeardSessions,
+        desk: SessionOpener,
+        heard: TouchReporter,
         committer: Committer,
         overlay: Overlay,
         replica: Replica,
         table: SessionTable,
-        closer: SessionCloser,
+        closer: SessionExpirer,
         owners: SessionOwners,
         availability: Availability,
         keyspace: Keyspace,
@@ -99,7 +99,7 @@ class SessionKeeper(SessionApplicant):
                 "it must try another server"
             )
         if is_read_only:
-            client.be_read_only()
+            client.mark_read_only()
             self._serve_read_only(client, request)
         elif self._heard.silence_ms() >= self._table.negotiate(request.time_out):
             raise ClientSentAway("the leader has not heard of this server's clients for a session's whole timeout")
@@ -127,7 +127,7 @@ class SessionKeeper(SessionApplicant):
             self.attach_here(client, request)
             return
         session = Session(self._ids.next_id(), self._table.negotiate(request.time_out), os.urandom(PASSWORD_BYTES))
-        session.be_unending()
+        session.mark_never_expiring()
         self._establish(client, session, True)
 
     def attach_here(self, client: Connection, request: ConnectRequest) -> None:
@@ -321,7 +321,7 @@ class _Reattachment(PendingWrite):
 
     __slots__ = ("_client", "_keeper", "_session", "_with_read_only")
 
-    def __init__(self, keeper: SessionKeeper, client: Connection, session: Session, with_read_only: bool) -> None:
+    def __init__(self, keeper: SessionTracker, client: Connection, session: Session, with_read_only: bool) -> None:
         self._keeper: Final = keeper
         self._client: Final = client
         self._session: Final = session

@@ -9,11 +9,11 @@ from zkbridge.commit.committer import Committer
 from zkbridge.keyspace.keys import FORMAT_VERSION, Keyspace
 from zkbridge.keyspace.records import encode_format
 from zkbridge.plan.plan import NOBODY, Plan
-from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writer.role import WriterTask
 
 
 @final
-class FormatMark(WriterDuty):
+class FormatMark(WriterTask):
     """Written by the first writer; one that loaded the tree before that may write it again."""
 
     def __init__(self, committer: Committer, keyspace: Keyspace) -> None:

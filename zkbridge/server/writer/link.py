@@ -23,7 +23,7 @@ from zkbridge.commit.bridge_messages import UnderFence, encode_message
 from zkbridge.commit.decisions import Answer, Decision
 from zkbridge.plan.plan import Plan
 from zkbridge.server.clock import monotonic_ms
-from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writer.role import WriterTask
 
 SEND_BYTES: Final = 256 * 1024
 """Requests go out in pieces of about so much, that others on the connection have their turn."""
@@ -38,14 +38,14 @@ class ForwardedRequest(ABC):
 
     __slots__ = ("asked_ms", "data", "number", "was_sent")
 
-    def be_asked(self, nonce: int, number: int, now_ms: int) -> None:
+    def mark_requested(self, nonce: int, number: int, now_ms: int) -> None:
         """It has a number, and waits to be sent."""
         self.asked_ms = now_ms
         self.number = number
         self.data = self.encode(nonce, number)
         self.was_sent = False
 
-    def be_sent(self) -> None:
+    def mark_sent(self) -> None:
         """It is on its way."""
         self.was_sent = True
 
@@ -64,10 +64,10 @@ class ForwardedRequest(ABC):
 
     @abstractmethod
     def returned(self) -> None:
-        """No other bridge will decide it: this one is the writer now. `place_again` follows when all have heard."""
+        """No other bridge will decide it: this one is the writer now. `resubmit` follows when all have heard."""
 
     @abstractmethod
-    def place_again(self) -> None:
+    def resubmit(self) -> None:
         """It may be planned here."""
 
     @abstractmethod
@@ -76,7 +76,7 @@ class ForwardedRequest(ABC):
 
 
 @final
-class WriterLink(WriterDuty):
+class WriterLink(WriterTask):
     """`writer_id` is the member beside which the writer is, 0 as long as no fence was seen."""
 
     def __init__(self, ensemble: Ensemble, nonce: int) -> None:
@@ -105,7 +105,7 @@ class WriterLink(WriterDuty):
         """It goes out with this turn's others, or as soon as there is a writer."""
         self._flush_later(0.0)
         number = self._number = self._number + 1
-        request.be_asked(self._nonce, number, self._turn_ms)
+        request.mark_requested(self._nonce, number, self._turn_ms)
         self._undecided[number] = request
         self._unsent.append(request)
 
@@ -133,7 +133,7 @@ class WriterLink(WriterDuty):
         for request in taken:
             request.returned()
         for request in taken:
-            request.place_again()
+            request.resubmit()
 
     def writer_ended(self) -> None:
         pass
@@ -203,4 +203,4 @@ class WriterLink(WriterDuty):
             sent = unsent[: len(parts) - 1]
             del unsent[: len(parts) - 1]
             for request in sent:
-                request.be_sent()
+                request.mark_sent()

@@ -17,7 +17,7 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.delete import plan_delete_container
 from zkbridge.plan.plan import PendingWrite, Plan, server_context
 from zkbridge.server.clock import wall_ms
-from zkbridge.server.writer.role import WriterDuty
+from zkbridge.server.writer.role import WriterTask
 from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.replica import Replica
 from zkbridge.tree.znode import CONTAINER_OWNER, is_session_owner, ttl_of
@@ -29,7 +29,7 @@ SCAN_STEP: Final = 2000
 
 
 @final
-class Reaper(WriterDuty):
+class Reaper(WriterTask):
     """One scan for each interval; at most `per_minute_max` deletions a minute, spread evenly."""
 
     def __init__(

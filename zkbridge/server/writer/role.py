@@ -30,7 +30,7 @@ _log = structlog.get_logger()
 
 @trait
 @mypyc_attr(allow_interpreted_subclasses=True)
-class WriterDuty:
+class WriterTask:
     """Something that only the writer does."""
 
     __slots__ = ()
@@ -118,7 +118,7 @@ class FencedRole(WriterRole):
         self,
         committer: OrderedCommitter,
         permit: WritePermit,
-        duties: Sequence[WriterDuty],
+        duties: Sequence[WriterTask],
         member_id: int = 0,
         nonce: int = 0,
     ) -> None:

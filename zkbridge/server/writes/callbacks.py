@@ -19,7 +19,7 @@ from zkbridge.plan.plan import PendingWrite, Plan, encode_answer
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
-from zkbridge.server.sessions.expirer import SessionCloser
+from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.sessions.table import SessionTable
 
 _log = structlog.get_logger()
@@ -34,7 +34,7 @@ class PipelineOwner(ABC):
         """Answers what can be answered at the head of the client's pipeline."""
 
     @abstractmethod
-    def place_again(self, client: Connection) -> None:
+    def resubmit(self, client: Connection) -> None:
         """Places all writes of the client that wait to be planned, and answers what can be answered."""
 
 
@@ -52,9 +52,9 @@ class Reconfigurer(ABC):
         """An entry of the client's pipeline. It is planned like a write once the members have changed."""
 
 
-def be_submitted(pending: Pending, client: Connection, table: SessionTable) -> None:
+def mark_submitted(pending: Pending, client: Connection, table: SessionTable) -> None:
     """A client's write goes to who decides it. A session that it ends takes nothing more from its client."""
-    pending.be_submitted()
+    pending.mark_submitted()
     if pending.opcode == opcodes.CLOSE_SESSION:
         client.leave()
         table.closing(client.session_id)
@@ -72,9 +72,9 @@ class ClientBarrier(BarrierToken):
         self._pending: Final = pending
 
     def barrier_reached(self, revision: int) -> None:
-        self._pending.be_ready(self._pending.body)
+        self._pending.mark_ready(self._pending.body)
         self._client.pipeline.end_barrier()
-        self._owner.place_again(self._client)
+        self._owner.resubmit(self._client)
         self._client.flush()
         self._client.resume_if_drained()
 
@@ -90,7 +90,7 @@ class ClientWrite(PendingWrite):
     __slots__ = ("_client", "_closer", "_owner", "_pending", "_table")
 
     def __init__(
-        self, owner: PipelineOwner, table: SessionTable, closer: SessionCloser, client: Connection, pending: Pending
+        self, owner: PipelineOwner, table: SessionTable, closer: SessionExpirer, client: Connection, pending: Pending
     ) -> None:
         self._owner: Final = owner
         self._table: Final = table
@@ -101,7 +101,7 @@ class ClientWrite(PendingWrite):
     def applied(self, plan: Plan) -> None:
         client = self._client
         if not client.is_closing:
-            self._pending.be_ready(encode_answer(plan))
+            self._pending.mark_ready(encode_answer(plan))
             client.pipeline.pass_barriers(self._pending)
             self._owner.drain(client)
 
@@ -118,7 +118,7 @@ class ClientWrite(PendingWrite):
         if self._client.is_closing:
             self._closer.write_close(self._client.session_id)
         else:
-            self._owner.place_again(self._client)
+            self._owner.resubmit(self._client)
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         client = self._client
@@ -127,7 +127,7 @@ class ClientWrite(PendingWrite):
         if client.is_closing:
             self._closer.close_failed(plan)
         elif is_decided and plan.opcode != opcodes.CLOSE_SESSION:
-            self._pending.be_refused(SYSTEM_ERROR, b"", True)
+            self._pending.mark_refused(SYSTEM_ERROR, b"", True)
             self._owner.drain(client)
         else:
             # Nobody knows whether it will take effect; ZooKeeper's word for that is a closed connection.
@@ -147,7 +147,7 @@ class ClientFollower(PendingWrite):
         self._pending: Final = pending
 
     def applied(self, plan: Plan) -> None:
-        self._pending.be_ready(self._pending.body)
+        self._pending.mark_ready(self._pending.body)
         self._owner.drain(self._client)
 
     def refused(self, plan: Plan) -> None:
@@ -155,12 +155,12 @@ class ClientFollower(PendingWrite):
             self._client.pipeline.plan_later(self._pending)
 
     def plan_again(self) -> None:
-        self._owner.place_again(self._client)
+        self._owner.resubmit(self._client)
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         if is_decided and plan.opcode == opcodes.ERROR:
             # No plan was in its way: the store will not say whether the view is true, and would not the next time.
-            self._pending.be_refused(SYSTEM_ERROR, b"", True)
+            self._pending.mark_refused(SYSTEM_ERROR, b"", True)
             self._owner.drain(self._client)
         else:
             self.refused(plan)
@@ -187,7 +187,7 @@ class ClientWaiter(PendingWrite):
 
     def plan_again(self) -> None:
         self._pending.end_wait()
-        self._owner.place_again(self._client)
+        self._owner.resubmit(self._client)
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         self.plan_again()

@@ -16,14 +16,14 @@ from zkbridge.commit.committer import Committer
 from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
-from zkbridge.server.sessions.expirer import SessionCloser
-from zkbridge.server.writes.callbacks import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, be_submitted
+from zkbridge.server.sessions.expirer import SessionExpirer
+from zkbridge.server.writes.callbacks import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, mark_submitted
 from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.table import SessionTable
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class WriteDesk(ABC):
+class WriteHandler(ABC):
     """Decides the writes of clients, or has them decided."""
 
     __slots__ = ()
@@ -44,12 +44,14 @@ class WriteDesk(ABC):
 
 
 @final
-class PlanningDesk(WriteDesk):
+class LocalWriteHandler(WriteHandler):
     """Plans each write on the overlay and hands the plan to the committer."""
 
     __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
 
-    def __init__(self, writes: WriteRequests, committer: Committer, table: SessionTable, closer: SessionCloser) -> None:
+    def __init__(
+        self, writes: WriteRequests, committer: Committer, table: SessionTable, closer: SessionExpirer
+    ) -> None:
         self._writes: Final = writes
         self._committer: Final = committer
         self._table: Final = table
@@ -66,7 +68,7 @@ class PlanningDesk(WriteDesk):
             outcome = self._writes.plan(pending.opcode, pending.frame, context, pending.received_ms)
         if isinstance(outcome, Plan):
             if outcome.puts or outcome.deletes:
-                be_submitted(pending, client, self._table)
+                mark_submitted(pending, client, self._table)
                 committer.submit(outcome, ClientWrite(owner, self._table, self._closer, client, pending))
             else:
                 self._answer_view(owner, client, pending, 0, encode_answer(outcome))
@@ -88,9 +90,9 @@ class PlanningDesk(WriteDesk):
 
     def _answer_view(self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes) -> None:
         """An answer that changes nothing, and is right if the view is."""
-        pending.be_refused(code, body, False)
+        pending.mark_refused(code, body, False)
         if self._committer.confirm(ClientFollower(owner, client, pending)):
-            pending.be_ready(body)
+            pending.mark_ready(body)
             owner.drain(client)
 
     def take_waiting(self) -> list[Connection]:

@@ -4,7 +4,7 @@ import asyncio
 from random import Random
 
 from etcdcore.bootstrap.ballots import Ballot, Founders, Vote, Voter
-from etcdcore.config.initial_cluster import Founder
+from etcdcore.config.initial_cluster import InitialMember
 from tests.unit.etcdcore.member.fakes import on_loop
 
 
@@ -27,7 +27,7 @@ async def chosen_tables(rng: Random) -> set[Founders]:
 
     async def propose(name: str) -> Founders:
         while True:
-            if chosen := await voters[name].propose(name, (Founder(name, ()),), 2, poll):
+            if chosen := await voters[name].propose(name, (InitialMember(name, ()),), 2, poll):
                 return chosen
 
     async with asyncio.TaskGroup() as group:

@@ -2,12 +2,17 @@
 
 from etcdcore.apply.members import ClusterMember
 from etcdcore.bootstrap.differences import roster_differences
-from etcdcore.config.initial_cluster import Founder, Roster
+from etcdcore.config.initial_cluster import InitialMember, Roster
 
 
 def test_each_difference_is_told_but_not_a_guessed_address() -> None:
     stored = [ClusterMember(number, name, [name.upper()], (), False) for number, name in enumerate("abcd")]
-    listed = (Founder("a", ("guess",)), Founder("b", ("X",)), Founder("c", ("C",), True), Founder("e", ("E",)))
+    listed = (
+        InitialMember("a", ("guess",)),
+        InitialMember("b", ("X",)),
+        InitialMember("c", ("C",), True),
+        InitialMember("e", ("E",)),
+    )
     assert roster_differences(Roster("a", listed, True), stored, 0) == [
         "b is stored at B, but configured at X",
         "c has a vote, but is configured otherwise",

@@ -15,7 +15,7 @@ from etcdcore.errors import CANCELED, INVALID_ARGUMENT, UNAVAILABLE
 from etcdcore.http2.codes import CANCEL, REFUSED_STREAM
 from etcdcore.http2.connection import Connection
 from etcdcore.http2.header_encoder import ResponseFields
-from etcdcore.http2.listener import ConnectionAudience
+from etcdcore.http2.listener import ConnectionListener
 from etcdcore.http2.request_head import RequestHead
 from etcdcore.http2.stream import STREAM_WINDOW, Stream
 from etcdcore.rpc.h2.grpc_messages import encode_message
@@ -34,7 +34,7 @@ def patience(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(h2_dial, "DIAL_TIMEOUT_S", LIMIT_S)
 
 
-class Served(ConnectionAudience, asyncio.Protocol):
+class Served(ConnectionListener, asyncio.Protocol):
     """One connection's server: `/echo` answers with the request, `/mute` never, others as the server's table says."""
 
     def __init__(self, server: "Server") -> None:

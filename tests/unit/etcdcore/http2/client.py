@@ -14,7 +14,7 @@ from etcdcore.http2.codes import (
 )
 from etcdcore.http2.connection import Connection
 from etcdcore.http2.frames import encode_frame, encode_settings
-from etcdcore.http2.listener import ConnectionAudience
+from etcdcore.http2.listener import ConnectionListener
 from etcdcore.http2.request_head import RequestHead
 from etcdcore.http2.stream import Stream
 
@@ -36,7 +36,7 @@ def parse_frames(data: bytes) -> list[Frame]:
     return frames
 
 
-class Audience(ConnectionAudience):
+class Audience(ConnectionListener):
     """What was heard, in order."""
 
     def __init__(self) -> None:

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from etcdcore.http2.client_connection import CONNECTION_WINDOW, ClientConnection, ResponseAudience
+from etcdcore.http2.client_connection import CONNECTION_WINDOW, ClientConnection, ResponseListener
 from etcdcore.http2.codes import (
     CANCEL,
     CONTINUATION,
@@ -41,7 +41,7 @@ HEAD = ResponseFields([(b":status", b"200"), (b"content-type", b"application/grp
 TRAILERS = ResponseFields([(b"grpc-status", b"0")], True)
 
 
-class Listener(ResponseAudience):
+class Listener(ResponseListener):
     """Writes down what it hears; gives every body back at once."""
 
     def __init__(self) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from etcdcore import Member
-from etcdcore.config.initial_cluster import Founder
+from etcdcore.config.initial_cluster import InitialMember
 from etcdcore.member.ports import PeersPort
 from etcdcore.raft.encoding import decode_message, encode_message
 from etcdcore.raft.messages import Message
@@ -60,7 +60,7 @@ class Ensemble:
     def __init__(self, path: Path, group: asyncio.TaskGroup, names: str, settings: dict[str, float]) -> None:
         self._path: Final = path
         self._group: Final = group
-        self._founders: Final = tuple(Founder(name, (f"http://{name}:2380",)) for name in names)
+        self._founders: Final = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in names)
         self._settings: Final = settings
         self.members: Final[dict[str, Member]] = {}
         self.witnesses: Final[dict[str, Witness]] = {}

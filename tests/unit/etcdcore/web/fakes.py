@@ -10,10 +10,10 @@ from etcdcore.errors import CoreError
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 from etcdcore.rpc.http import HttpRequest, HttpResponse
 from etcdcore.web.handler import WebHandler
-from etcdcore.web.status import ServerFacts
+from etcdcore.web.status import ServerStatus
 
 
-class SettableFacts(ServerFacts):
+class SettableFacts(ServerStatus):
     def __init__(self) -> None:
         self.raised: tuple[int, ...] = ()
         self.leader = True
@@ -134,7 +134,7 @@ async def body_of(response: HttpResponse) -> bytes:
 def with_handler(
     table: MethodTable,
     script: Callable[[WebHandler], Coroutine[Any, Any, None]],
-    facts: ServerFacts | None = None,
+    facts: ServerStatus | None = None,
     config: ServerConfig | None = None,
 ) -> None:
     """Runs the script with a handler; whatever the script leaves running is cancelled."""

@@ -4,7 +4,7 @@ from typing import cast
 
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, not_found
 from zkbridge.admin.probes import ProbePages
-from zkbridge.admin.status import AdminFacts
+from zkbridge.admin.status import AdminStatus
 
 
 class Others(Pages):
@@ -23,7 +23,7 @@ class Facts:
 
 
 def statuses(reason: str) -> list[int]:
-    pages = ProbePages(cast(AdminFacts, Facts(reason)), Others())
+    pages = ProbePages(cast(AdminStatus, Facts(reason)), Others())
     return [pages.answer(PageRequest("GET", path)).status for path in ("/live", "/ready", "/metrics")]
 
 

@@ -3,7 +3,7 @@
 from tests.simulation.external.store import SharedStore, StepBackend
 from zkbridge import opcodes
 from zkbridge.backend.external.interface import REFUSED_RACE, GuardedWrite
-from zkbridge.commit.external import OptimisticCommitter
+from zkbridge.commit.external import ExternalCommitter
 from zkbridge.jute.records import ACL, CreateRequest, DeleteRequest, Id, SetACLRequest, SetDataRequest
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.create import plan_create
@@ -64,7 +64,7 @@ class Submitted:
         self.overlay = Overlay(self.replica, records_reads=True)
         backend = Recorder()
         self.writes = backend.writes
-        self.committer = OptimisticCommitter(backend, self.overlay, KEYSPACE)
+        self.committer = ExternalCommitter(backend, self.overlay, KEYSPACE)
         self.committer.open()
         self.told: list[str] = []
 

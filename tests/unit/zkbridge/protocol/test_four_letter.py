@@ -8,9 +8,9 @@ import pytest
 from zkbridge.protocol.connection import FOUR_LETTER_WORDS
 from zkbridge.protocol.four_letter import (
     FULL_VERSION,
-    ConfigurationFacts,
-    ConnectionFacts,
-    FourLetterFacts,
+    ConfigurationStatus,
+    ConnectionStatus,
+    FourLetterStatus,
     ServerSummary,
     answer_four_letter_word,
 )
@@ -26,7 +26,7 @@ for time_ms in (0, 0, 0, 1):
     SYNC_TIMES.note(time_ms)
 
 
-class FixedFacts(FourLetterFacts):
+class FixedFacts(FourLetterStatus):
     """A server with two clients, one of them with an ephemeral."""
 
     def __init__(self) -> None:
@@ -55,12 +55,12 @@ class FixedFacts(FourLetterFacts):
             metrics=[gauge("connection_rejected", 7, ""), SummaryMetric("fsynctime", SYNC_TIMES, True, "")],
         )
 
-    def configuration(self) -> ConfigurationFacts:
-        return ConfigurationFacts(2181, "/data", 67, 2000, 60, 4000, 40000, -1, 0)
+    def configuration(self) -> ConfigurationStatus:
+        return ConfigurationStatus(2181, "/data", 67, 2000, 60, 4000, 40000, -1, 0)
 
-    def connections(self) -> Sequence[ConnectionFacts]:
+    def connections(self) -> Sequence[ConnectionStatus]:
         return [
-            ConnectionFacts(
+            ConnectionStatus(
                 "127.0.0.1:34052",
                 0,
                 5,
@@ -76,7 +76,7 @@ class FixedFacts(FourLetterFacts):
                 latency_max_ms=1,
                 expires_ms=KNOWN_MOMENT_MS + 2000,
             ),
-            ConnectionFacts("127.0.0.1:36718", 2, 1, 0, is_reading=False, expires_ms=KNOWN_MOMENT_MS),
+            ConnectionStatus("127.0.0.1:36718", 2, 1, 0, is_reading=False, expires_ms=KNOWN_MOMENT_MS),
         ]
 
     def environment(self) -> Sequence[tuple[str, str]]:

@@ -7,13 +7,13 @@ from typing import Final
 import pytest
 
 from etcdcore import MemberConfig
-from etcdcore.config.initial_cluster import Founder, JoinedCluster, KnownMember
+from etcdcore.config.initial_cluster import InitialMember, JoinedCluster, KnownMember
 from etcdcore.config.settings import ConfigError
 from etcdcore.member.state.identity import new_identity, read_identity
 from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId
 
-FOUNDERS: Final = tuple(Founder(f"infra{number}", (f"http://127.0.0.1:{number}2380",)) for number in (1, 2, 3))
+FOUNDERS: Final = tuple(InitialMember(f"infra{number}", (f"http://127.0.0.1:{number}2380",)) for number in (1, 2, 3))
 IDS: Final = (MemberId(0x8211F1D0F64F3269), MemberId(0x91BC3C398FB3C146), MemberId(0xFD422379FDA50E48))
 
 
@@ -48,6 +48,6 @@ def test_a_member_that_joins_has_no_configuration_and_knows_the_others() -> None
 def test_an_initial_cluster_that_cannot_be_one_is_refused() -> None:
     with pytest.raises(ConfigError, match="must name 'elsewhere', this member, once"):
         new_identity(_config("elsewhere"))
-    twice = (*FOUNDERS, Founder("infra4", FOUNDERS[0].peer_urls))
+    twice = (*FOUNDERS, InitialMember("infra4", FOUNDERS[0].peer_urls))
     with pytest.raises(ConfigError, match="the same peer URLs"):
         new_identity(replace(_config("infra1"), founders=twice))

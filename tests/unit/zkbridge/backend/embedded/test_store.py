@@ -10,7 +10,7 @@ from typing import Final
 import pytest
 
 from etcdcore import Compaction, Member, Put
-from etcdcore.config.initial_cluster import Founder
+from etcdcore.config.initial_cluster import InitialMember
 from tests.unit.etcdcore.member.fakes import decide, on_loop, quick_config, until
 from zkbridge.backend.embedded.opening import open_embedded
 from zkbridge.backend.embedded.store import EmbeddedBackend
@@ -240,7 +240,7 @@ def test_a_directory_in_use_cannot_be_opened_a_second_time(tmp_path: Path) -> No
 
 
 def test_a_member_of_several_without_a_port_for_them_says_what_it_lacks(tmp_path: Path) -> None:
-    founders = tuple(Founder(name, (f"http://{name}:2380",)) for name in "abc")
+    founders = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in "abc")
     member = Member.open(replace(quick_config(tmp_path), name="b", founders=founders))
     try:
         why = EmbeddedBackend(member).why_away()

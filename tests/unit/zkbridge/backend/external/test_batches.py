@@ -10,7 +10,7 @@ LIMITS = Limits(128, 1 << 20, True)
 def a_write(lane: int, order: int, key: bytes = b"k", size: int = 1, puts: int = 1) -> GuardedWrite:
     records = [(key + b"%d" % index, b"x" * size, 0) for index in range(puts)]
     write = GuardedWrite([(key, 41), (b"session", 7)], records, [], lane, WriteToken())
-    write.be_submitted(order)
+    write.mark_submitted(order)
     return write
 
 

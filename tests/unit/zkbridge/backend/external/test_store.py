@@ -18,7 +18,7 @@ from etcdcore.rpc.status import EtcdError, cut_off
 from tests.unit.zkbridge.backend.external.test_arrivals import Listener
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.external.interface import GuardedWrite
-from zkbridge.backend.external.store import AWAY_S, CONTACT_PAUSE_S, KEEPALIVE_S, RemoteBackend
+from zkbridge.backend.external.store import AWAY_S, CONTACT_PAUSE_S, KEEPALIVE_S, EtcdBackend
 from zkbridge.backend.interface import BarrierToken, RevisionGone, WriteToken
 
 LIMIT_S = 60
@@ -200,9 +200,9 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 
 
 @asynccontextmanager
-async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[RemoteBackend]:
+async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
     """A store that has begun to watch."""
-    store = RemoteBackend(Client(Caller(etcd)), b"/zk/", Limits(128, 1 << 20, True))
+    store = EtcdBackend(Client(Caller(etcd)), b"/zk/", Limits(128, 1 << 20, True))
     async with asyncio.timeout(LIMIT_S), asyncio.TaskGroup() as group:
         group.create_task(store.serve())
         await store.wait_writable()

@@ -6,7 +6,7 @@ from zkbridge.jute.records import ConnectRequest
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.sessions.moves import SessionMoves
-from zkbridge.server.sessions.opener import PlanningSessionDesk, SessionApplicant
+from zkbridge.server.sessions.opener import LocalSessionOpener, SessionApplicant
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.overlay import Overlay
@@ -32,7 +32,7 @@ def test_a_session_that_no_plan_can_be_submitted_for_is_not_opened() -> None:
     overlay = Overlay(Replica())
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
     moves = SessionMoves(backend, committer, overlay, SessionTable(100, 200, 2000, 0), keyspace, owners)
-    desk = PlanningSessionDesk(backend, committer, overlay, keyspace, owners, moves)
+    desk = LocalSessionOpener(backend, committer, overlay, keyspace, owners, moves)
     applicant = Applicant()
     assert not desk.can_open
     desk.open(applicant, 7, 1000, bytes(16))

@@ -3,8 +3,8 @@
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from tests.unit.etcdcore.member.fakes import on_loop
 from tests.unit.zkbridge.server.writer.test_link import WRITER, Way
-from zkbridge.commit.bridge_messages import HeardNoted, SessionsHeard, decode_messages
-from zkbridge.server.sessions.touches import HeardSessions
+from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, decode_messages
+from zkbridge.server.sessions.touches import TouchReporter
 from zkbridge.server.writer.link import WriterLink
 from zkbridge.server.writer.role import WritePermit
 from zkbridge.sessions.table import SessionTable
@@ -15,10 +15,10 @@ class Reports(Way):
 
     def __init__(self) -> None:
         super().__init__()
-        self.reports: list[SessionsHeard] = []
+        self.reports: list[SessionTouches] = []
 
     def send(self, member_id: int, data: bytes) -> bool:
-        self.reports += [message for message in decode_messages(data) if isinstance(message, SessionsHeard)]
+        self.reports += [message for message in decode_messages(data) if isinstance(message, SessionTouches)]
         return True
 
 
@@ -28,11 +28,11 @@ async def test_a_client_that_was_heard_is_reported_until_the_writer_has_noted_it
     way = Reports()
     link = WriterLink(way, 1)
     link.fence_seen(b"fence", WRITER)
-    heard = HeardSessions(MemoryBackend(), SessionTable(1000, 2000, 20_000, 0), way, link, WritePermit(False))
+    heard = TouchReporter(MemoryBackend(), SessionTable(1000, 2000, 20_000, 0), way, link, WritePermit(False))
     heard.hear(7)
     heard.report()
     heard.hear(8)
     heard.report()
-    heard.noted(HeardNoted(way.reports[-1].stamp))
+    heard.noted(TouchesAcknowledged(way.reports[-1].stamp))
     heard.report()
     assert [list(report.session_ids) for report in way.reports] == [[7], [7, 8], []]

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterator, Sequence
 
 from tests.unit.etcdcore.member.fakes import on_loop
-from zkbridge.backend.interface import Ensemble, EnsembleAudience, EnsembleMember, Follower, StoreEvent
+from zkbridge.backend.interface import Ensemble, EnsembleListener, EnsembleMember, Follower, StoreEvent
 from zkbridge.commit.bridge_messages import NumberedMessage, OpenSession, UnderFence, decode_messages, encode_message
 from zkbridge.commit.decisions import Answer
 from zkbridge.plan.plan import Plan
@@ -60,7 +60,7 @@ class Way(Ensemble):
     def proposal_bytes(self) -> tuple[int, int, int]:
         return 0, 0, 0
 
-    def join(self, audience: EnsembleAudience) -> None: ...
+    def join(self, audience: EnsembleListener) -> None: ...
 
     def send(self, member_id: int, data: bytes) -> bool:
         fence, *messages = decode_messages(data)
@@ -86,7 +86,7 @@ class Request(ForwardedRequest):
     def returned(self) -> None:
         self.ends.append("returned")
 
-    def place_again(self) -> None: ...
+    def resubmit(self) -> None: ...
 
     def lost(self) -> None:
         self.ends.append("lost")

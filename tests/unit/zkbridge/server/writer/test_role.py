@@ -2,12 +2,12 @@
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.commit.ordered import OrderedCommitter
-from zkbridge.server.writer.role import FencedRole, WritePermit, WriterDuty
+from zkbridge.server.writer.role import FencedRole, WritePermit, WriterTask
 from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.replica import Replica
 
 
-class Duty(WriterDuty):
+class Duty(WriterTask):
     """Writes down what it is told."""
 
     def __init__(self) -> None:
