@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import threading
-import time
 from types import TracebackType
 from typing import Self
 
 import psutil
 
 from integration.peers.servers import ZooKeeperServer
+from tests.waiting import wait_until
 
 MIB = 1024 * 1024
 SAMPLE_INTERVAL_S = 0.02
@@ -44,11 +44,12 @@ class PeakMemory:
 
     def wait_returned(self, kept_max_mib: float) -> None:
         """Wait until no more than this is kept."""
-        deadline = time.monotonic() + RETURN_TIMEOUT_S
-        while self.kept_mib > kept_max_mib:
-            if time.monotonic() > deadline:
-                raise AssertionError(f"{self.kept_mib:.0f} MiB more than before, expected at most {kept_max_mib:.0f}")
-            time.sleep(0.1)
+        wait_until(
+            lambda: self.kept_mib <= kept_max_mib,
+            RETURN_TIMEOUT_S,
+            lambda: f"at most {kept_max_mib:.0f} MiB more than before, but it is {self.kept_mib:.0f}",
+            poll_s=0.1,
+        )
 
     def _watch(self) -> None:
         while not self._ended.wait(SAMPLE_INTERVAL_S):

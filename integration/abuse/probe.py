@@ -19,8 +19,9 @@ from pathlib import Path
 
 from integration.abuse.connection import RawConnection, get_data, set_data
 from integration.conformance.frame_socket import Closed
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers.process import ask_four_letters
 from integration.peers.servers import ZooKeeperServer
+from tests.waiting import wait_until
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PROBE_PATH = b"/zookeeper"

@@ -18,10 +18,11 @@ from integration.abuse.connection import RawConnection, get_data
 from integration.abuse.memory import PeakMemory
 from integration.abuse.probe import watch_over
 from integration.conformance import wire
-from integration.peers.process import ChildProcess, wait_until
+from integration.peers.process import ChildProcess
 from integration.peers.requirements import refuse
 from integration.peers.servers import ZooKeeperServer
 from integration.peers.target import target_class
+from tests.waiting import wait_until
 
 SILENT_COUNT = 10_000
 DESCRIPTORS_SPARE = 300

@@ -22,8 +22,9 @@ from etcdcore.pb import rpc_pb2 as pb
 from etcdcore.rpc.h2.grpc_messages import encode_message
 from integration.peers.build import our_python
 from integration.peers.etcd import OurEtcd
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
 from tests.unit.etcdcore.http2.client import Client
+from tests.waiting import wait_until
 
 MIB = 1 << 20
 TIMEOUT_S = 120

@@ -11,9 +11,10 @@ import pytest
 
 from integration.abuse.memory import PeakMemory
 from integration.conformance.raw_client import RawClient
-from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.process import ask_four_letters, free_port
 from integration.peers.servers import Bridge
 from integration.peers.tls import Stores
+from tests.waiting import wait_until
 
 HANDSHAKES_MAX: Final = 300
 CROWD: Final = 600

@@ -24,9 +24,10 @@ import grpc.aio
 from etcdcore.raft.encoding import decode_message, encode_message
 from etcdcore.raft.messages import MSG_APPEND, MSG_APPEND_RESPONSE, Entry, Message
 from etcdcore.types import LogIndex, MemberId, Term
-from integration.etcd.cluster.endpoints import Endpoint, until
+from integration.etcd.cluster.endpoints import Endpoint
 from integration.peers.build import build_name, our_python
 from integration.peers.process import free_port
+from tests.waiting import until
 
 ROOT: Final = Path(__file__).parents[2]
 LEADER, FOLLOWER = MemberId(1), MemberId(2)
@@ -142,7 +143,7 @@ async def lead(own_port: int, follower_port: int, grpc_port: int, rounds: int, s
         asyncio.TaskGroup() as group,
     ):
         own.meet(Endpoint(FOLLOWER, url=f"http://127.0.0.1:{follower_port}"))
-        await until(lambda: bool(own.transport.active()), "the follower is there")
+        await until(lambda: bool(own.transport.active()), what="the follower is there")
         stream = Stream(channel)
         serving = group.create_task(stream.serve())
         for _ in range(rounds):

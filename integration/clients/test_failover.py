@@ -11,8 +11,8 @@ from kazoo.client import KazooClient
 from kazoo.recipe.lock import Lock
 
 from integration.faults.recipe_judge import QueueHistory, check_turns
-from integration.peers.process import wait_until
 from integration.peers.quorum import OurMember, Quorum
+from tests.waiting import wait_until
 
 ROUNDS_AFTER = 5
 """Each client completes this many rounds after the leader is killed."""

@@ -15,9 +15,9 @@ from kazoo.exceptions import BadVersionError, NodeExistsError, RolledBackError, 
 from kazoo.recipe.cache import TreeCache
 from kazoo.retry import KazooRetry
 
-from integration.peers.process import wait_until
 from integration.peers.servers import ZooKeeperServer
 from integration.peers.target import target_class
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(300)
 WAIT_S = 60.0

@@ -21,11 +21,13 @@ from etcdcore.client.admin import Members
 from integration.conformance import wire
 from integration.conformance.raw_client import EPHEMERAL, RawClient
 from integration.peers import kazoo_suite
-from integration.peers.process import free_port, wait_until
+from integration.peers.kazoo_session import connected
+from integration.peers.process import free_port
 from integration.peers.quorum import OurMember, Quorum, server_line
 from integration.peers.servers import Bridge, ZooKeeperServer
 from integration.peers.suite_servers import is_whole
 from integration.zkcli.transcript import ZkCli
+from tests.waiting import wait_until
 
 SUITE_TIMEOUT_S = 1200
 ANSWER_TIMEOUT_S = 120.0
@@ -145,9 +147,7 @@ def test_the_last_of_three_goes_on_alone_and_others_join_it(tmp_path: Path) -> N
         last.child.terminate()
         last.child.command.remove("--force-new-cluster")
         last.start()
-        client = KazooClient(last.address, timeout=20)
-        client.start(timeout=60)
-        try:
+        with connected(last.address, timeout=20) as client:
             assert client.get("/kept")[0] == b"x"
             wait_until(lambda: client.get("/zookeeper/config")[0].count(b"server.") == 1, 60, "it knows no others")
             shutil.rmtree(lost.folder / "data" / "member")
@@ -156,9 +156,6 @@ def test_the_last_of_three_goes_on_alone_and_others_join_it(tmp_path: Path) -> N
             client.reconfig(quorum.lines[1], None, None)
             lost.wait_serving()
             assert (last.mode(), lost.mode()) == ("leader", "follower")
-        finally:
-            client.stop()
-            client.close()
 
 
 def test_a_lone_server_grows_to_three_and_back(tmp_path: Path) -> None:
@@ -232,11 +229,6 @@ def has_ended(server: ZooKeeperServer) -> bool:
 
 def read_through(server: Bridge) -> bytes:
     """What a new client of this server reads in `/mine`."""
-    client = KazooClient(server.address, timeout=60)
-    client.start(timeout=60)
-    try:
+    with connected(server.address, timeout=60) as client:
         client.sync("/")
         return bytes(client.get("/mine")[0])
-    finally:
-        client.stop()
-        client.close()

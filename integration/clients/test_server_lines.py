@@ -11,8 +11,10 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import BadArgumentsError, NewConfigNoQuorumError
 
-from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.kazoo_session import connected
+from integration.peers.process import ask_four_letters, free_port
 from integration.peers.quorum import OurMember, Quorum, QuorumMember, server_line
+from tests.waiting import wait_until
 
 
 def test_servers_with_a_wildcard_in_their_own_lines_found_an_ensemble_and_an_erased_one_rejoins(tmp_path: Path) -> None:
@@ -114,10 +116,7 @@ def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(
 def client_of(server: QuorumMember) -> Iterator[KazooClient]:
     """Connects once the server serves."""
     server.wait_serving()
-    client = KazooClient(server.address, timeout=30, command_retry={"max_tries": -1, "max_delay": 1, "deadline": 120})
-    client.start(timeout=120)
-    try:
+    with connected(
+        server.address, timeout=30, command_retry={"max_tries": -1, "max_delay": 1, "deadline": 120}
+    ) as client:
         yield client
-    finally:
-        client.stop()
-        client.close()

@@ -8,8 +8,8 @@ from pathlib import Path
 from integration.conformance import wire
 from integration.conformance.raw_client import EPHEMERAL, NO_PASSWORD, RawClient
 from integration.conformance.wire import connect_request
-from integration.peers.process import wait_until
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 
 SECRET = b"a-password-that-nobody-may-read"
 

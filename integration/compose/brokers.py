@@ -11,7 +11,8 @@ from integration.compose.engine import Engine
 from integration.compose.images import KAFKA, provide
 from integration.compose.project import COMPOSE_FILES, Project
 from integration.peers.kafka import acknowledged
-from integration.peers.process import ChildProcess, free_port, wait_until
+from integration.peers.process import ChildProcess, free_port
+from tests.waiting import wait_until
 
 FILE = COMPOSE_FILES / "kafka-brokers.yaml"
 BIN = "/opt/kafka/bin"

@@ -11,7 +11,9 @@ from kazoo.exceptions import ConnectionLoss, KazooException, NodeExistsError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
 
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers.kazoo_session import connected
+from integration.peers.process import ask_four_letters
+from tests.waiting import wait_until
 
 PATIENCE_S = 180.0
 SESSION_S = 30.0
@@ -44,13 +46,8 @@ def wait_serving(port: int, version: str = "") -> None:
 def zookeeper(port: int, session_s: float = SESSION_S) -> Iterator[KazooClient]:
     """A session with the published port of this machine."""
     retry = KazooRetry(max_tries=-1, delay=0.1, backoff=1, max_delay=0.5)
-    client = KazooClient(f"127.0.0.1:{port}", timeout=session_s, connection_retry=retry)
-    client.start(timeout=PATIENCE_S)
-    try:
+    with connected(f"127.0.0.1:{port}", timeout=session_s, connection_retry=retry) as client:
         yield client
-    finally:
-        client.stop()
-        client.close()
 
 
 class Writer:

@@ -8,7 +8,8 @@ from contextlib import contextmanager
 
 from integration.compose.engine import Engine
 from integration.compose.project import LABEL, PREFIX
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers.process import ask_four_letters
+from tests.waiting import wait_until
 
 TIMEOUT_S = 180.0
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from pytest_docker.plugin import DockerComposeExecutor, get_docker_services
 
 from integration.compose.engine import Engine
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 COMPOSE_FILES = Path(__file__).parents[2] / "docker" / "compose"
 TEST_FILES = Path(__file__).parent / "files"

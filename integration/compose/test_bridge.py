@@ -15,9 +15,10 @@ from integration.compose.clients import PATIENCE_S, Writer, zookeeper
 from integration.compose.engine import Engine
 from integration.compose.images import CLIENT, DOCKERFILE, ZOOKEEPER, provide
 from integration.compose.project import COMPOSE_FILES, Project, project
-from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.process import ask_four_letters, free_port
 from integration.peers.requirements import refuse
 from integration.zkcli.transcript import ZkCli
+from tests.waiting import wait_until
 
 PORT = free_port()
 WITH_OUR_IMAGE = [file for file in sorted(COMPOSE_FILES.glob("*.yaml")) if "ZKBRIDGE_IMAGE" in file.read_text()]

@@ -12,7 +12,7 @@ import pytest
 from integration.compose.engine import Engine
 from integration.compose.images import BASE, provide
 from integration.compose.project import LABEL, PREFIX, sweep
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 START_TIMEOUT_S = 60
 NAME = f"zkbridge-ground-{os.getpid()}"

@@ -13,7 +13,8 @@ from integration.compose.engine import Engine
 from integration.compose.images import ETCD, provide
 from integration.compose.project import COMPOSE_FILES, Project, project
 from integration.peers.kafka import KafkaCommands, acknowledged
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 PORTS = {number: free_port() for number in (1, 2, 3)}
 ETCDCTL = "/usr/local/bin/etcdctl"

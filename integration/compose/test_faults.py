@@ -10,8 +10,9 @@ from integration.compose.clients import PATIENCE_S, STAYING, Writer, zookeeper
 from integration.compose.engine import Engine
 from integration.compose.images import CLIENT, provide
 from integration.compose.project import COMPOSE_FILES, Project, project
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
 from tests.scale import scaled
+from tests.waiting import wait_until
 
 PORT = free_port()
 KILLS = scaled(5)

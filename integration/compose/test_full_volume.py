@@ -10,7 +10,8 @@ from kazoo.client import KazooClient
 from integration.compose.clients import PATIENCE_S, Writer, is_taken, zookeeper
 from integration.compose.engine import Engine
 from integration.compose.project import TEST_FILES, Project, project
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 PORT = free_port()
 SIZE_MIB = 400

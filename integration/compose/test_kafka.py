@@ -12,7 +12,7 @@ from integration.compose.engine import Engine
 from integration.compose.images import CLIENT, KAFKA, provide
 from integration.compose.project import COMPOSE_FILES, Project, project
 from integration.peers.kafka import KafkaCommands
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 BIN = "/opt/kafka/bin"
 INSIDE = ("--bootstrap-server", "kafka:9092")

@@ -18,7 +18,8 @@ from integration.compose.clients import PATIENCE_S, zookeeper
 from integration.compose.engine import Engine
 from integration.compose.images import PROMETHEUS, provide
 from integration.compose.project import COMPOSE_FILES, Project, project
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 PORT = free_port()
 PROMETHEUS_PORT = free_port()

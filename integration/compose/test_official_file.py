@@ -10,7 +10,8 @@ from integration.compose.clients import PATIENCE_S, zookeeper
 from integration.compose.engine import Engine
 from integration.compose.images import KAFKA, ZOOKEEPER, provide
 from integration.compose.project import TEST_FILES, Project, project
-from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.process import ask_four_letters, free_port
+from tests.waiting import wait_until
 
 PORT = free_port()
 TOPICS = ("/opt/kafka/bin/kafka-topics.sh", "--bootstrap-server", "kafka:9092")

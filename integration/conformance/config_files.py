@@ -9,9 +9,10 @@ from pathlib import Path
 
 from integration.peers import maven
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ask_four_letters, free_port
 from integration.peers.requirements import require_java
 from integration.peers.servers import LOG4J, START_TIMEOUT_S, ZOOKEEPER_JARS
+from tests.waiting import wait_until
 
 PARSER = Path(__file__).parent / "ParseConfig.java"
 

@@ -16,8 +16,9 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from integration.conformance.monitored import Monitored, ask, both_at_work, monitored
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
 from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
+from tests.waiting import wait_until
 
 COMMANDS = {
     "configuration": ("conf", "config"),

@@ -9,8 +9,9 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import NotReadOnlyCallError
 from kazoo.protocol.states import KeeperState
 
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers.process import ask_four_letters
 from integration.peers.quorum import OurMember, Quorum, QuorumMember, RealMember
+from tests.waiting import wait_until
 
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 READ_ONLY = {

@@ -10,8 +10,9 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 
-from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.process import ask_four_letters, free_port
 from integration.peers.quorum import OurMember, Quorum, QuorumMember, RealMember, server_line
+from tests.waiting import wait_until
 
 LEADER_KEYS = {
     "server_state": "leader",

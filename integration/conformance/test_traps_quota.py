@@ -23,8 +23,9 @@ from integration.conformance.raw_client import (
     set_data_body,
     ttl_body,
 )
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers.process import ask_four_letters
 from integration.peers.servers import ZooKeeperServer
+from tests.waiting import wait_until
 
 EXCEEDED, UNREADABLE = -125, -5
 QUOTA = "/zookeeper/quota"

@@ -26,6 +26,7 @@ from integration.etcd.kubernetes.api_server import ApiServer
 from integration.faults.network import CLIENTS, Host, Network, run
 from integration.peers.build import our_python
 from integration.peers.process import ChildProcess
+from tests.waiting import wait_until
 from zkbridge.commands import image
 
 PATIENCE_S: Final = 240.0
@@ -73,12 +74,17 @@ class Kubelet:
 
     def until(self, condition: Callable[[], bool], what: str) -> None:
         """Steps until it is so."""
-        deadline = time.monotonic() + PATIENCE_S
-        while not condition():
-            logs = "\n".join(f"--- {pod.name}:\n{pod.child.log_tail(2000)}" for pod in self._pods.values())
-            assert time.monotonic() < deadline, f"not within {PATIENCE_S:.0f} s: {what}\n{logs}"
+
+        def check_or_step() -> bool:
+            if condition():
+                return True
             self.step()
-            time.sleep(STEP_S)
+            return False
+
+        def describe() -> str:
+            return "\n".join([what, *(f"--- {pod.name}:\n{pod.child.log_tail(2000)}" for pod in self._pods.values())])
+
+        wait_until(check_or_step, PATIENCE_S, describe, STEP_S)
 
     def step(self) -> None:
         """Looks at each pod once."""

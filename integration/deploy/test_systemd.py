@@ -16,8 +16,9 @@ import pytest
 from kazoo.client import KazooClient
 
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ask_four_letters, free_port
 from integration.peers.requirements import refuse, require_program
+from tests.waiting import wait_until
 
 UNIT = Path(__file__).parents[2] / "docker" / "systemd" / "zkbridge.service"
 START_S = 120

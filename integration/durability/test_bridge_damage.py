@@ -15,8 +15,8 @@ from etcdcore.mvcc.engine import TABLE_NAMES
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME
 from integration.abuse.connection import RawConnection, create, get_data, request
 from integration.conformance import wire
-from integration.peers.process import wait_until
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 
 NODES: Final = 12
 STARTS: Final = 12

@@ -14,8 +14,8 @@ from integration.abuse.connection import PING, RawConnection, create, get_data, 
 from integration.conformance import wire
 from integration.conformance.frame_socket import Closed
 from integration.durability.small_disk import fill, mounted
-from integration.peers.process import wait_until
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 
 DISK_MIB: Final = 48
 SEGMENT_BYTES: Final = 2 << 20

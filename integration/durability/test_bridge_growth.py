@@ -11,8 +11,8 @@ import pytest
 
 from integration.abuse.connection import RawConnection, create, get_data, set_data
 from integration.conformance import wire
-from integration.peers.process import wait_until
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 
 WRITES: Final = 200_000
 NODES: Final = 100

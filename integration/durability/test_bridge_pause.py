@@ -12,8 +12,8 @@ import pytest
 
 from integration.abuse.connection import PING, RawConnection, create, request
 from integration.conformance import wire
-from integration.peers.process import wait_until
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 
 TICK_MS: Final = 500
 TIMEOUT_MS: Final = 4000

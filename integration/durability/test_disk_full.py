@@ -10,7 +10,8 @@ from structlog.testing import capture_logs
 
 from etcdcore import Member, MemberConfig, NoSpace, Put, PutResult
 from integration.durability.small_disk import mounted
-from tests.unit.etcdcore.member.fakes import Answer, Recorder, contents, on_loop, running, submit, until
+from tests.unit.etcdcore.member.fakes import Answer, Recorder, contents, on_loop, running, submit
+from tests.waiting import until
 
 DISK_MIB: Final = 24
 NO_ROOM: Final = "no room on the disk, writes are refused until there is some"

@@ -10,7 +10,7 @@ from typing import Final
 
 from integration.durability.small_disk import fill, mounted
 from integration.peers.etcd import Etcdctl, OurEtcd
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 DISK_MIB: Final = 256
 VALUE: Final = "v" * 100_000

@@ -21,10 +21,10 @@ from etcdcore.types import LogIndex
 from integration.abuse.connection import RawConnection, create, get_data
 from integration.conformance import wire
 from integration.durability.small_disk import ThinDisk, mounted
-from integration.peers.process import wait_until
 from integration.peers.requirements import require_program
 from integration.peers.servers import Bridge
 from tests.unit.etcdcore.storage.fakes import append, entry
+from tests.waiting import wait_until
 
 DISK_MIB: Final = 64
 PATIENCE_S: Final = 120.0

@@ -13,9 +13,9 @@ from integration.conformance import wire
 from integration.durability.small_disk import mounted
 from integration.etcd.snapshot.tools import etcdcore, restore_flags
 from integration.peers.etcd import Etcdctl, OurEtcd
-from integration.peers.process import wait_until
 from integration.peers.quorum import OurMember, Quorum
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 
 PATIENCE_S: Final = 120.0
 

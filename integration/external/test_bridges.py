@@ -17,7 +17,8 @@ from kazoo.retry import KazooRetry
 from integration.peers import golang
 from integration.peers.etcd import Etcdctl, EtcdServer, RealEtcd
 from integration.peers.external import ExternalBridge
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 LIMIT_S = 45.0
 

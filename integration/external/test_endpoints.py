@@ -18,8 +18,9 @@ from integration.external.test_bridges import LIMIT_S, connect
 from integration.peers.build import our_python
 from integration.peers.etcd import Certificates, Etcdctl, EtcdServer, MinimumEtcd, OldEtcd, OurEtcd, RealEtcd
 from integration.peers.external import ExternalBridge, start_etcd
-from integration.peers.process import ChildProcess, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ask_four_letters, free_port
 from tests.certificates import Authority
+from tests.waiting import wait_until
 
 
 def bridge_at(folder: Path, endpoints: Sequence[str], *flags: str) -> ExternalBridge:

@@ -14,9 +14,10 @@ from integration.external.test_endpoints import set_up
 from integration.peers.build import our_python
 from integration.peers.etcd import Certificates, Etcdctl, RealEtcd
 from integration.peers.external import ExternalBridge
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers.process import ask_four_letters
 from integration.peers.servers import Bridge
 from tests.certificates import Authority, Pair
+from tests.waiting import wait_until
 
 PASSWORD = "a-secret"
 

@@ -10,7 +10,7 @@ import pytest
 from integration.external.test_bridges import LIMIT_S, connect
 from integration.peers.etcd import EtcdServer, RealEtcd
 from integration.peers.external import ExternalBridge
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 CLIENTS_EACH = 50
 NODES_EACH = 3

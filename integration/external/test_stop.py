@@ -14,7 +14,7 @@ from integration.conformance.raw_client import RawClient, create_body
 from integration.external.test_bridges import LIMIT_S, connect
 from integration.peers.etcd import RealEtcd
 from integration.peers.external import ExternalBridge
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 CLIENT_COUNT = 4
 

@@ -6,7 +6,7 @@ import asyncio
 import fcntl
 import shutil
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
@@ -21,14 +21,6 @@ from integration.peers.requirements import cache_dir
 HEALTHY_S_MAX: Final = 180.0
 """Generous: both cores may be busy with something else."""
 POLL_S: Final = 0.05
-
-
-async def until(condition: Callable[[], bool], what: str, limit_s: float = HEALTHY_S_MAX) -> None:
-    """Polls while the loop goes on. Raises AssertionError when it takes far too long."""
-    deadline = time.monotonic() + limit_s
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {limit_s:.0f} s: {what}"
-        await asyncio.sleep(POLL_S)
 
 
 class Cluster:

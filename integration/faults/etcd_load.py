@@ -15,12 +15,12 @@ from typing import Final
 
 from etcdcore.client import Client, EtcdError, connect, requests
 from integration.faults.clients import Address
-from integration.faults.cluster import until
 from integration.faults.judge import ANY, Call, require_linearizable
 from integration.faults.load import LARGE_BYTES, MUCH, Load
 from integration.faults.members import ETCD_PORT
 from integration.faults.upkeep import until_taken
 from tests.simulation.system.history import Broken
+from tests.waiting import until
 
 CLIENTS: Final = 4
 KEYS: Final = 4
@@ -64,7 +64,7 @@ class EtcdLoad(Load):
     async def begin(self) -> None:
         started = asyncio.Event()
         self._watching = self._group.create_task(self._watch(started), name="watch")
-        await until(started.is_set, "the watch has begun")
+        await until(started.is_set, what="the watch has begun", poll_s=0.02)
         for _ in range(CLIENTS):
             self._add_client()
 
@@ -179,18 +179,24 @@ class EtcdLoad(Load):
 
     async def wait_progress(self) -> None:
         now_s = self.time.now_s
-        await until(lambda: all(working.answered_s > now_s for working in self._alive), "every etcd client is answered")
+        await until(
+            lambda: all(working.answered_s > now_s for working in self._alive),
+            what="every etcd client is answered",
+            poll_s=0.02,
+        )
 
     # --- the end ---
 
     async def settle(self) -> None:
         self._is_loading = False
-        await until(lambda: not self._alive, "etcd's clients are answered")
+        await until(lambda: not self._alive, what="etcd's clients are answered", poll_s=0.02)
         last = f"{self._prefix}last"
         client = next(iter(self._clients.values()))
         done = await until_taken(lambda: client.put(last, "1", timeout_s=CALL_S_MAX))
         try:
-            await until(lambda: any(told[1] == last for told in self._told), "the watch has told everything")
+            await until(
+                lambda: any(told[1] == last for told in self._told), what="the watch has told everything", poll_s=0.02
+            )
         except AssertionError as error:
             raise Broken(f"{error}; it is at {self._told[-1:]}, the last put was at {done.header.revision}") from None
 

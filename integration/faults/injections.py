@@ -14,11 +14,12 @@ from random import Random
 from typing import Final
 
 from integration.faults import upkeep
-from integration.faults.cluster import Cluster, until
+from integration.faults.cluster import Cluster
 from integration.faults.load import Load
 from integration.faults.members import Member
 from integration.faults.network import CLIENTS, WHOLE
 from integration.peers.build import our_python
+from tests.waiting import until
 
 EFFECT_S_MAX: Final = 10.0
 """How long a fault lasts at most when nothing is seen of it; then it doesn't count."""
@@ -89,7 +90,7 @@ class Injections:
             if (member.keeps_data or kind not in OF_DISKS) and (member.has_etcd or kind not in OF_ETCD)
         ]
         member = self._rng.choice(members)
-        await until(lambda: _in_flight(loads, member) > 0, f"somebody asks {member.name}")
+        await until(lambda: _in_flight(loads, member) > 0, what=f"somebody asks {member.name}", poll_s=0.02)
         began_s = loads[0].time.now_s
         seen = await self.kinds[kind](loads, member)
         loads[0].time.note(f"FAULT {kind} of {member.name}: {seen or 'nothing was seen of it'}")
@@ -135,7 +136,7 @@ class Injections:
         waiting = _in_flight(loads, member)
         # It must say nothing any more: a sync that is under way when the disk dies can return as if all were well.
         member.pause()
-        await until(member.is_standing, f"{member.name} stands still")
+        await until(member.is_standing, what=f"{member.name} stands still", poll_s=0.02)
         member.disk.lose_power(member.child.kill)
         await self._restart(member)
         return f"{waiting} requests were on their way" if waiting else ""

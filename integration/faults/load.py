@@ -20,11 +20,11 @@ from integration.conformance import wire
 from integration.conformance.frame_socket import Closed
 from integration.conformance.raw_client import RawClient
 from integration.faults.clients import TIMEOUT_MS, Address, Doors, RealClient, RealTime
-from integration.faults.cluster import until
 from integration.faults.judge import judge_history
 from tests.simulation.system.checkers import check_final
 from tests.simulation.system.history import Broken, History, Kind
 from tests.simulation.system.traffic import Traffic
+from tests.waiting import until
 
 READER_TIMEOUT_S = 60.0
 CLIENTS: Final = 5
@@ -115,11 +115,11 @@ class ZooKeeperLoad(Load):
 
     async def begin(self) -> None:
         first = self._add_client()
-        await until(lambda: first.is_connected, "the first client connects")
+        await until(lambda: first.is_connected, what="the first client connects", poll_s=0.02)
         if self.traffic.root:
             first.create(self.traffic.root, b"")
         self.traffic.set_scene(first)
-        await until(lambda: first.pending_count == 0, "the scene is set")
+        await until(lambda: first.pending_count == 0, what="the scene is set", poll_s=0.02)
         while len(self.clients) < CLIENTS:
             self._add_client()
         self._is_loading = True
@@ -180,7 +180,7 @@ class ZooKeeperLoad(Load):
                     waiting.discard(client)
             return not waiting
 
-        await until(are_answered, "every client is answered again")
+        await until(are_answered, what="every client is answered again", poll_s=0.02)
 
     # --- the end ---
 
@@ -190,7 +190,8 @@ class ZooKeeperLoad(Load):
             client.is_paused = False
         await until(
             lambda: all(client.is_connected and client.pending_count == 0 for client in self.alive),
-            "clients are connected and answered",
+            what="clients are connected and answered",
+            poll_s=0.02,
         )
         began_s = self.time.now_s
         while True:

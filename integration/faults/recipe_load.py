@@ -24,10 +24,10 @@ from kazoo.recipe.queue import Queue
 from kazoo.retry import KazooRetry
 
 from integration.faults.clients import TIMEOUT_MS, Address
-from integration.faults.cluster import until
 from integration.faults.load import Load
 from integration.faults.recipe_judge import QueueHistory, check_turns
 from tests.simulation.system.history import Broken
+from tests.waiting import until
 
 WAIT_S: Final = 2.0
 PAUSE_S: Final = 0.05
@@ -186,7 +186,9 @@ class RecipeLoad(Load):
 
     async def settle(self) -> None:
         self._stopping.set()
-        await until(lambda: not any(thread.is_alive() for thread in self._threads), "kazoo's clients end")
+        await until(
+            lambda: not any(thread.is_alive() for thread in self._threads), what="kazoo's clients end", poll_s=0.02
+        )
         if self._errors:
             raise self._errors[0]
         await asyncio.to_thread(self._read_end)

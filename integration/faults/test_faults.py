@@ -15,9 +15,10 @@ import psutil
 import pytest
 
 from integration.faults.run import CANNOT_RUN
-from integration.peers.process import has_ended, wait_until
+from integration.peers.process import has_ended
 from integration.peers.requirements import refuse
 from tests.scale import scaled
+from tests.waiting import wait_until
 
 SEED = 7
 COMMAND = (sys.executable, "-m", "integration.faults.run", "--seed", str(SEED))

@@ -13,9 +13,9 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
 from integration.peers.kafka import KafkaBroker, KafkaCommands
-from integration.peers.process import wait_until
 from integration.peers.servers import ZooKeeperServer
 from integration.peers.target import target_class
+from tests.waiting import wait_until
 
 CHROOT = "/kafka"
 SESSION_TIMEOUT_S = 12.0

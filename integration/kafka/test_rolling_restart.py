@@ -6,11 +6,11 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 
 from integration.peers.kafka import KafkaBroker, KafkaCommands, acknowledged
-from integration.peers.process import wait_until
+from integration.peers.kazoo_session import connected
 from integration.peers.quorum import OurMember, Quorum
+from tests.waiting import wait_until
 
 CHROOT = "/kafka"
 RECORDS_A_SECOND = 50
@@ -51,13 +51,8 @@ def test_no_broker_loses_its_session_and_no_record_is_lost(tmp_path: Path) -> No
 
 def registrations(connect: str) -> dict[str, tuple[int, int]]:
     """The session that each broker and the controller live by, and when it was written."""
-    client = KazooClient(connect, timeout=20)
-    client.start(timeout=60)
-    try:
+    with connected(connect, timeout=20) as client:
         client.sync("/")
         paths = [*(f"/brokers/ids/{name}" for name in client.get_children("/brokers/ids")), "/controller"]
         stats = {path: client.exists(path) for path in paths}
         return {path: (stat.ephemeralOwner, stat.mzxid) for path, stat in stats.items() if stat is not None}
-    finally:
-        client.stop()
-        client.close()

@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 
-from integration.peers.process import ChildProcess, wait_until
+from integration.peers.process import ChildProcess
+from tests.waiting import wait_until
 
 WAIT_S = 300
 FIRST_PORTS = (30100, 30200, 30300)

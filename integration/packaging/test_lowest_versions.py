@@ -5,12 +5,10 @@ import subprocess
 import sys
 import tomllib
 import urllib.request
-from contextlib import contextmanager
 
 import click
 import grpc
 import pytest
-from kazoo.client import KazooClient
 from packaging.requirements import Requirement
 
 from etcdcore.cli.subcommands import commands as etcdcore_commands
@@ -30,9 +28,11 @@ from integration.packaging.flag_groups import (
 from integration.packaging.installed import IMPORT_ALL, Environment
 from integration.packaging.wheels import PACKAGES, ROOT, Form, build_wheel
 from integration.peers.etcd import OurEtcd
-from integration.peers.process import ChildProcess, free_port, wait_until
+from integration.peers.kazoo_session import connected
+from integration.peers.process import ChildProcess, free_port
 from integration.peers.requirements import refuse
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 from zkbridge.cli import main as zkbridge_commands
 
 pytestmark = pytest.mark.timeout(1800)
@@ -120,17 +120,6 @@ def servers_on_lowest(lowest, monkeypatch):
 def etcd(servers_on_lowest, tmp_path):
     with OurEtcd(tmp_path / "etcd") as server:
         yield server
-
-
-@contextmanager
-def connected(address, **options):
-    client = KazooClient(address, timeout=20.0, **options)
-    client.start(timeout=60)
-    try:
-        yield client
-    finally:
-        client.stop()
-        client.close()
 
 
 def call(address, path, request):

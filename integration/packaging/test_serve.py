@@ -11,7 +11,8 @@ from pathlib import Path
 import psutil
 
 from integration.packaging.wheels import ROOT
-from integration.peers.process import has_ended, wait_until
+from integration.peers.process import has_ended
+from tests.waiting import wait_until
 
 # A compiler that says who it is and works for ever.
 COMPILER = """

@@ -16,7 +16,6 @@ from pathlib import Path
 import grpc
 import psutil
 import pytest
-from kazoo.client import KazooClient
 
 from etcdcore.config.flags.table import FLAGS, WORKS
 from integration.packaging import run_environment, wheels
@@ -36,9 +35,11 @@ from integration.packaging.installed import IMPORT_ALL, Environment
 from integration.packaging.wheels import PACKAGES, ROOT, Form
 from integration.peers.build import build_name
 from integration.peers.kafka import KafkaBroker, KafkaCommands
-from integration.peers.process import ask_four_letters, wait_until
+from integration.peers.kazoo_session import connected
+from integration.peers.process import ask_four_letters
 from integration.peers.requirements import refuse
 from integration.peers.servers import Bridge
+from tests.waiting import wait_until
 from zkbridge.config.flags import FLAGS as BRIDGE_FLAGS
 
 # One file, so one worker builds, once (--dist loadfile); a busy machine compiles for minutes.
@@ -164,9 +165,7 @@ def bridge(installed: Installed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
 
 def test_an_installed_build_serves_a_session_over_a_restart(installed: Installed, bridge: Bridge) -> None:
-    client = KazooClient(bridge.address, timeout=20.0)
-    client.start(timeout=60)
-    try:
+    with connected(bridge.address, timeout=20.0) as client:
         seen: list[str] = []
         client.create("/a", b"one", ephemeral=False)
         client.get("/a", watch=lambda event: seen.append(event.path))
@@ -186,9 +185,6 @@ def test_an_installed_build_serves_a_session_over_a_restart(installed: Installed
         assert client.retry(client.get, "/a")[0] == b"two"
         assert sorted(client.get_children("/a")) == ["e", "s-0000000001"]
         assert client.client_id == session
-    finally:
-        client.stop()
-        client.close()
     assert bridge.stop() == 0
 
 
@@ -255,9 +251,7 @@ def test_the_compiled_bridge_serves_with_every_flag(
     server = Bridge(tmp_path / "server")
     server.child.command += words
     with server:
-        client = KazooClient(server.address, timeout=20.0, sasl_options=SASL)
-        client.start(timeout=60)
-        try:
+        with connected(server.address, timeout=20.0, sasl_options=SASL) as client:
             client.create("/a", b"one")
             client.create("/a/e", b"mine", ephemeral=True)
             assert client.get("/a")[0] == b"one" and client.get_children("/a") == ["e"]
@@ -267,9 +261,6 @@ def test_the_compiled_bridge_serves_with_every_flag(
                 url = f"http://{address_of(words, flag)}{page}"
                 with urllib.request.urlopen(url, timeout=ANSWER_TIMEOUT_S) as answer:
                     assert answer.status == 200
-        finally:
-            client.stop()
-            client.close()
         assert server.stop() == 0
 
 

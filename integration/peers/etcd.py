@@ -17,7 +17,8 @@ import pytest
 from etcdcore.pb import rpc_pb2 as pb
 from integration.peers import golang
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, ServerUnderTest, free_port, wait_until
+from integration.peers.process import ChildProcess, ServerUnderTest, free_port
+from tests.waiting import wait_until
 
 START_TIMEOUT_S = 120.0
 ANSWER_TIMEOUT_S = 5.0

@@ -14,7 +14,8 @@ from types import TracebackType
 from typing import Any, Self
 
 from integration.peers.etcd import Etcdctl, EtcdServer
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 LEADER_TIMEOUT_S = 60.0
 

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from integration.peers import maven
-from integration.peers.process import ChildProcess, free_port, wait_until
+from integration.peers.process import ChildProcess, free_port
 from integration.peers.requirements import require_java
+from tests.waiting import wait_until
 
 KAFKA_VERSION = "3.9.1"
 KAFKA_JARS = (

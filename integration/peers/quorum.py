@@ -15,8 +15,9 @@ from types import TracebackType
 from typing import Any, Final, Self
 
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ask_four_letters, free_port
 from integration.peers.servers import BARE_PROPERTIES, ZooKeeperServer, zookeeper_command
+from tests.waiting import wait_until
 
 LEADER_TIMEOUT_S: Final = 120.0
 SETTINGS: Final = {

@@ -10,8 +10,9 @@ from typing import ClassVar
 
 from integration.peers import maven
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, ServerUnderTest, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ServerUnderTest, ask_four_letters, free_port
 from integration.peers.requirements import require_java
+from tests.waiting import wait_until
 
 ZOOKEEPER_VERSION = "3.9.4"
 ZOOKEEPER_JARS = (

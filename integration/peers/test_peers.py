@@ -10,8 +10,9 @@ import sys
 from pathlib import Path
 
 from integration.peers import machine, prefetch
-from integration.peers.process import PORT_LANES, SERVER_PORTS, ask_four_letters, free_port, wait_until
+from integration.peers.process import PORT_LANES, SERVER_PORTS, ask_four_letters, free_port
 from integration.peers.servers import RealZooKeeper, ZooKeeperServer
+from tests.waiting import wait_until
 
 PORT_OF_THE_MODULE = free_port()
 

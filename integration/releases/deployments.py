@@ -7,9 +7,10 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from integration.peers.process import ChildProcess, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ask_four_letters, free_port
 from integration.releases.stored_keys import is_healthy
 from integration.releases.stored_tree import SESSION_TIMEOUT_MS, SUPER_DIGEST
+from tests.waiting import wait_until
 
 ARCHIVES = Path(__file__).parent / "data"
 START_S = 120

@@ -14,7 +14,8 @@ import pytest
 from integration.conformance.raw_client import RawClient
 from integration.peers.build import our_python
 from integration.peers.etcd import RANGE, RANGE_REQUEST
-from integration.peers.process import ask_four_letters, free_port, wait_until
+from integration.peers.process import ask_four_letters, free_port
+from tests.waiting import wait_until
 
 HEAVY = {"aiohttp", "bcrypt", "cryptography", "dns", "grpc", "jwt", "yaml"}
 START_S = 60

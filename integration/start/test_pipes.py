@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from integration.peers.build import our_python
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 END_S = 60
 WORDS = (

@@ -15,9 +15,10 @@ from etcdcore.config.flags import table
 from integration.conformance import wire
 from integration.conformance.raw_client import RawClient
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ask_four_letters, free_port
 from integration.peers.tls import Stores
 from tests.digest_md5 import answer
+from tests.waiting import wait_until
 from zkbridge.admin.commands import COMMANDS
 from zkbridge.cli import main
 from zkbridge.config.flags import FLAGS

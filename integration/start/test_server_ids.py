@@ -3,8 +3,9 @@
 from contextlib import ExitStack
 
 from integration.conformance.raw_client import RawClient
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
 from integration.peers.quorum import OurMember, server_line
+from tests.waiting import wait_until
 
 # 1001 and 1257 have the same low byte. That of 255 and of the last one is the mark of TTL nodes.
 IDS = (0, 255, 1001, 1257, 2**63 - 1)

@@ -10,7 +10,7 @@ from etcdcore.api.kv.service import PUT, RANGE
 from etcdcore.pb import rpc_pb2
 from integration.peers.etcd import OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 WAIT_S = 60
 PUT_REQUEST = rpc_pb2.PutRequest(key=b"k", value=b"v").SerializeToString()

@@ -1,7 +1,8 @@
 """A wall clock that is set back does not change the uptime."""
 
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, ask_four_letters, free_port, wait_until
+from integration.peers.process import ChildProcess, ask_four_letters, free_port
+from tests.waiting import wait_until
 from zkbridge.server.clock import monotonic_ms
 
 # Each reading of the wall clock is an hour before the last one.

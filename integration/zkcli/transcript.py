@@ -22,9 +22,9 @@ from pathlib import Path
 from typing import IO
 
 from integration.peers import maven
-from integration.peers.process import wait_until
 from integration.peers.requirements import require_java
 from integration.peers.servers import ZOOKEEPER_JARS
+from tests.waiting import wait_until
 
 TIMEOUT_S = 120
 MARKER = "Node does not exist: /==={}==="

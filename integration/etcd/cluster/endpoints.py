@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Container, Sequence
+from collections.abc import AsyncIterator, Container, Sequence
 from contextlib import asynccontextmanager
 from random import Random
 
@@ -23,18 +23,7 @@ from etcdcore.transport.transport import PeerTransport
 from etcdcore.types import LogIndex, MemberId, Term
 from integration.peers.process import free_port
 
-WAIT_S = 60.0
 SILENCE_S = 20.0
-
-
-async def until(condition: Callable[[], bool], what: str) -> None:
-    """Waits for what sockets bring about."""
-    try:
-        async with asyncio.timeout(WAIT_S):
-            while not condition():  # noqa: ASYNC110  # it comes from all directions
-                await asyncio.sleep(0.002)
-    except TimeoutError:
-        raise AssertionError(f"waited {WAIT_S:g} s for this: {what}") from None
 
 
 class NoPages(HttpHandler):

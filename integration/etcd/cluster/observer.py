@@ -9,7 +9,7 @@ import urllib.request
 
 from integration.peers.etcd import EtcdServer
 from integration.peers.etcd_cluster import EtcdCluster
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 SETTLE_S = 120.0
 HTTP_TIMEOUT_S = 60.0

@@ -12,7 +12,7 @@ from etcdcore.storage.lmdb_engine import LmdbEngine
 from integration.etcd.cluster.observer import errors_of
 from integration.peers.etcd import EtcdServer, OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 BY_TIME = ["--corrupt-check-time=1s"]
 BY_COMPACTION = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=1s"]

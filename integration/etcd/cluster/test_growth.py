@@ -8,7 +8,7 @@ from integration.etcd.cluster.observer import Observer
 from integration.etcd.snapshot.tools import etcdcore, restore_flags, save
 from integration.peers.etcd import Etcdctl, EtcdServer, OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 
 def _restore(cluster: EtcdCluster, snapshot: Path) -> None:

@@ -13,7 +13,8 @@ from etcdcore.pb import rpc_pb2 as pb
 from integration.etcd.cluster.observer import SETTLE_S, Observer, errors_of, metric
 from integration.peers.etcd import RANGE, EtcdServer, OurEtcd, RealEtcd
 from integration.peers.etcd_cluster import EtcdCluster
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 AUTHENTICATE = "/etcdserverpb.Auth/Authenticate"
 LEADER_CHANGES = "etcd_server_leader_changes_seen_total"

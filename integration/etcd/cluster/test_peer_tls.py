@@ -10,8 +10,8 @@ import pytest
 
 from integration.peers.etcd import TARGETS, EtcdServer, OurEtcd, target_names
 from integration.peers.etcd_cluster import EtcdCluster
-from integration.peers.process import wait_until
 from tests.certificates import Authority
+from tests.waiting import wait_until
 
 BAD_CERTIFICATE = "remote error: tls: bad certificate"
 

@@ -21,6 +21,7 @@ from etcdcore.member.state.identity import new_identity
 from etcdcore.rpc.listening import peer_tls_of
 from etcdcore.transport.dialer import Dialer
 from integration.peers.process import free_port
+from tests.waiting import until
 
 
 class Three:
@@ -76,12 +77,6 @@ class Three:
 def served_ids(member: Member) -> set[int]:
     """Returns the members that this one knows to have served."""
     return {one.member_id for one in member.admin.members() if one.client_urls}
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    """Waits within the limit of the whole test."""
-    while not condition():  # noqa: ASYNC110  # the members know nothing of this test
-        await asyncio.sleep(0.01)
 
 
 def test_a_member_without_data_never_comes_back_under_its_old_id(tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ from integration.etcd.cluster.observer import metric
 from integration.etcd.cluster.relay import relayed
 from integration.peers.etcd import EtcdServer, OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 WRITES = 100_000
 PUTS_IN_ONE = 50

@@ -22,9 +22,10 @@ from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.hello import PREFACE, Answer, encode_answer
 from etcdcore.transport.outgoing import WAITING_BYTES_MAX
 from etcdcore.types import LogIndex, MemberId, Term
-from integration.etcd.cluster.endpoints import Endpoint, append, heartbeat, until
+from integration.etcd.cluster.endpoints import Endpoint, append, heartbeat
 from integration.etcd.cluster.relay import Relay
 from tests.certificates import Authority
+from tests.waiting import until
 
 Arguments = ParamSpec("Arguments")
 
@@ -53,17 +54,17 @@ async def test_messages_arrive_in_order_and_nobody_waits_for_a_peer_that_does_no
     a.meet(b, deaf)
     b.meet(a)
     async with a.served(), b.served():
-        await until(lambda: a.transport.active() == [2, 3] and b.transport.active() == [1], "all are connected")
+        await until(lambda: a.transport.active() == [2, 3] and b.transport.active() == [1], what="all are connected")
         size = 4 << 20
         count = WAITING_BYTES_MAX // size + 4
         sent = [append(a, b, index, size) for index in range(1, count)]
         for index, message in enumerate(sent, 1):
             a.transport.send([message, append(a, deaf, index, size)])
-            await until(lambda: len(b.messages) == index, "the other one hears of it")  # noqa: B023  # awaited here
+            await until(lambda: len(b.messages) == index, what="the other one hears of it")  # noqa: B023  # awaited here
         assert b.messages == sent
-        await until(lambda: a.unreachable == [3] * len(a.unreachable) != [], "the deaf one is reported")
+        await until(lambda: a.unreachable == [3] * len(a.unreachable) != [], what="the deaf one is reported")
         a.transport.send([heartbeat(a, b, 9)])
-        await until(lambda: len(b.messages) == count, "heartbeats too")
+        await until(lambda: len(b.messages) == count, what="heartbeats too")
         counts = b.transport.counts()[1]
         assert counts.received_bytes > size * (count - 1)
     server.close()
@@ -92,11 +93,14 @@ async def test_data_arrives_in_order_and_once_between_two_losses_that_both_sides
                         given[sender.member_id].append(number)
                 return len(a.data()) > before[0] + 20 and len(b.data()) > before[1] + 20
 
-            await until(both_heard, "data goes both ways")
+            await until(both_heard, what="data goes both ways")
             if cut is not None:
                 cut.cut()
                 for one, before in zip((a, b), losses, strict=True):
-                    await until(lambda: [kind for kind, _, _ in one.told].count("lost") > before, "the loss is told")  # noqa: B023
+                    await until(
+                        lambda: [kind for kind, _, _ in one.told].count("lost") > before,  # noqa: B023
+                        what="the loss is told",
+                    )
         for receiver, sender in ((a, b), (b, a)):
             numbers = given[sender.member_id]
             last = -1
@@ -127,7 +131,7 @@ async def test_who_does_not_belong_here_is_refused_in_words_on_both_sides() -> N
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(own.served())
         await stack.enter_async_context(friend.served())
-        await until(lambda: friend.transport.active() == [1], "the friend is let in")
+        await until(lambda: friend.transport.active() == [1], what="the friend is let in")
         with structlog.testing.capture_logs() as lines:
             for stranger in strangers.values():
                 if stranger is wrong_url:
@@ -137,7 +141,7 @@ async def test_who_does_not_belong_here_is_refused_in_words_on_both_sides() -> N
                 await stack.enter_async_context(stranger.served())
             for words in strangers:
                 for key in ("error", "reason"):  # of the one who dials, and of the one who is dialed
-                    await until(lambda: any(words in str(line.get(key)) for line in lines), f"{key}: {words}")  # noqa: B023
+                    await until(lambda: any(words in str(line.get(key)) for line in lines), what=f"{key}: {words}")  # noqa: B023
         assert ("removed", 0, b"") in strangers["permanently removed"].told
         assert own.transport.active() == [2]
 
@@ -148,9 +152,9 @@ async def test_a_member_that_is_new_to_a_peer_is_answered_at_the_urls_that_it_na
     a, b = Endpoint(1), Endpoint(2)
     a.meet(b)
     async with a.served(), b.served():
-        await until(lambda: b.transport.active() == [1], "the peer calls back")
+        await until(lambda: b.transport.active() == [1], what="the peer calls back")
         b.transport.send([heartbeat(b, a)])
-        await until(lambda: len(a.messages) == 1, "and answers")
+        await until(lambda: len(a.messages) == 1, what="and answers")
 
 
 @on_uvloop
@@ -159,10 +163,10 @@ async def test_a_connection_outlives_a_change_of_the_peers_urls() -> None:
     a.meet(b)
     b.meet(a)
     async with a.served(), b.served():
-        await until(lambda: bool(a.transport.active() and b.transport.active()), "both are connected")
+        await until(lambda: bool(a.transport.active() and b.transport.active()), what="both are connected")
         a.meet(Endpoint(2))  # at another port, where nobody is
         a.transport.send([heartbeat(a, b)])
-        await until(lambda: len(b.messages) == 1, "a message arrives")
+        await until(lambda: len(b.messages) == 1, what="a message arrives")
         assert not a.told and not b.told and not a.unreachable
 
 
@@ -177,8 +181,10 @@ async def test_urls_that_lead_nowhere_hurt_nobody() -> None:
         a.known.append(ClusterMember(member_id, "", (url,), (), False))
     async with a.served(), b.served():
         with structlog.testing.capture_logs() as lines:
-            await until(lambda: len({line["url"] for line in lines if "url" in line}) >= len(urls), "each is tried")
-        await until(lambda: a.transport.active() == [2], "the one that is there is reached")
+            await until(
+                lambda: len({line["url"] for line in lines if "url" in line}) >= len(urls), what="each is tried"
+            )
+        await until(lambda: a.transport.active() == [2], what="the one that is there is reached")
 
 
 def _mutual_tls(folder: Path) -> TlsConfig:
@@ -204,9 +210,9 @@ async def test_peers_meet_over_tls_and_unix_sockets(kind: str, tmp_path: Path) -
     a.meet(b)
     b.meet(a)
     async with a.served(), b.served():
-        await until(lambda: bool(a.transport.active() and b.transport.active()), "both are connected")
+        await until(lambda: bool(a.transport.active() and b.transport.active()), what="both are connected")
         a.transport.send([append(a, b, 1, 1 << 20)])
-        await until(lambda: len(b.messages) == 1, "an append arrives")
+        await until(lambda: len(b.messages) == 1, what="an append arrives")
 
 
 @on_uvloop
@@ -289,16 +295,16 @@ async def test_a_snapshot_arrives_before_its_message_and_goes_on_after_a_break()
     async def send() -> bool:
         count = len(a.snapshot_fates)
         a.transport.send([message])
-        await until(lambda: len(a.snapshot_fates) > count, "its fate is told")
+        await until(lambda: len(a.snapshot_fates) > count, what="its fate is told")
         return a.snapshot_fates[-1][1]
 
     async with a.served(), b.served():
-        await until(lambda: a.transport.active() == [2], "a is connected")
+        await until(lambda: a.transport.active() == [2], what="a is connected")
         there.has_room = False
         assert not await send()
         there.has_room, here.breaks = True, 1
         assert not await send()
-        await until(lambda: there.closed == 1, "the receiver sees the break")
+        await until(lambda: there.closed == 1, what="the receiver sees the break")
         assert 0 < len(there.received) < len(STATE) and not there.finished and not b.messages
         assert await send()
         assert (there.received, there.finished, b.messages) == (STATE, 1, [message])

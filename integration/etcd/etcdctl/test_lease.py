@@ -6,7 +6,7 @@ import signal
 
 from integration.etcd.etcdctl.transcript import FORMATS, TTL_S, Session, check_same
 from integration.peers.etcd import Etcdctl, EtcdServer
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 GRANTED = r"lease ([0-9a-f]+) granted"
 

@@ -9,7 +9,7 @@ import pytest
 
 from integration.etcd.etcdctl.transcript import FORMATS, Session, check_same
 from integration.peers.etcd import Etcdctl, EtcdServer, RealEtcd
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 MIRROR_TIMEOUT_S = 60.0
 

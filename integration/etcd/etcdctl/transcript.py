@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from integration.peers.etcd import Answer, Etcdctl, EtcdServer
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 FORMATS = ("simple", "json", "fields", "table")
 OUTPUT_TIMEOUT_S = 60.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -297,12 +297,3 @@ def _event(event: kv_pb2.Event) -> Event:
     pair = _pair(event.kv)
     previous = _pair(event.prev_kv) if event.HasField("prev_kv") else None
     return Event(is_delete, pair, previous, not is_delete and pair.create_revision == pair.mod_revision)
-
-
-async def until(condition: Callable[[], bool], seconds: float, what: Callable[[], str]) -> None:
-    try:
-        async with asyncio.timeout(seconds):
-            while not condition():  # noqa: ASYNC110  # watches know nothing of who waits for them
-                await asyncio.sleep(0.02)
-    except TimeoutError:
-        raise AssertionError(f"not within {seconds} s: {what()}") from None

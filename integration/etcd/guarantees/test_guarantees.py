@@ -10,12 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from integration.etcd.guarantees.clients import RecordingClient, Watcher, until
+from integration.etcd.guarantees.clients import RecordingClient, Watcher
 from integration.etcd.guarantees.history import Get, Operation, PutAll, WatchRecord
 from integration.etcd.guarantees.traffic import OPERATIONS_MIN, Recording, Traffic, judge
 from integration.etcd.snapshot.tools import bbolt
 from integration.peers.etcd import Etcdctl, EtcdServer
 from tests.scale import scaled
+from tests.waiting import until
 
 SHOWN_MAX = 10
 SHOWN_CHARACTERS_MAX = 600
@@ -119,7 +120,9 @@ def test_a_watcher_that_a_compaction_overtook_begins_again_and_gets_progress(etc
             serving = group.create_task(watcher.serve())
             await client.do(PutAll(((b"b", b""),)))
             last = result.revision + 1
-            await until(lambda: watcher.reached == last, 60.0, lambda: f"progress at {last}: {watcher.reached}")
+            await until(
+                lambda: watcher.reached == last, 60.0, lambda: f"progress at {last}: {watcher.reached}", poll_s=0.02
+            )
             serving.cancel()
         await client.close()
         return [record.first_revision for record in watcher.records]

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from random import Random
 
-from integration.etcd.guarantees.clients import RecordingClient, Watcher, until
+from integration.etcd.guarantees.clients import RecordingClient, Watcher
 from integration.etcd.guarantees.history import (
     OPEN_END,
     Compaction,
@@ -24,6 +24,7 @@ from integration.etcd.guarantees.history import (
 from integration.etcd.guarantees.linearizability import check_keys
 from integration.etcd.guarantees.replay import Replay, replay
 from integration.etcd.guarantees.watch_checks import check_watches
+from tests.waiting import until
 
 CLIENT_COUNT = 8
 KEYS = [b"key/%d" % number for number in range(6)]
@@ -74,7 +75,9 @@ class Traffic:
             working = [group.create_task(self._work(client, Random(at))) for at, client in enumerate(clients)]
             working += [group.create_task(self._compact(probe)), group.create_task(self._watch_the_past())]
             await disturb()
-            await until(lambda: self._is_worth_judging(watchers), DRAIN_S, lambda: f"{len(operations)} are enough")
+            await until(
+                lambda: self._is_worth_judging(watchers), DRAIN_S, lambda: f"{len(operations)} are enough", poll_s=0.02
+            )
             self._is_over.set()
             await asyncio.wait(working)
             result = await probe.do(Get(KEYS[0]))
@@ -85,6 +88,7 @@ class Traffic:
                 lambda: all(watcher.reached >= last for watcher in watchers),
                 DRAIN_S,
                 lambda: f"all watches at {last}: {[watcher.reached for watcher in watchers]}",
+                poll_s=0.02,
             )
             for task in watching:
                 task.cancel()

@@ -12,6 +12,7 @@ import pytest
 
 from integration.etcd.http2.echo_process import EchoProcess
 from integration.etcd.http2.echo_service import SERVICE
+from tests.waiting import wait_until
 
 TIMEOUT_S = 60.0
 
@@ -31,11 +32,8 @@ def refusal(call: Callable[[], object]) -> tuple[grpc.StatusCode, str]:
 
 def wait_for_count(channel: grpc.Channel, method: str, at_least: int) -> int:
     """Asks until the server has counted so many."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while (count := int(ask(channel, method))) < at_least:
-        assert time.monotonic() < deadline, f"{method} is {count}, expected {at_least}"
-        time.sleep(0.02)
-    return count
+    wait_until(lambda: int(ask(channel, method)) >= at_least, TIMEOUT_S, f"{method} reaches {at_least}")
+    return int(ask(channel, method))
 
 
 @pytest.mark.parametrize("size", [0, 1, 5, 16_379, 16_384, 65_535, 1_500_000])

@@ -11,7 +11,8 @@ import pytest
 
 from integration.peers import golang
 from integration.peers.build import our_python
-from integration.peers.process import ChildProcess, free_port, wait_until
+from integration.peers.process import ChildProcess, free_port
+from tests.waiting import wait_until
 
 READY = "ready to serve client requests"
 START_S = 60.0

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from integration.peers.etcd import TARGETS, Certificates, Etcdctl, EtcdServer, OurEtcd, RealEtcd, target_names
-from integration.peers.process import wait_until
 from tests.certificates import Authority
+from tests.waiting import wait_until
 
 REGISTRY = "/_etcd/registry"
 END_S = 60

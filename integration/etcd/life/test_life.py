@@ -17,7 +17,8 @@ from etcdcore.client.requests import watch
 from etcdcore.pb import rpc_pb2
 from integration.peers.build import our_python
 from integration.peers.etcd import TARGETS, Etcdctl, EtcdServer, OurEtcd, target_names
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
+from tests.waiting import wait_until
 
 WRITERS = 20
 

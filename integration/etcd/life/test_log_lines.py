@@ -12,7 +12,8 @@ from integration.etcd.life.test_config_files import READY, START_S
 from integration.peers import golang
 from integration.peers.build import our_python
 from integration.peers.etcd import Etcdctl, EtcdServer, OurEtcd, RealEtcd
-from integration.peers.process import ChildProcess, free_port, wait_until
+from integration.peers.process import ChildProcess, free_port
+from tests.waiting import wait_until
 
 STARTING = "starting an etcd server"
 # What differs between two servers of one machine anyway, and what is of Go.

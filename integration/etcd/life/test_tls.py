@@ -14,8 +14,9 @@ import pytest
 
 from etcdcore.client import ClientTls, EtcdError, connect
 from integration.peers.etcd import TARGETS, Certificates, Etcdctl, EtcdServer, OurEtcd, target_names
-from integration.peers.process import free_port, wait_until
+from integration.peers.process import free_port
 from tests.certificates import Authority, Pair
+from tests.waiting import wait_until
 
 SOON = ("--command-timeout=2s", "--dial-timeout=2s")
 """For who is not let in: etcdctl tries again for as long as it may."""

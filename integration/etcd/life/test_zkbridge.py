@@ -13,6 +13,7 @@ from etcdcore.client import Client, connect
 from integration.conformance.raw_client import RawClient
 from integration.peers.etcd import Etcdctl, OurEtcd
 from integration.peers.process import free_port
+from tests.waiting import wait_until
 from zkbridge.keyspace.records import encode_children, encode_session, encode_znode
 from zkbridge.testing import RunningServer, ServerDidNotStart
 from zkbridge.tree.acl import AclEntry
@@ -65,13 +66,6 @@ def _still_serves(bridge: Bridge) -> None:
     finally:
         kazoo.stop()
         kazoo.close()
-
-
-def _until(condition: Callable[[], bool]) -> None:
-    deadline_s = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < deadline_s, "nothing came of it"
-        time.sleep(0.05)
 
 
 def test_znodes_are_keys_of_an_etcd_client_and_their_changes_its_events(bridge: Bridge) -> None:
@@ -132,7 +126,7 @@ def test_a_session_whose_lease_is_revoked_behind_the_bridges_back_loses_its_ephe
         await client.lease_revoke(lease_id)
 
     bridge.etcd(story)
-    _until(lambda: bridge.kazoo.exists("/mine") is None)
+    wait_until(lambda: bridge.kazoo.exists("/mine") is None)
     victim.stop()
     victim.close()
     _still_serves(bridge)
@@ -245,12 +239,12 @@ def test_every_field_that_a_foreign_put_changes_is_the_same_before_and_after_a_r
         await client.put(f"/zk/s{session_id:016x}", encode_session(b"n" * 16, 4_000, ""))
 
     bridge.etcd(story)
-    _until(lambda: bridge.kazoo.get_acls("/a")[1].cversion == 79)
+    wait_until(lambda: bridge.kazoo.get_acls("/a")[1].cversion == 79)
     before = _image(bridge.kazoo)
     stat = bridge.kazoo.get_acls("/a")[1]
     assert (stat.ctime, stat.mtime, stat.version, stat.aversion) == (11, 12, 5, 7)
     assert bridge.kazoo.exists("/a/child").ephemeralOwner == session_id
-    _until(lambda: events == ["CHANGED"])
+    wait_until(lambda: events == ["CHANGED"])
     bridge.kazoo.stop()
     bridge.kazoo.close()
     bridge.server.stop()

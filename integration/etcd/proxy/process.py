@@ -9,7 +9,8 @@ import grpc
 
 from integration.peers.build import our_python
 from integration.peers.etcd import EtcdServer
-from integration.peers.process import ChildProcess, free_port, wait_until
+from integration.peers.process import ChildProcess, free_port
+from tests.waiting import wait_until
 
 
 class Front:

@@ -12,8 +12,9 @@ from integration.etcd.proxy.process import front
 from integration.peers import golang
 from integration.peers.build import our_python
 from integration.peers.etcd import Etcdctl, OurEtcd
-from integration.peers.process import ChildProcess, free_port, wait_until
+from integration.peers.process import ChildProcess, free_port
 from tests.certificates import Authority
+from tests.waiting import wait_until
 
 LISTEN_S = 60
 OURS = [*our_python(), "-m", "etcdcore"]

@@ -10,7 +10,7 @@ from etcdcore.proxy.gateway import TcpGateway
 from integration.etcd.proxy.process import front
 from integration.peers.build import our_python
 from integration.peers.etcd import Etcdctl, EtcdServer, OurEtcd
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 
 def test_etcdctl_works_through_the_gateway(etcd: EtcdServer, tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from integration.etcd import go_tests
 from integration.etcd.clientv3 import test_clientv3
 from integration.etcd.proxy.process import Front, front, metric
 from integration.peers.etcd import Etcdctl, EtcdServer
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 WATCH = "/etcdserverpb.Watch/Watch"
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"

@@ -19,6 +19,7 @@ from etcdcore.pb import rpc_pb2
 from integration.durability.small_disk import fill, mounted
 from integration.etcd.snapshot.tools import Caller, bbolt, make_history, save
 from integration.peers.etcd import OurEtcd
+from tests.waiting import wait_until
 
 SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 VALUE = b"v" * 500_000
@@ -110,10 +111,7 @@ def test_clients_that_go_leave_nothing_behind(filled_etcd: OurEtcd, tmp_path: Pa
             call = begin(caller)
             time.sleep(pause_s)
             call.cancel()  # type: ignore[attr-defined]  # grpcio's call is an iterator and more
-    deadline = time.monotonic() + 60
-    while open_unnamed_files(filled_etcd):
-        assert time.monotonic() < deadline, "files of cancelled snapshots are open"
-        time.sleep(0.05)
+    wait_until(lambda: not open_unnamed_files(filled_etcd), what="the files of cancelled snapshots are closed")
     assert bbolt("check", str(save(filled_etcd, tmp_path / "snapshot.db"))).checked().strip() == "OK"
 
 

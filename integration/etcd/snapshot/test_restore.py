@@ -23,7 +23,7 @@ from integration.etcd.snapshot.tools import (
     save,
 )
 from integration.peers.etcd import TARGETS, Answer, Etcdctl, EtcdServer, OurEtcd, RealEtcd
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 ROUTES = [("etcdcore", "etcd"), ("etcd", "etcdcore"), ("etcdcore", "etcdcore")]
 

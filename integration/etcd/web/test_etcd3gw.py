@@ -9,7 +9,7 @@ from etcd3gw.client import Etcd3Client
 from etcd3gw.exceptions import ConnectionFailedError
 
 from integration.peers.etcd import EtcdServer
-from integration.peers.process import wait_until
+from tests.waiting import wait_until
 
 ANSWER_S = 60
 

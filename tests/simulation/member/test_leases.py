@@ -4,7 +4,8 @@ import asyncio
 from pathlib import Path
 
 from etcdcore import LeaseGrant, LeaseRevoke, LeaseRevokeResult, Put
-from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running, until
+from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running
+from tests.waiting import until
 
 
 @on_loop

@@ -13,7 +13,8 @@ from etcdcore.pb import kv_pb2
 from etcdcore.pb import rpc_pb2 as pb
 from etcdcore.storage.memory_engine import MemoryEngine
 from tests.unit.etcdcore.api.harness import Client, Refused, Stream, serving
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.member.fakes import on_loop
+from tests.waiting import until
 
 _CREATE = pb.WatchCreateRequest
 _DELETE = kv_pb2.Event.DELETE

@@ -14,7 +14,8 @@ from etcdcore.raft.messages import Message
 from etcdcore.snapshot.ports import SnapshotBroken
 from etcdcore.storage.file_ops import FileOps
 from etcdcore.types import MemberId, Term
-from tests.unit.etcdcore.member.fakes import Recorder, quick_config, until
+from tests.unit.etcdcore.member.fakes import Recorder, quick_config
+from tests.waiting import until
 
 PIECE_BYTES = 4096
 PATIENT: Final[dict[str, float]] = {"election_ticks": 30}

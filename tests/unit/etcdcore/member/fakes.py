@@ -13,9 +13,10 @@ from etcdcore.mvcc.engine import Engine
 from etcdcore.raft.messages import Snapshot
 from etcdcore.storage.file_ops import FileOps
 from etcdcore.types import LogIndex
+from tests.waiting import TIMEOUT_S
 
 Arguments = ParamSpec("Arguments")
-TEST_S_MAX: Final = 120
+TEST_S_MAX: Final = TIMEOUT_S + 30
 
 
 def on_loop(test: Callable[Arguments, Coroutine[object, object, None]]) -> Callable[Arguments, None]:
@@ -26,13 +27,6 @@ def on_loop(test: Callable[Arguments, Coroutine[object, object, None]]) -> Calla
         asyncio.run(asyncio.wait_for(test(*args, **kwargs), TEST_S_MAX))
 
     return run
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    """For what another thread or the clock brings about."""
-    async with asyncio.timeout(TEST_S_MAX):
-        while not condition():  # noqa: ASYNC110  # what is waited for knows nothing of this test
-            await asyncio.sleep(0.001)
 
 
 class Answer(Proposal):

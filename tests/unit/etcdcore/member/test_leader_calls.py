@@ -11,7 +11,8 @@ from etcdcore.member.admin.administration import HEALTHY_S
 from etcdcore.member.leader_calls import LEASE_TIMES, RENEW, LeaderReply, pack_numbers, unpack_numbers
 from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE
 from tests.unit.etcdcore.member.ensemble import PATIENT, Ensemble, ensemble
-from tests.unit.etcdcore.member.fakes import decide, on_loop, until
+from tests.unit.etcdcore.member.fakes import decide, on_loop
+from tests.waiting import until
 
 
 async def _ask(member: Member, kind: int, *numbers: int) -> list[int]:

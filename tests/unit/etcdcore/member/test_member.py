@@ -33,18 +33,9 @@ from etcdcore.storage.errors import WalWriteFailed
 from etcdcore.storage.file_ops import OsFileOps
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME
 from tests.unit.etcdcore.member.ensemble import ensemble
-from tests.unit.etcdcore.member.fakes import (
-    Answer,
-    Recorder,
-    contents,
-    decide,
-    on_loop,
-    quick_config,
-    running,
-    submit,
-    until,
-)
+from tests.unit.etcdcore.member.fakes import Answer, Recorder, contents, decide, on_loop, quick_config, running, submit
 from tests.unit.etcdcore.storage.fakes import PATIENCE_S, FaultyFileOps
+from tests.waiting import until
 
 
 @on_loop
@@ -208,7 +199,7 @@ async def test_who_waits_to_write_goes_on_when_writable_and_hears_of_a_stop(tmp_
         file_ops.is_write_full = True
         submit(member, Put(b"b", b"2"))
         await until(lambda: recorder.write_states[-1:] == [NoSpace()])
-        waiting = [asyncio.ensure_future(member.wait_writable()) for _ in range(2)]  # noqa: TID251  # awaited below
+        waiting = [asyncio.ensure_future(member.wait_writable()) for _ in range(2)]  # awaited below  # noqa: TID251  # awaited below
         await asyncio.sleep(0.02)
         assert not any(task.done() for task in waiting)
         file_ops.is_write_full = False

@@ -7,7 +7,8 @@ import pytest
 
 from etcdcore import Compaction, MemberConfig, Put
 from etcdcore.member import periodic as routine
-from tests.unit.etcdcore.member.fakes import decide, on_loop, running, until
+from tests.unit.etcdcore.member.fakes import decide, on_loop, running
+from tests.waiting import until
 
 RECORD_COUNT = 6 * routine.STEP_PIECE
 

@@ -16,8 +16,9 @@ from etcdcore.snapshot.ports import SnapshotBroken
 from etcdcore.storage.file_ops import OsFileOps
 from etcdcore.types import LogIndex, MemberId, Term
 from tests.unit.etcdcore.member.ensemble import PIECE_BYTES, Ensemble, ensemble
-from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running, until
+from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running
 from tests.unit.etcdcore.storage.fakes import FaultyFileOps
+from tests.waiting import until
 
 SETTINGS: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
 """The log is cut at once, so that whoever is away for a moment needs a snapshot."""

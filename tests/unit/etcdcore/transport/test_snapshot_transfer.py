@@ -11,9 +11,10 @@ from etcdcore.raft.messages import MSG_SNAPSHOT, ConfState, Message, Snapshot, S
 from etcdcore.snapshot.ports import SnapshotPort, SnapshotSink, SnapshotSource
 from etcdcore.transport import snapshot_transfer
 from etcdcore.transport.hello import FOR_SNAPSHOT, LENGTH, Answer, Hello, encode_answer, encode_hello
-from integration.etcd.cluster.endpoints import Endpoint, until
+from integration.etcd.cluster.endpoints import Endpoint
 from integration.etcd.cluster.relay import Relay
 from tests.unit.etcdcore.member.fakes import on_loop
+from tests.waiting import until
 
 MESSAGE = Message(MSG_SNAPSHOT, 2, 1, 1, snapshot=Snapshot(SnapshotMeta(7, 1, ConfState((1, 2)))))
 HEAD = LENGTH.pack(len(encode_message(MESSAGE))) + encode_message(MESSAGE)
@@ -85,7 +86,9 @@ async def test_a_connection_that_ends_right_behind_its_hello_ends_the_transfer()
     async with receiver.served(), AsyncExitStack() as stack:
         transport, reader = await _accept_snapshot(receiver, stack)
         transport.get_protocol().eof_received()
-        await until(lambda: receiver.transport.counts()[1].snapshot_receive_failures == 1, "the transfer has failed")
+        await until(
+            lambda: receiver.transport.counts()[1].snapshot_receive_failures == 1, what="the transfer has failed"
+        )
         assert b"the peer has closed the connection" in await reader.read()
 
 
@@ -102,9 +105,9 @@ async def test_a_sender_gives_up_at_once_on_a_receiver_that_answers_the_hello_tw
     sender, receiver = Endpoint(1, snapshots=Store()), Endpoint(2)
     sender.meet(receiver)
     async with await asyncio.start_server(answer, "127.0.0.1", int(receiver.url.rpartition(":")[2])), sender.served():
-        await until(lambda: sender.transport.active() == [2], "the sender is connected")
+        await until(lambda: sender.transport.active() == [2], what="the sender is connected")
         sender.transport.send([MESSAGE])
-        await until(lambda: sender.snapshot_fates == [(2, False)], "the transfer has failed")
+        await until(lambda: sender.snapshot_fates == [(2, False)], what="the transfer has failed")
 
 
 @on_loop
@@ -122,7 +125,7 @@ async def test_a_transfer_ends_when_its_receiver_falls_silent():
             return store.is_finishing
 
         sent = []
-        await until(is_finishing, "all of the state has arrived")
+        await until(is_finishing, what="all of the state has arrived")
         for writer in relay._writers:
             writer.transport.pause_reading()
-        await until(lambda: sender.snapshot_fates == [(2, False)] * len(sent), "the transfer has failed")
+        await until(lambda: sender.snapshot_fates == [(2, False)] * len(sent), what="the transfer has failed")

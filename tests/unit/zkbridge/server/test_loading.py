@@ -6,8 +6,9 @@ from pathlib import Path
 from structlog.testing import capture_logs
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.member.fakes import on_loop
 from tests.unit.zkbridge.server.test_feed import znode
+from tests.waiting import until
 from zkbridge.config.load import Config
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.server.app import Bridge

@@ -11,7 +11,8 @@ from etcdcore.config.settings import ETCD_VERSION
 from etcdcore.pb import rpc_pb2 as pb
 from etcdcore.pb.health_pb2 import HealthCheckResponse
 from tests.unit.etcdcore.api.harness import Client, Refused, serving
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.member.fakes import on_loop
+from tests.waiting import until
 
 
 async def alarm(client: Client, action: int, kind: int = 0, member_id: int = 0) -> list[tuple[int, int]]:

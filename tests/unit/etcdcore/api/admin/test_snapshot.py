@@ -16,7 +16,8 @@ from etcdcore.errors import TooManyRequests
 from etcdcore.mvcc.revision import decode_record, decode_record_key
 from etcdcore.pb import rpc_pb2 as pb
 from tests.unit.etcdcore.api.harness import Client, Refused, Stream, serving
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.member.fakes import on_loop
+from tests.waiting import until
 
 
 async def fill(client: Client, count: int, value: bytes = b"v" * 500) -> None:

@@ -36,7 +36,8 @@ from etcdcore.pb import rpc_pb2 as pb
 from etcdcore.rpc.calls import Call
 from tests.unit.etcdcore.api.harness import Client, FakeCall, Refused, client_of, serving
 from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
-from tests.unit.etcdcore.member.fakes import on_loop, quick_config, running, until
+from tests.unit.etcdcore.member.fakes import on_loop, quick_config, running
+from tests.waiting import until
 
 UNAUTHENTICATED = 16
 

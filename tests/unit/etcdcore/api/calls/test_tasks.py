@@ -20,7 +20,8 @@ from etcdcore.api.calls.tasks import (
 from etcdcore.errors import KeyNotFound
 from etcdcore.rpc.calls import Call
 from tests.unit.etcdcore.api.harness import FakeCall
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.member.fakes import on_loop
+from tests.waiting import until
 
 
 @asynccontextmanager

@@ -15,7 +15,8 @@ from etcdcore.pb import rpc_pb2 as pb
 from tests.unit.etcdcore.api.calls.test_gate import enable
 from tests.unit.etcdcore.api.harness import FakeCall, Refused, client_of, serving
 from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.member.fakes import on_loop
+from tests.waiting import until
 
 
 @pytest.mark.parametrize("knows_of_users", [True, False])

@@ -26,7 +26,8 @@ from etcdcore.mvcc.watchers import TOO_LARGE
 from etcdcore.pb import rpc_pb2 as pb
 from etcdcore.storage.memory_engine import MemoryEngine
 from tests.unit.etcdcore.api.harness import FakeCall, Refused, serving
-from tests.unit.etcdcore.member.fakes import decide, on_loop, until
+from tests.unit.etcdcore.member.fakes import decide, on_loop
+from tests.waiting import until
 
 pytestmark = pytest.mark.usefixtures("one_step_per_slice")
 

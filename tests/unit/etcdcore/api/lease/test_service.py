@@ -14,8 +14,9 @@ from etcdcore.member.leader_calls import PAUSE_TICKS
 from etcdcore.pb import rpc_pb2 as pb
 from tests.unit.etcdcore.api.harness import Client, Refused, client_of, serving
 from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
-from tests.unit.etcdcore.member.fakes import decide, on_loop, until
+from tests.unit.etcdcore.member.fakes import decide, on_loop
 from tests.unit.etcdcore.storage.fakes import FaultyFileOps
+from tests.waiting import until
 
 
 async def grant(client: Client, ttl_s: int, lease_id: int = 0) -> pb.LeaseGrantResponse:

@@ -35,7 +35,8 @@ from etcdcore.mvcc.engine import META
 from etcdcore.storage.lmdb_engine import REWRITTEN_NAME
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME
-from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running, until
+from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running
+from tests.waiting import until
 
 LEARNER_URLS = ("http://127.0.0.1:1",)
 

@@ -6,7 +6,8 @@ from threading import Event
 from etcdcore import Member, Put, PutResult
 from etcdcore.storage.file_ops import OsFileOps
 from tests.unit.etcdcore.member.ensemble import Ensemble, ensemble
-from tests.unit.etcdcore.member.fakes import Answer, decide, on_loop, submit, until
+from tests.unit.etcdcore.member.fakes import Answer, decide, on_loop, submit
+from tests.waiting import until
 
 
 def _name_of(three: Ensemble, member: Member) -> str:

@@ -9,7 +9,8 @@ from etcdcore.member.batches import Origin, pack_batches
 from etcdcore.raft.messages import ENTRY_NORMAL, MSG_FORWARD, MSG_FORWARD_RESPONSE, NO_MEMBER, Entry, Message
 from etcdcore.types import LogIndex
 from tests.unit.etcdcore.member.ensemble import ensemble
-from tests.unit.etcdcore.member.fakes import Answer, contents, on_loop, submit, until
+from tests.unit.etcdcore.member.fakes import Answer, contents, on_loop, submit
+from tests.waiting import until
 
 
 @on_loop

@@ -13,17 +13,8 @@ from etcdcore.raft.messages import Entry
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.types import KeyEvent, LogIndex, Term
-from tests.unit.etcdcore.member.fakes import (
-    Answer,
-    Recorder,
-    contents,
-    decide,
-    on_loop,
-    quick_config,
-    running,
-    submit,
-    until,
-)
+from tests.unit.etcdcore.member.fakes import Answer, Recorder, contents, decide, on_loop, quick_config, running, submit
+from tests.waiting import until
 
 
 def _applied(state: AppliedState, log: MemoryStorage, number: int) -> None:

@@ -16,8 +16,9 @@ from etcdcore.raft.messages import ConfState
 from etcdcore.storage.errors import DataDirUnusable, WalWriteFailed
 from etcdcore.types import MemberId
 from tests.unit.etcdcore.member.ensemble import ensemble
-from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running, until
+from tests.unit.etcdcore.member.fakes import contents, decide, on_loop, quick_config, running
 from tests.unit.etcdcore.storage.fakes import FaultyFileOps
+from tests.waiting import until
 
 PUTS: Final = 8
 

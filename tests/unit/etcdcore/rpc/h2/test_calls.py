@@ -15,8 +15,9 @@ from etcdcore.rpc.h2.grpc_messages import encode_message
 from etcdcore.rpc.h2.protocol import H2Protocol
 from etcdcore.rpc.limits import RpcLimits
 from tests.unit.etcdcore.http2.client import Client, parse_frames
-from tests.unit.etcdcore.member.fakes import on_loop, until
+from tests.unit.etcdcore.member.fakes import on_loop
 from tests.unit.etcdcore.rpc.h2.test_protocol import Owner
+from tests.waiting import until
 
 PATH: Final = "/a.B/C"
 REQUEST: Final = (

@@ -11,7 +11,8 @@ import pytest
 
 from etcdcore import Compaction, Member, Put
 from etcdcore.config.initial_cluster import InitialMember
-from tests.unit.etcdcore.member.fakes import decide, on_loop, quick_config, until
+from tests.unit.etcdcore.member.fakes import decide, on_loop, quick_config
+from tests.waiting import until
 from zkbridge.backend.embedded.opening import open_embedded
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.backend.interface import (

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.simulation.bridge.harness import Peer, Reply
 from tests.unit.etcdcore.member.ensemble import Ensemble, ensemble
-from tests.unit.etcdcore.member.fakes import until
+from tests.waiting import until
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.config.load import Config

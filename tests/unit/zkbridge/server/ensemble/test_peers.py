@@ -13,8 +13,9 @@ from etcdcore.apply.admin_commands import member_attributes
 from etcdcore.errors import RequestTimedOut, UnhealthyCluster
 from etcdcore.member.admin.administration import Administration
 from tests.unit.etcdcore.member.ensemble import PATIENT
-from tests.unit.etcdcore.member.fakes import on_loop, submit, until
+from tests.unit.etcdcore.member.fakes import on_loop, submit
 from tests.unit.zkbridge.server.ensemble.harness import TICK_MS, Bridges, Client, three_bridges
+from tests.waiting import until
 from zkbridge import opcodes
 from zkbridge.errors import BAD_VERSION, NEW_CONFIG_NO_QUORUM, NO_NODE, NODE_EXISTS, NOT_READ_ONLY
 from zkbridge.jute.records import (

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from tests.simulation.bridge.harness import Peer, World, run_world
-from tests.unit.etcdcore.member.fakes import until
+from tests.waiting import until
 from zkbridge.server.frontend.handshakes import BURST_MAX, SLICE_MAX
 
 
