@@ -12,7 +12,7 @@ WORKDIR /src
 FROM tools AS version
 ARG ZKBRIDGE_BUILD_VERSION=
 COPY . .
-RUN python3 integration/packaging/version.py > /version
+RUN python3 zkbridge/packaging/version.py > /version
 
 FROM tools AS build
 COPY pyproject.toml README.md LICENSE ./
@@ -25,12 +25,12 @@ COPY zkbridge zkbridge
 RUN python3 -m venv /opt/zkbridge \
     && python3 -m venv /opt/build \
     && /opt/build/bin/pip install --no-cache-dir --upgrade "pip>=25.1" \
-    && ZKBRIDGE_BUILD_VERSION=0 /opt/build/bin/python -m integration.packaging.wheels compiled /wheel \
+    && ZKBRIDGE_BUILD_VERSION=0 /opt/build/bin/python -m zkbridge.packaging.wheels compiled /wheel \
     && /opt/build/bin/pip --python /opt/zkbridge/bin/python install --no-cache-dir /wheel/*.whl \
     && /opt/build/bin/pip --python /opt/zkbridge/bin/python uninstall -y pip setuptools
 # This gives the wheel its version and installs it again. Nothing is compiled or downloaded.
 COPY --from=version /version /version
-RUN ZKBRIDGE_BUILD_VERSION="$(cat /version)" /opt/build/bin/python -m integration.packaging.wheels compiled /wheel \
+RUN ZKBRIDGE_BUILD_VERSION="$(cat /version)" /opt/build/bin/python -m zkbridge.packaging.wheels compiled /wheel \
     && /opt/build/bin/pip --python /opt/zkbridge/bin/python install --no-cache-dir --no-index /wheel/*.whl
 
 FROM debian:bookworm-slim

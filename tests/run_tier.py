@@ -20,11 +20,11 @@ from xml.etree import ElementTree
 
 import pytest
 
-from integration.packaging import run_environment
-from integration.packaging.wheels import Form
 from integration.peers.requirements import NO_PEERS_VARIABLE, is_ci
 from tests import scale
 from tests.tiers import TIERS, Part
+from zkbridge.packaging import run_environment
+from zkbridge.packaging.wheels import Form
 
 ROOT = Path(__file__).parents[1]
 COMPILED_VENV = ROOT / "build" / "test-venv"

@@ -45,7 +45,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - run: python -m integration.packaging.wheels pure dist
+      - run: python -m zkbridge.packaging.wheels pure dist
       - run: python -m pip install dist/*.whl pytest pytest-timeout hypothesis
       # In a folder without the sources, so on what was installed.
       - run: |

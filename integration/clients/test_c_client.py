@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from integration.peers import c_suite
-from integration.peers.suite_servers import is_whole, suite_servers
+from integration.peers.client_suites import c_suite
+from integration.peers.client_suites.suite_servers import is_whole, suite_servers
 
 TIMEOUT_S = 900
 SHORT = {"Zookeeper_multi": 13}

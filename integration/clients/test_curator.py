@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from integration.peers import java_suites
-from integration.peers.suite_servers import is_whole, suite_servers
+from integration.peers.client_suites import java_suites
+from integration.peers.client_suites.suite_servers import is_whole, suite_servers
 
 PACKAGE = "org.apache.curator"
 SHORT = (

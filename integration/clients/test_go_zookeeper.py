@@ -11,8 +11,8 @@ import pytest
 
 from integration.etcd import go_tests
 from integration.peers import golang
+from integration.peers.client_suites.suite_servers import is_whole, suite_servers
 from integration.peers.servers import ZOOKEEPER_VERSION
-from integration.peers.suite_servers import is_whole, suite_servers
 
 MODULE = Path(__file__).parent / "gozk"
 PACKAGE = "github.com/go-zookeeper/zk"

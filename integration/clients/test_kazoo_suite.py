@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from integration.peers import kazoo_suite
+from integration.peers.client_suites import kazoo_suite
 
 ONE_SERVER = "stops one server of three and goes on with the others: needs an ensemble"
 RECONFIG = "reconfigures an ensemble, which ZooKeeper on its own refuses in the same way"

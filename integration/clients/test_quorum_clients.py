@@ -20,12 +20,12 @@ from etcdcore.client import EtcdError, connect
 from etcdcore.client.admin import Members
 from integration.conformance import wire
 from integration.conformance.raw_client import EPHEMERAL, RawClient
-from integration.peers import kazoo_suite
+from integration.peers.client_suites import kazoo_suite
+from integration.peers.client_suites.suite_servers import is_whole
 from integration.peers.kazoo_session import connected
 from integration.peers.process import free_port
 from integration.peers.quorum import OurMember, Quorum, server_line
 from integration.peers.servers import Bridge, ZooKeeperServer
-from integration.peers.suite_servers import is_whole
 from integration.zkcli.transcript import ZkCli
 from tests.waiting import wait_until
 

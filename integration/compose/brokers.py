@@ -7,9 +7,9 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from integration.compose.clients import PATIENCE_S
-from integration.compose.engine import Engine
-from integration.compose.images import KAFKA, provide
-from integration.compose.project import COMPOSE_FILES, Project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import KAFKA, provide
+from integration.compose.harness.project import COMPOSE_FILES, Project
 from integration.peers.kafka import acknowledged
 from integration.peers.process import ChildProcess, free_port
 from tests.waiting import wait_until

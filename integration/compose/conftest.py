@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from integration.compose.engine import Engine, running_engine
-from integration.compose.images import PRODUCT, provide
-from integration.compose.next_release import next_release
-from integration.compose.project import sweep
+from integration.compose.harness.engine import Engine, running_engine
+from integration.compose.harness.images import PRODUCT, provide
+from integration.compose.harness.next_release import next_release
+from integration.compose.harness.project import sweep
 
 # The first test of a file waits for its images, which may have to be built.
 TIMEOUT_S = 1800

@@ -12,9 +12,9 @@ import pytest
 import yaml
 
 from integration.compose.clients import PATIENCE_S, Writer, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.images import CLIENT, DOCKERFILE, ZOOKEEPER, provide
-from integration.compose.project import COMPOSE_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import CLIENT, DOCKERFILE, ZOOKEEPER, provide
+from integration.compose.harness.project import COMPOSE_FILES, Project, project
 from integration.peers.process import ask_four_letters, free_port
 from integration.peers.requirements import refuse
 from integration.zkcli.transcript import ZkCli

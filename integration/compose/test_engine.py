@@ -9,9 +9,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from integration.compose.engine import Engine
-from integration.compose.images import BASE, provide
-from integration.compose.project import LABEL, PREFIX, sweep
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import BASE, provide
+from integration.compose.harness.project import LABEL, PREFIX, sweep
 from tests.waiting import wait_until
 
 START_TIMEOUT_S = 60

@@ -9,9 +9,9 @@ import pytest
 
 from integration.compose import brokers
 from integration.compose.clients import Writer, wait_serving, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.next_release import NUMBER
-from integration.compose.project import COMPOSE_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.next_release import NUMBER
+from integration.compose.harness.project import COMPOSE_FILES, Project, project
 from integration.peers.process import free_port
 
 SERVERS = ("zoo1", "zoo2", "zoo3")

@@ -10,10 +10,10 @@ import pytest
 
 from integration.compose import brokers
 from integration.compose.clients import wait_serving, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.images import ETCD, provide
-from integration.compose.next_release import NUMBER
-from integration.compose.project import COMPOSE_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import ETCD, provide
+from integration.compose.harness.next_release import NUMBER
+from integration.compose.harness.project import COMPOSE_FILES, Project, project
 from integration.peers.process import free_port
 
 PORTS = {name: free_port() for name in ("zoo1", "zoo2", "zoo3")}

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 import pytest
 
 from integration.compose.clients import zookeeper
-from integration.compose.engine import Engine
-from integration.compose.images import ETCD, provide
-from integration.compose.project import COMPOSE_FILES, TEST_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import ETCD, provide
+from integration.compose.harness.project import COMPOSE_FILES, TEST_FILES, Project, project
 from integration.peers import golang
 from integration.peers.process import free_port
 

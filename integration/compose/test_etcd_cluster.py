@@ -9,9 +9,9 @@ import pytest
 
 from integration.compose import brokers
 from integration.compose.clients import PATIENCE_S, wait_serving, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.images import ETCD, provide
-from integration.compose.project import COMPOSE_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import ETCD, provide
+from integration.compose.harness.project import COMPOSE_FILES, Project, project
 from integration.peers.kafka import KafkaCommands, acknowledged
 from integration.peers.process import free_port
 from tests.waiting import wait_until

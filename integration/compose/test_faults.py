@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from integration.compose.clients import PATIENCE_S, STAYING, Writer, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.images import CLIENT, provide
-from integration.compose.project import COMPOSE_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import CLIENT, provide
+from integration.compose.harness.project import COMPOSE_FILES, Project, project
 from integration.peers.process import free_port
 from tests.scale import scaled
 from tests.waiting import wait_until

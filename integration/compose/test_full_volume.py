@@ -8,8 +8,8 @@ import pytest
 from kazoo.client import KazooClient
 
 from integration.compose.clients import PATIENCE_S, Writer, is_taken, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.project import TEST_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.project import TEST_FILES, Project, project
 from integration.peers.process import free_port
 from tests.waiting import wait_until
 

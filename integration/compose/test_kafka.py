@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from integration.compose.clients import PATIENCE_S
-from integration.compose.engine import Engine
-from integration.compose.images import CLIENT, KAFKA, provide
-from integration.compose.project import COMPOSE_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import CLIENT, KAFKA, provide
+from integration.compose.harness.project import COMPOSE_FILES, Project, project
 from integration.peers.kafka import KafkaCommands
 from tests.waiting import wait_until
 

@@ -15,9 +15,9 @@ import pytest
 import yaml
 
 from integration.compose.clients import PATIENCE_S, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.images import PROMETHEUS, provide
-from integration.compose.project import COMPOSE_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import PROMETHEUS, provide
+from integration.compose.harness.project import COMPOSE_FILES, Project, project
 from integration.peers.process import free_port
 from tests.waiting import wait_until
 

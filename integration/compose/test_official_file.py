@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from integration.compose.clients import PATIENCE_S, zookeeper
-from integration.compose.engine import Engine
-from integration.compose.images import KAFKA, ZOOKEEPER, provide
-from integration.compose.project import TEST_FILES, Project, project
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.images import KAFKA, ZOOKEEPER, provide
+from integration.compose.harness.project import TEST_FILES, Project, project
 from integration.peers.process import ask_four_letters, free_port
 from tests.waiting import wait_until
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from integration.compose.clients import zookeeper
-from integration.compose.container import container
-from integration.compose.engine import Engine
+from integration.compose.harness.container import container
+from integration.compose.harness.engine import Engine
 
 WORDS = {"ZOO_4LW_COMMANDS_WHITELIST": "*"}
 

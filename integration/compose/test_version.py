@@ -1,6 +1,6 @@
 """A plain `docker build` gives the image the version of the commit."""
 
-from integration.packaging.version import build_version
+from zkbridge.packaging.version import build_version
 
 
 def test_the_image_has_the_version_of_the_commit(engine, product):

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from integration.peers import java_suites
-from integration.peers.suite_servers import suite_servers
+from integration.peers.client_suites import java_suites
+from integration.peers.client_suites.suite_servers import suite_servers
 
 ROOT = Path(__file__).parents[2]
 RECIPES = "integration/clients/test_kazoo_recipes.py::test_"

@@ -16,7 +16,7 @@ from __future__ import annotations
 import ast
 import tomllib
 
-from integration.packaging.wheels import PACKAGES, ROOT
+from zkbridge.packaging.wheels import PACKAGES, ROOT
 
 
 def hook_patterns(key: str) -> list[str]:

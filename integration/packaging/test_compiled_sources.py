@@ -8,7 +8,7 @@ from integration.packaging.compiled_modules import (
     find_unsafe_constants,
     find_unsafe_questions,
 )
-from integration.packaging.wheels import ROOT
+from zkbridge.packaging.wheels import ROOT
 
 
 def test_no_compiled_module_has_a_constant_that_reads_as_unset() -> None:

@@ -29,7 +29,7 @@ def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def start(environment: Path, data_dir: Path) -> ChildProcess:
     """What `make ensemble` calls, at work."""
     ports = [str(port) for port in FIRST_PORTS]
-    command = [sys.executable, "-m", "integration.packaging.ensemble", str(environment), str(data_dir), "--pure"]
+    command = [sys.executable, "-m", "zkbridge.packaging.ensemble", str(environment), str(data_dir), "--pure"]
     child = ChildProcess([*command, "--first-ports", *ports], data_dir.with_suffix(".log"))
     child.spawn()
     return child

@@ -2,8 +2,8 @@
 
 import pytest
 
-from integration.packaging import failures
-from integration.packaging.failures import Reason, find_reason, last_lines
+from zkbridge.packaging import failures
+from zkbridge.packaging.failures import Reason, find_reason, last_lines
 
 NO_NETWORK = """\
   WARNING: Retrying (Retry(total=0)) after connection broken by 'NewConnectionError': no route to host

@@ -26,7 +26,6 @@ from integration.packaging.flag_groups import (
     serve_once,
 )
 from integration.packaging.installed import IMPORT_ALL, Environment
-from integration.packaging.wheels import PACKAGES, ROOT, Form, build_wheel
 from integration.peers.etcd import OurEtcd
 from integration.peers.kazoo_session import connected
 from integration.peers.process import ChildProcess, free_port
@@ -34,6 +33,7 @@ from integration.peers.requirements import refuse
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 from zkbridge.cli import main as zkbridge_commands
+from zkbridge.packaging.wheels import PACKAGES, ROOT, Form, build_wheel
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from integration.packaging.parallel_compiler import PROGRESS_VARIABLE, run_all
+from zkbridge.packaging.parallel_compiler import PROGRESS_VARIABLE, run_all
 
 
 def test_all_are_run_and_as_many_at_once_as_wanted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,15 +10,15 @@ from pathlib import Path
 
 import psutil
 
-from integration.packaging.wheels import ROOT
 from integration.peers.process import has_ended
 from tests.waiting import wait_until
+from zkbridge.packaging.wheels import ROOT
 
 # A compiler that says who it is and works for ever.
 COMPILER = """
 import os, subprocess, sys
 from pathlib import Path
-from integration.packaging import serve
+from zkbridge.packaging import serve
 def build_wheel(form, python):
     child = subprocess.Popen(["sleep", "1000"])
     Path(sys.argv[1], "pids").write_text(f"{os.getpid()} {child.pid}")
@@ -30,7 +30,7 @@ raise SystemExit(serve.compile_beside(Path(sys.argv[1])))
 DONE = """
 import sys, time
 from pathlib import Path
-from integration.packaging import serve
+from zkbridge.packaging import serve
 serve.build_wheel, serve.has_compiler = lambda form, python: time.sleep(0.5), lambda: True
 raise SystemExit(serve.compile_beside(Path(sys.argv[1])))
 """
@@ -38,7 +38,7 @@ raise SystemExit(serve.compile_beside(Path(sys.argv[1])))
 RUN = """
 import sys
 from pathlib import Path
-from integration.packaging import serve
+from zkbridge.packaging import serve
 real = serve.subprocess.Popen
 def start(command, **options):
     if "--compile" in command:

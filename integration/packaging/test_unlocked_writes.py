@@ -15,10 +15,10 @@ from etcdcore.storage.unlocked_writes import UnlockedWrites, WriteLibrary, load_
 from etcdcore.storage.wal import Wal
 from etcdcore.storage.wal_writer import WalFact, WalWriter
 from etcdcore.types import LogIndex
-from integration.packaging.compile_hook import build_library
-from integration.packaging.wheels import ROOT
 from integration.peers import requirements
 from tests.unit.etcdcore.storage.fakes import entry
+from zkbridge.packaging.compile_hook import build_library
+from zkbridge.packaging.wheels import ROOT
 
 ANSWER_TIMEOUT_S = 60.0
 

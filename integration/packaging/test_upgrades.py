@@ -7,8 +7,8 @@ import pytest
 from packaging.version import Version
 
 from integration.packaging.installed import Environment
-from integration.packaging.version import ARCHIVE_FILE, VERSION_VARIABLE, build_version
-from integration.packaging.wheels import PACKAGES, PROJECT_FILES, ROOT
+from zkbridge.packaging.version import ARCHIVE_FILE, VERSION_VARIABLE, build_version
+from zkbridge.packaging.wheels import PACKAGES, PROJECT_FILES, ROOT
 
 pytestmark = pytest.mark.timeout(900)
 

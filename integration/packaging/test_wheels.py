@@ -18,7 +18,6 @@ import psutil
 import pytest
 
 from etcdcore.config.flags.table import FLAGS, WORKS
-from integration.packaging import run_environment, wheels
 from integration.packaging.compiled_modules import compiled_by_configuration, unit_suites
 from integration.packaging.flag_groups import (
     ANSWER_TIMEOUT_S,
@@ -32,7 +31,6 @@ from integration.packaging.flag_groups import (
     serve_once,
 )
 from integration.packaging.installed import IMPORT_ALL, Environment
-from integration.packaging.wheels import PACKAGES, ROOT, Form
 from integration.peers.build import build_name
 from integration.peers.kafka import KafkaBroker, KafkaCommands
 from integration.peers.kazoo_session import connected
@@ -41,6 +39,8 @@ from integration.peers.requirements import refuse
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 from zkbridge.config.flags import FLAGS as BRIDGE_FLAGS
+from zkbridge.packaging import run_environment, wheels
+from zkbridge.packaging.wheels import PACKAGES, ROOT, Form
 
 # One file, so one worker builds, once (--dist loadfile); a busy machine compiles for minutes.
 pytestmark = pytest.mark.timeout(3600)

@@ -13,12 +13,13 @@ from functools import partial
 import pytest
 
 from integration.clients.test_go_zookeeper import binary as go_zookeeper_tests
-from integration.compose import images
-from integration.compose.engine import running_engine
+from integration.compose.harness import images
+from integration.compose.harness.engine import running_engine
 from integration.docs.programs import CURATOR_JARS
 from integration.etcd import go_tests
 from integration.etcd.jetcd.test_jetcd import COORDINATES as JETCD_JARS
-from integration.peers import c_suite, golang, java_suites, kazoo_suite, machine, maven
+from integration.peers import golang, machine, maven
+from integration.peers.client_suites import c_suite, java_suites, kazoo_suite
 from integration.peers.kafka import KAFKA_JARS
 from integration.peers.requirements import require_java
 from integration.peers.servers import ZOOKEEPER_JARS

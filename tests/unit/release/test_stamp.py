@@ -5,9 +5,9 @@ import csv
 import hashlib
 from zipfile import ZipFile
 
-from integration.packaging import wheels
-from integration.packaging.stamp import stamp_wheel
-from integration.packaging.version import VERSION_VARIABLE
+from zkbridge.packaging import wheels
+from zkbridge.packaging.stamp import stamp_wheel
+from zkbridge.packaging.version import VERSION_VARIABLE
 
 TAGS = "cp311-cp311-linux_x86_64.whl"
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from packaging.version import Version
 
-from integration.packaging.version import (
+from zkbridge.packaging.version import (
     ARCHIVE_FILE,
     COMPILE_VARIABLE,
     RELEASE_FILE,

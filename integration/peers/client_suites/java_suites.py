@@ -19,12 +19,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from integration.peers import maven
+from integration.peers.client_suites.suite_servers import SuiteServers
 from integration.peers.requirements import cache_dir, refuse, require_java, require_program
 from integration.peers.servers import LOG4J, ZOOKEEPER_VERSION
-from integration.peers.suite_servers import SuiteServers
 
 CURATOR_VERSION = "5.9.0"
-SOURCES = Path(__file__).parents[1] / "clients" / "java"
+SOURCES = Path(__file__).parents[2] / "clients" / "java"
 JARS = (
     f"org.apache.zookeeper:zookeeper:{ZOOKEEPER_VERSION}",
     f"org.apache.zookeeper:zookeeper:{ZOOKEEPER_VERSION}:tests",

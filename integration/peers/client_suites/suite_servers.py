@@ -15,12 +15,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from integration.peers import zk_server
 from integration.peers.build import our_python
+from integration.peers.client_suites import zk_server
+from integration.peers.client_suites.stage import SUPER_DIGEST, Stage
 from integration.peers.external import bridges_on_etcd
 from integration.peers.quorum import OurMember, Quorum, QuorumMember, RealMember
 from integration.peers.servers import ZooKeeperServer, zookeeper_command
-from integration.peers.stage import SUPER_DIGEST, Stage
 
 SETTINGS: Final = {
     "tickTime": "500",

@@ -19,10 +19,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from integration.peers import maven, zk_daemon
+from integration.peers import maven
+from integration.peers.client_suites import zk_daemon
+from integration.peers.client_suites.suite_servers import SuiteServers
 from integration.peers.requirements import cache_dir, refuse, require_java, require_program
 from integration.peers.servers import ZOOKEEPER_JARS
-from integration.peers.suite_servers import SuiteServers
 
 SOURCE_LISTS = Path("/etc/apt")
 TIMEOUT_S = 900

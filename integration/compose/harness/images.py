@@ -2,7 +2,7 @@
 
 Stand-ins have the public images' tags, since the compose files are run as they are. So they are made only in an engine
 of our own or in CI, never in the engine of a person, who would find a "zookeeper" there that is none.
-By hand: `python -m integration.compose.images debian:bookworm-slim`, while an engine of `engine start` runs.
+By hand: `python -m integration.compose.harness.images debian:bookworm-slim`, while an engine of `engine start` runs.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from typing import IO
 
 import pytest
 
-from integration.compose.base_image import base_tarball
-from integration.compose.engine import Engine, running_engine
+from integration.compose.harness.base_image import base_tarball
+from integration.compose.harness.engine import Engine, running_engine
 from integration.peers import golang, maven
 from integration.peers.kafka import KAFKA_JARS, KAFKA_VERSION
 from integration.peers.requirements import cache_dir, is_ci, refuse
 from integration.peers.servers import ZOOKEEPER_JARS
 
-TREE = Path(__file__).parents[2]
+TREE = Path(__file__).parents[3]
 DOCKERFILE = TREE / "docker" / "Dockerfile"
 STAND_INS = Path(__file__).parent / "stand_ins"
 PRODUCT = "zkbridge:dev"

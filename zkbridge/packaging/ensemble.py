@@ -1,6 +1,6 @@
 """`make ensemble`: three servers on this machine that are one ensemble, to try out what happens when one is lost.
 
-python3 -m integration.packaging.ensemble DIRECTORY DATA_DIR [--pure] [--first-ports CLIENT ETCD PEER]
+python3 -m zkbridge.packaging.ensemble DIRECTORY DATA_DIR [--pure] [--first-ports CLIENT ETCD PEER]
 
 Each has its data and its log below DATA_DIR. One that is killed comes back after a while. One that can't go on by
 itself ends all, and its last lines are shown. Ctrl-C ends all of them; the next start goes on with their data.
@@ -17,9 +17,9 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from integration.packaging.failures import last_lines
-from integration.packaging.run_environment import choose_form, prepare, say
-from integration.packaging.wheels import BuildFailed, Form, find_wheel
+from zkbridge.packaging.failures import last_lines
+from zkbridge.packaging.run_environment import choose_form, prepare, say
+from zkbridge.packaging.wheels import BuildFailed, Form, find_wheel
 
 COUNT = 3
 FIRST_PORTS = (2181, 2379, 2391)
@@ -77,7 +77,7 @@ def watch(servers: Sequence[Server], is_ending: threading.Event) -> None:
 
 def main(arguments: Sequence[str]) -> int:
     """0 once all have ended after a signal, 1 if one could not go on."""
-    parser = argparse.ArgumentParser(prog="python3 -m integration.packaging.ensemble")
+    parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.ensemble")
     parser.add_argument("directory", type=Path)
     parser.add_argument("data_dir", type=Path)
     parser.add_argument("--pure", action="store_true", help="plain Python, nothing compiled")

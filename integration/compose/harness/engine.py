@@ -1,6 +1,6 @@
 """A Docker engine for the suite: the one that answers already, or one of our own that is stopped after its last user.
 
-By hand: `python -m integration.compose.engine start` keeps one running and says how to reach it, `stop` ends it.
+By hand: `python -m integration.compose.harness.engine start` keeps one running and says how to reach it, `stop` ends it.
 """
 
 from __future__ import annotations
@@ -228,7 +228,7 @@ def _stop() -> None:
 def main(words: Sequence[str]) -> int:
     """`start` or `stop` an engine that stays between runs."""
     if list(words) not in (["start"], ["stop"]):
-        print("usage: python -m integration.compose.engine start|stop", file=sys.stderr)
+        print("usage: python -m integration.compose.harness.engine start|stop", file=sys.stderr)
         return 2
     if words[0] == "stop":
         with _locked():

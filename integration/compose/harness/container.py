@@ -6,8 +6,8 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-from integration.compose.engine import Engine
-from integration.compose.project import LABEL, PREFIX
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.project import LABEL, PREFIX
 from integration.peers.process import ask_four_letters
 from tests.waiting import wait_until
 

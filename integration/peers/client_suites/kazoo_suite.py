@@ -1,6 +1,6 @@
 """kazoo's own test suite, out of its source distribution, run on a server of ours.
 
-The suite wants to manage ZooKeeper processes itself; `integration.peers.kazoo_plugin` gives it a cluster of one server
+The suite wants to manage ZooKeeper processes itself; `integration.peers.client_suites.kazoo_plugin` gives it a cluster of one server
 of ours in their place. Nothing of the distribution is changed.
 """
 
@@ -80,7 +80,16 @@ def run(target: str, folder: Path, selection: Sequence[str], timeout_s: int, siz
     folder.mkdir(parents=True, exist_ok=True)
     report = folder / "report.xml"
     paths = [f"kazoo/tests/{name}" for name in selection] or ["kazoo/tests"]
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "integration.peers.kazoo_plugin", "-p", "no:xdist"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-q",
+        "-p",
+        "integration.peers.client_suites.kazoo_plugin",
+        "-p",
+        "no:xdist",
+    ]
     command += ["-p", "no:cacheprovider", "-c", os.devnull, "--rootdir", str(source), "--junitxml", str(report)]
     command += ["--timeout", "120", "--basetemp", str(folder / "tmp"), *paths]
     command += [f"--deselect=kazoo/tests/{name}" for name in LEFT_OUT]

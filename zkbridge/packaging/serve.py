@@ -1,6 +1,6 @@
 """`make run`: a server at once, on the plain build if need be, while the compiled one is made beside it.
 
-python3 -m integration.packaging.serve DIRECTORY [--pure | --compiled] -- ARGUMENTS OF zkbridge
+python3 -m zkbridge.packaging.serve DIRECTORY [--pure | --compiled] -- ARGUMENTS OF zkbridge
 
 The compiler has the lowest priority and all cores. It ends with the server: Ctrl-C reaches the server from the
 terminal; whatever else ends this process closes the compiler's standard input, upon which it stops what it started.
@@ -19,9 +19,9 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from integration.packaging import wheels
-from integration.packaging.run_environment import Progress, choose_form, failure_path, has_failed, prepare, say
-from integration.packaging.wheels import BuildFailed, Form, build_wheel, find_wheel, has_compiler
+from zkbridge.packaging import wheels
+from zkbridge.packaging.run_environment import Progress, choose_form, failure_path, has_failed, prepare, say
+from zkbridge.packaging.wheels import BuildFailed, Form, build_wheel, find_wheel, has_compiler
 
 PROGRESS_S = 15.0
 LOOK_S = 0.2
@@ -30,7 +30,7 @@ END_S = 10.0
 
 def main(arguments: Sequence[str]) -> int:
     """The server's exit status."""
-    parser = argparse.ArgumentParser(prog="python3 -m integration.packaging.serve")
+    parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.serve")
     parser.add_argument("directory", type=Path)
     parser.add_argument("--pure", action="store_true", help="plain Python, nothing compiled")
     parser.add_argument("--compiled", action="store_true", help="wait for the compiled build")
@@ -62,7 +62,7 @@ def serve(directory: Path, words: Sequence[str], is_compiling: bool) -> int:
     if not is_compiling:
         return _status(server.wait())
     say("this is the plain Python build; the compiled one is made beside it, and the next start will have it")
-    command = [sys.executable, "-m", "integration.packaging.serve", str(directory), "--compile"]
+    command = [sys.executable, "-m", "zkbridge.packaging.serve", str(directory), "--compile"]
     compiler = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
     try:
         _watch(server, compiler)

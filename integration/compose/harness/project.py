@@ -18,11 +18,11 @@ from pathlib import Path
 
 from pytest_docker.plugin import DockerComposeExecutor, get_docker_services
 
-from integration.compose.engine import Engine
+from integration.compose.harness.engine import Engine
 from tests.waiting import wait_until
 
-COMPOSE_FILES = Path(__file__).parents[2] / "docker" / "compose"
-TEST_FILES = Path(__file__).parent / "files"
+COMPOSE_FILES = Path(__file__).parents[3] / "docker" / "compose"
+TEST_FILES = Path(__file__).parents[1] / "files"
 PREFIX = "zkbridge-suite-"
 HEALTHY_TIMEOUT_S = 300.0
 STOP_TIMEOUT_S = 60

@@ -1,6 +1,6 @@
 """The plain wheel and the compiled one, built in a copy of the sources and kept until these change.
 
-`python3 -m integration.packaging.wheels compiled|pure [DIRECTORY]` builds one, copies it into the directory if there is
+`python3 -m zkbridge.packaging.wheels compiled|pure [DIRECTORY]` builds one, copies it into the directory if there is
 one, and prints its path. pyproject.toml says what is compiled and how; here is only where, since the compiling hook
 writes beside the sources and moves pyproject.toml aside while it works. A new commit with the same sources only
 gives the cached wheel its new version.
@@ -22,18 +22,18 @@ from collections.abc import Sequence
 from enum import Enum
 from pathlib import Path
 
-from integration.packaging.failures import find_reason, last_lines
-from integration.packaging.parallel_compiler import PROGRESS_VARIABLE
-from integration.packaging.stamp import stamp_wheel, wheel_version
-from integration.packaging.version import COMPILE_VARIABLE, VERSION_VARIABLE, build_version
 from integration.peers import machine
+from zkbridge.packaging.failures import find_reason, last_lines
+from zkbridge.packaging.parallel_compiler import PROGRESS_VARIABLE
+from zkbridge.packaging.stamp import stamp_wheel, wheel_version
+from zkbridge.packaging.version import COMPILE_VARIABLE, VERSION_VARIABLE, build_version
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("etcdcore", "zkbridge")
 COMPILE_FILES = tuple(
-    f"integration/packaging/{name}" for name in ("compile_hook.py", "parallel_compiler.py", "stamp.py", "trashcan.h")
+    f"zkbridge/packaging/{name}" for name in ("compile_hook.py", "parallel_compiler.py", "stamp.py", "trashcan.h")
 )
-PROJECT_FILES = ("pyproject.toml", "README.md", "LICENSE", "integration/packaging/version.py", *COMPILE_FILES)
+PROJECT_FILES = ("pyproject.toml", "README.md", "LICENSE", "zkbridge/packaging/version.py", *COMPILE_FILES)
 WHEELS = ROOT / "build" / "wheels"
 
 

@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from integration.compose.engine import Engine
-from integration.compose.project import LABEL, PREFIX
+from integration.compose.harness.engine import Engine
+from integration.compose.harness.project import LABEL, PREFIX
 
 NUMBER = "99.0.0"
 PLACE = ("/opt/zkbridge/bin/python", "-P", "-c", "import zkbridge; print(zkbridge.__file__)")

@@ -7,7 +7,7 @@
 The version uses the commit's date and the release that the sources declare, because a shallow clone and an archive have
 both. They lack the commit count and the tags, on which setuptools-scm's schemes depend.
 
-`python3 integration/packaging/version.py` prints the version. Hatchling loads this file by its path.
+`python3 zkbridge/packaging/version.py` prints the version. Hatchling loads this file by its path.
 """
 
 import os
@@ -23,7 +23,7 @@ VERSION_VARIABLE = "ZKBRIDGE_BUILD_VERSION"
 """If set, a build gets exactly this version."""
 COMPILE_VARIABLE = "HATCH_BUILD_HOOK_ENABLE_MYPYC"
 RELEASE_FILE = "zkbridge/__init__.py"
-ARCHIVE_FILE = "integration/packaging/archive_date.txt"
+ARCHIVE_FILE = "zkbridge/packaging/archive_date.txt"
 """`git archive` writes the commit's date into this file; see .gitattributes."""
 _NUMBER = r"(0|[1-9]\d*)"
 _NORMAL_FORM = rf"{_NUMBER}(\.{_NUMBER})*((a|b|rc){_NUMBER})?(\.post{_NUMBER})?(\.dev{_NUMBER})?(\+[a-z\d.]+)?"

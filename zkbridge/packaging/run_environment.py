@@ -1,6 +1,6 @@
 """The environment of `make run` and `make bench`: the compiled build where it can be had, the plain one elsewhere.
 
-python3 -m integration.packaging.run_environment DIRECTORY [--pure]
+python3 -m zkbridge.packaging.run_environment DIRECTORY [--pure]
 
 Does nothing if the directory holds the present sources and version in the wanted form already. Compiling is waited
 for; serve.py starts a server first.
@@ -18,9 +18,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from integration.packaging.failures import NO_INDEX, NO_ROOM, find_reason, last_lines
-from integration.packaging.stamp import wheel_version
-from integration.packaging.wheels import (
+from integration.peers import machine
+from zkbridge.packaging.failures import NO_INDEX, NO_ROOM, find_reason, last_lines
+from zkbridge.packaging.stamp import wheel_version
+from zkbridge.packaging.wheels import (
     BuildFailed,
     Form,
     build_wheel,
@@ -31,7 +32,6 @@ from integration.packaging.wheels import (
     progress_path,
     version_of,
 )
-from integration.peers import machine
 
 PROGRESS_S = 15.0
 
@@ -153,7 +153,7 @@ def _install(python: Path, wheel: Path) -> None:
 
 def main(arguments: Sequence[str]) -> int:
     """The exit status."""
-    parser = argparse.ArgumentParser(prog="python3 -m integration.packaging.run_environment")
+    parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.run_environment")
     parser.add_argument("directory", type=Path)
     parser.add_argument("--pure", action="store_true", help="plain Python, nothing compiled")
     options = parser.parse_args(arguments)
