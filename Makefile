@@ -27,27 +27,27 @@ COMPILED ?=
 .PHONY: run ensemble run-venv wheels dev peers format lint check test test-compat test-long test-external simulate torture bench bench-etcd clean
 
 run:
-	@$(PYTHON) integration/peers/machine.py venv
+	@$(PYTHON) -m zkbridge.packaging.prerequisites venv
 	@exec $(PYTHON) -m zkbridge.packaging.serve $(if $(filter-out 0,$(PURE)),--pure,$(if $(filter-out 0,$(COMPILED)),--compiled)) \
 		$(RUN_VENV) -- serve --data-dir $(DATA_DIR) --client-addr $(ADDRESS) --log-level $(LOG_LEVEL)
 
 # Three servers that are one ensemble, to try out; kill one and see. Their logs are beside their data.
 ensemble:
-	@$(PYTHON) integration/peers/machine.py venv
+	@$(PYTHON) -m zkbridge.packaging.prerequisites venv
 	@exec $(PYTHON) -m zkbridge.packaging.ensemble $(RUN_VENV) $(DATA_DIR)-ensemble $(if $(filter-out 0,$(PURE)),--pure)
 
 # Both wheels for this Python and platform, in dist/.
 wheels:
-	@$(PYTHON) integration/peers/machine.py venv compiler headers
+	@$(PYTHON) -m zkbridge.packaging.prerequisites venv compiler headers
 	@$(PYTHON) -m zkbridge.packaging.wheels pure dist
 	@$(PYTHON) -m zkbridge.packaging.wheels compiled dist
 
 run-venv:
-	@$(PYTHON) integration/peers/machine.py venv
+	@$(PYTHON) -m zkbridge.packaging.prerequisites venv
 	@$(PYTHON) -m zkbridge.packaging.run_environment $(RUN_VENV) $(if $(filter-out 0,$(PURE)),--pure)
 
 $(BIN)/python:
-	$(PYTHON) integration/peers/machine.py venv
+	$(PYTHON) -m zkbridge.packaging.prerequisites venv
 	$(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install -q --upgrade "pip>=25.1"
 

@@ -16,9 +16,6 @@ RUN python3 zkbridge/packaging/version.py > /version
 
 FROM tools AS build
 COPY pyproject.toml README.md LICENSE ./
-COPY integration/__init__.py integration/
-COPY integration/packaging integration/packaging
-COPY integration/peers integration/peers
 COPY etcdcore etcdcore
 COPY zkbridge zkbridge
 # The compiled wheel, as `make wheels` makes it, into an environment that the image below copies.

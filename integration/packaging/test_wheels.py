@@ -104,6 +104,7 @@ def test_the_plain_wheel_imports_whole_and_holds_no_object_file(pure: Installed)
     wheel = wheels.find_wheel(Form.PURE)
     assert wheel is not None and wheel.name.endswith("-py3-none-any.whl")
     assert [name for name in zipfile.ZipFile(wheel).namelist() if name.endswith((".so", ".c", ".lib"))] == []
+    assert [name for name in zipfile.ZipFile(wheel).namelist() if name.startswith("zkbridge/packaging/")] == []
     files = pure.module_files()
     assert {"zkbridge.tree.replica", "etcdcore.raft.machine", "zkbridge.server.app"} <= files.keys()
     assert all(file.is_relative_to(pure.directory) and file.suffix == ".py" for file in files.values())

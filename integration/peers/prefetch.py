@@ -23,13 +23,14 @@ from integration.peers.client_suites import c_suite, java_suites, kazoo_suite
 from integration.peers.kafka import KAFKA_JARS
 from integration.peers.requirements import require_java
 from integration.peers.servers import ZOOKEEPER_JARS
+from zkbridge.packaging import prerequisites
 
 Steps = dict[str, Callable[[], object]]
 
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """The system programs (keys of `machine.PACKAGES`) and the cached downloads and builds that some tests need."""
+    """The system programs (keys of `machine.PROGRAMS`) and the cached downloads and builds that some tests need."""
 
     programs: Sequence[str]
     steps: Mapping[str, Callable[[], object]] = field(default_factory=dict)
@@ -100,7 +101,8 @@ def main(names: Sequence[str]) -> int:
     if unknown := [name for name in names if name not in GROUPS]:
         raise SystemExit(f"unknown group of peers {unknown[0]!r}; the groups are {', '.join(GROUPS)}")
     groups = [GROUPS[name] for name in names or GROUPS]
-    status = machine.main(list(dict.fromkeys(program for group in groups for program in group.programs)))
+    programs = list(dict.fromkeys(program for group in groups for program in group.programs))
+    status = prerequisites.main(programs, machine.PROGRAMS)
     steps = {what: step for group in groups for what, step in group.steps.items()}
     for number, (what, step) in enumerate(steps.items(), 1):
         print(f"peer {number} of {len(steps)}: {what}", flush=True)

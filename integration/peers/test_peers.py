@@ -63,7 +63,7 @@ def test_make_installs_every_program_that_a_test_asks_for() -> None:
     named = {"mvn": "maven", "go": "golang", "docker": "docker", "debootstrap": "docker"}
     named |= {"ip": "network", "nft": "network", "javac": "java", "gcc": "compiler"}
     assert {named.get(name, name) for name in asked} <= installed
-    assert installed <= machine.PACKAGES.keys()
+    assert installed <= machine.PROGRAMS.keys()
 
 
 def test_an_installation_goes_on_when_whoever_wants_it_is_killed(tmp_path: Path) -> None:
@@ -71,7 +71,7 @@ def test_an_installation_goes_on_when_whoever_wants_it_is_killed(tmp_path: Path)
     program = tmp_path / "apt-get"
     program.write_text(f"#!/bin/sh\necho begun >> {tmp_path}/log\nsleep 1\necho done >> {tmp_path}/log\n")
     program.chmod(0o755)
-    script = "from integration.peers import machine; machine.install(['gcc'])"
+    script = "from zkbridge.packaging import prerequisites; prerequisites.install(['gcc'])"
     environment = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"}
     root = Path(__file__).parents[2]
     process = subprocess.Popen([sys.executable, "-c", script], cwd=root, env=environment, start_new_session=True)

@@ -18,7 +18,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from integration.peers import machine
+from zkbridge.packaging import prerequisites
 from zkbridge.packaging.failures import NO_INDEX, NO_ROOM, find_reason, last_lines
 from zkbridge.packaging.stamp import wheel_version
 from zkbridge.packaging.wheels import (
@@ -46,7 +46,7 @@ def choose_form(is_pure_wanted: bool) -> Form:
     if is_pure_wanted:
         return Form.PURE
     if not has_compiler():
-        machine.provide(["compiler", "headers"])
+        prerequisites.provide(["compiler", "headers"])
     if has_compiler():
         return Form.COMPILED
     say("no C compiler or no Python headers here, so this is the plain Python build; the compiled one is faster")

@@ -22,7 +22,7 @@ from collections.abc import Sequence
 from enum import Enum
 from pathlib import Path
 
-from integration.peers import machine
+from zkbridge.packaging import prerequisites
 from zkbridge.packaging.failures import find_reason, last_lines
 from zkbridge.packaging.parallel_compiler import PROGRESS_VARIABLE
 from zkbridge.packaging.stamp import stamp_wheel, wheel_version
@@ -34,6 +34,7 @@ COMPILE_FILES = tuple(
     f"zkbridge/packaging/{name}" for name in ("compile_hook.py", "parallel_compiler.py", "stamp.py", "trashcan.h")
 )
 PROJECT_FILES = ("pyproject.toml", "README.md", "LICENSE", "zkbridge/packaging/version.py", *COMPILE_FILES)
+TOOLS = Path(__file__).parent
 WHEELS = ROOT / "build" / "wheels"
 
 
@@ -58,12 +59,12 @@ class BuildFailed(Exception):
 
 def has_compiler() -> bool:
     """Whether extensions can be built: a C compiler and this interpreter's headers."""
-    return machine.is_present("compiler") and machine.is_present("headers")
+    return not prerequisites.find_missing(["compiler", "headers"])
 
 
 def _sources() -> list[Path]:
     packed = [path for package in PACKAGES for path in (ROOT / package).rglob("*") if path.is_file()]
-    return sorted(path for path in packed if path.suffix not in {".pyc", ".so"})
+    return sorted(path for path in packed if path.suffix not in {".pyc", ".so"} and not path.is_relative_to(TOOLS))
 
 
 def digest() -> str:

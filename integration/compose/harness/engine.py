@@ -1,6 +1,6 @@
 """A Docker engine for the suite: the one that answers already, or one of our own that is stopped after its last user.
 
-By hand: `python -m integration.compose.harness.engine start` keeps one running and says how to reach it, `stop` ends it.
+`python -m integration.compose.harness.engine start` keeps one running and prints its address; `stop` ends it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """A pytest plugin for kazoo's own suite: its managed ZooKeeper cluster is ours instead.
 
-Loaded with `-p integration.peers.client_suites.kazoo_plugin` in the suite's own pytest process, before kazoo.testing is imported.
+Loaded with `-p` in the pytest process of the suite, before kazoo.testing is imported.
 One server has a port for TLS; those of an ensemble take both kinds on one.
 """
 

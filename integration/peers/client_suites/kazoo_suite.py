@@ -1,6 +1,6 @@
 """kazoo's own test suite, out of its source distribution, run on a server of ours.
 
-The suite wants to manage ZooKeeper processes itself; `integration.peers.client_suites.kazoo_plugin` gives it a cluster of one server
+The suite wants to manage ZooKeeper processes itself; `kazoo_plugin` gives it a cluster of one server
 of ours in their place. Nothing of the distribution is changed.
 """
 

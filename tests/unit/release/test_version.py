@@ -30,7 +30,6 @@ class Repository:
         self.root = root
         (root / ARCHIVE_FILE).parent.mkdir(parents=True)
         (root / ARCHIVE_FILE).write_text("$Format:%ct$\n")
-        (root / RELEASE_FILE).parent.mkdir()
         shutil.copy(ROOT / ".gitattributes", root)
         self.declare("0.1.0")
         self.git("init", "--initial-branch=main")
@@ -117,7 +116,7 @@ def test_an_archive_has_the_version_of_its_commit(repository, tmp_path):
     repository.git("archive", "--output", str(tmp_path / "archive.tar"), "HEAD")
     with tarfile.open(tmp_path / "archive.tar") as archive:
         for name in (ARCHIVE_FILE, RELEASE_FILE):
-            (tmp_path / name).parent.mkdir(parents=True)
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
             (tmp_path / name).write_bytes(archive.extractfile(name).read())
     assert build_version(tmp_path) == version
 

@@ -28,7 +28,7 @@ WALL_TAKERS: Final = {"PlanContext", "server_context", "SessionIds"}
 
 
 def _sources(root: Path) -> list[Path]:
-    return [path for path in sorted(root.rglob("*.py")) if "pb" not in path.parts]
+    return [path for path in sorted(root.rglob("*.py")) if {"pb", "packaging"}.isdisjoint(path.parts)]
 
 
 def _wall_clock_uses(path: Path) -> list[str]:
