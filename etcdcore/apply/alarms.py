@@ -9,7 +9,7 @@ from typing import Final, final
 
 from etcdcore.errors import ClusterCorrupt, CoreError, EngineCorrupt, NoSpace
 from etcdcore.mvcc.engine import ALARM, Engine
-from etcdcore.mvcc.revision import decode_varint, varint
+from etcdcore.varint import decode_varint, encode_varint
 
 ALARM_NONE: Final = 0
 ALARM_NOSPACE: Final = 1
@@ -105,8 +105,8 @@ def _order_of(alarm: Alarm) -> tuple[int, int]:
 
 
 def _encode(alarm: Alarm) -> bytes:
-    data = b"\x08" + varint(alarm.member_id) if alarm.member_id else b""
-    return data + b"\x10" + varint(alarm.kind)
+    data = b"\x08" + encode_varint(alarm.member_id) if alarm.member_id else b""
+    return data + b"\x10" + encode_varint(alarm.kind)
 
 
 def _decode(data: bytes) -> Alarm:

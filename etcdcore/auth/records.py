@@ -7,7 +7,7 @@ User: 1 name bytes | 2 password bytes (bcrypt) | 3 roles, repeated | 4 options {
 from typing import Final, final
 
 from etcdcore.errors import EngineCorrupt
-from etcdcore.mvcc.revision import decode_varint, varint
+from etcdcore.varint import decode_varint, encode_varint
 
 READ: Final = 0
 WRITE: Final = 1
@@ -74,7 +74,7 @@ def encode_user(user: User) -> bytes:
 def encode_role(role: Role) -> bytes:
     data = _field(0x0A, role.name.encode())
     for permission in role.permissions:
-        inner = b"\x08" + varint(permission.kind) if permission.kind else b""
+        inner = b"\x08" + encode_varint(permission.kind) if permission.kind else b""
         inner += _field(0x12, permission.key) + _field(0x1A, permission.range_end)
         data += b"\x12" + _sized(inner)
     return data
@@ -121,7 +121,7 @@ def decode_role(data: bytes) -> Role:
 
 
 def _sized(data: bytes) -> bytes:
-    return varint(len(data)) + data
+    return encode_varint(len(data)) + data
 
 
 def _field(tag: int, data: bytes) -> bytes:

@@ -17,8 +17,8 @@ from mypy_extensions import mypyc_attr
 from etcdcore.errors import CoreError, EngineCorrupt, LeaseExists, LeaseNotFound
 from etcdcore.lease.expiry_queue import ExpiryQueue
 from etcdcore.mvcc.engine import LEASE, Engine
-from etcdcore.mvcc.revision import decode_varint, varint
 from etcdcore.statistics import StoreCounts
+from etcdcore.varint import decode_varint, encode_varint, to_int64
 
 TTL_MAX_S: Final = 9_000_000_000
 EXPIRED_RETRY_MS: Final = 3_000
@@ -235,7 +235,7 @@ def _ttl_and_id(lease: Lease) -> tuple[int, int]:
 
 
 def _encode_lease(lease_id: int, ttl_s: int) -> bytes:
-    return b"\x08" + varint(lease_id) + b"\x10" + varint(ttl_s)
+    return b"\x08" + encode_varint(lease_id) + b"\x10" + encode_varint(ttl_s)
 
 
 def _decode_lease(data: bytes) -> tuple[int, int]:
@@ -244,4 +244,4 @@ def _decode_lease(data: bytes) -> tuple[int, int]:
         ttl_s, _ = decode_varint(data, offset + 1)
     except IndexError as error:
         raise EngineCorrupt("a lease record ends inside a field") from error
-    return lease_id - (1 << 64) if lease_id >= 1 << 63 else lease_id, ttl_s
+    return to_int64(lease_id), ttl_s

@@ -9,9 +9,10 @@ from typing import Final
 from etcdcore.errors import EngineCorrupt
 from etcdcore.mvcc.engine import KEY, SCAN_BYTES_MAX, Engine
 from etcdcore.mvcc.key_index import KeyIndex, tombstone_item
-from etcdcore.mvcc.revision import decode_record_head, decode_record_key, decode_varint, varint
+from etcdcore.mvcc.revision import decode_record_head, decode_record_key
 from etcdcore.mvcc.sorted_keys import SortedKeys
 from etcdcore.mvcc.superseded import Superseded
+from etcdcore.varint import decode_varint, encode_varint, to_int64
 
 _PAGE_RECORDS: Final = 4096
 
@@ -51,10 +52,16 @@ def load_index(
                 elif entry is not None and entry.version:
                     create = entry.create
                     version = entry.version + 1
-                    after_version = after_key + 3 + len(varint(create)) + len(varint(main)) + len(varint(version))
+                    after_version = (
+                        after_key
+                        + 3
+                        + len(encode_varint(create))
+                        + len(encode_varint(main))
+                        + len(encode_varint(version))
+                    )
                     lease = _lease_after(data, after_version)
                 else:
-                    mod = varint(main)
+                    mod = encode_varint(main)
                     head = b"\x10" + mod + b"\x18" + mod + b"\x20\x01"
                     if data.startswith(head, after_key):
                         # One object for equal numbers saves 32 bytes for each key.
@@ -99,4 +106,4 @@ def _lease_after(data: bytes, offset: int) -> int:
     if data[offset] != 0x30:
         raise EngineCorrupt(f"a record has the field tag {data[offset]} where the lease is due")
     lease, _ = decode_varint(data, offset + 1)
-    return lease - (1 << 64) if lease >= 1 << 63 else lease
+    return to_int64(lease)

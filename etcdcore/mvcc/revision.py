@@ -11,6 +11,7 @@ from typing import Final
 
 from etcdcore.errors import EngineCorrupt
 from etcdcore.types import KeyValue
+from etcdcore.varint import decode_varint, encode_varint, to_int64
 
 _RECORD_KEY: Final = Struct(">QBQ")
 _SEPARATOR: Final = ord("_")
@@ -18,31 +19,6 @@ RECORD_KEY_BYTES: Final = 17
 TOMBSTONE_MARK: Final = b"t"
 _SUBS_PREPARED: Final = 256
 _SUBS: Final = [b"_" + sub.to_bytes(8, "big") for sub in range(_SUBS_PREPARED)]
-
-
-def _varint_slowly(number: int) -> bytes:
-    encoded = bytearray()
-    while number > 127:
-        encoded.append(number & 127 | 128)
-        number >>= 7
-    encoded.append(number)
-    return bytes(encoded)
-
-
-# Two bytes at once: nearly every number here is a length or a revision below 2 ** 28, which is one or two look-ups.
-_SMALL: Final = [_varint_slowly(number) for number in range(1 << 14)]
-_PAIR: Final = [bytes((number & 127 | 128, number >> 7 | 128)) for number in range(1 << 14)]
-
-
-def varint(number: int) -> bytes:
-    """Protobuf's varint of an int64: ten bytes when negative."""
-    if 0 <= number < 1 << 14:
-        return _SMALL[number]
-    if 0 <= number < 1 << 28:
-        return _PAIR[number & 16383] + _SMALL[number >> 14]
-    if number < 0:
-        number += 1 << 64
-    return _PAIR[number & 16383] + varint(number >> 14)
 
 
 def record_key(main: int, sub: int) -> bytes:
@@ -69,49 +45,29 @@ def decode_record_key(data: bytes) -> tuple[int, int, bool]:
 def encode_record(key: bytes, create: int, mod_field: bytes, version: int, value: bytes, lease: int) -> bytes:
     """The record of a put. `mod_field` is `encode_mod_field` of its revision, made once for all of its puts."""
     # Formatting writes it in one go: compiled, less than half of what adding the pieces up costs.
-    size = varint(len(key))
+    size = encode_varint(len(key))
     if value:
         record = b"\n%b%b\x10%b%b%b\x2a%b%b" % (
             size,
             key,
-            varint(create),
+            encode_varint(create),
             mod_field,
-            varint(version),
-            varint(len(value)),
+            encode_varint(version),
+            encode_varint(len(value)),
             value,
         )
     else:
-        record = b"\n%b%b\x10%b%b%b" % (size, key, varint(create), mod_field, varint(version))
-    return record + b"\x30" + varint(lease) if lease else record
+        record = b"\n%b%b\x10%b%b%b" % (size, key, encode_varint(create), mod_field, encode_varint(version))
+    return record + b"\x30" + encode_varint(lease) if lease else record
 
 
 def encode_mod_field(main: int) -> bytes:
     """The mod_revision field, and the tag of the version field, which always follows."""
-    return b"\x18%b\x20" % (varint(main),)
+    return b"\x18%b\x20" % (encode_varint(main),)
 
 
 def encode_tombstone(key: bytes) -> bytes:
-    return b"\n" + varint(len(key)) + key
-
-
-def decode_varint(data: bytes, offset: int) -> tuple[int, int]:
-    """The number at `offset` and where the next byte is. Raises IndexError at the end of the data."""
-    byte = data[offset]
-    if byte < 128:
-        return byte, offset + 1
-    number = byte & 127
-    shift = 7
-    while True:
-        offset += 1
-        byte = data[offset]
-        if byte < 128:
-            return number | byte << shift, offset + 1
-        number |= (byte & 127) << shift
-        shift += 7
-
-
-def _signed(number: int) -> int:
-    return number - (1 << 64) if number >= 1 << 63 else number
+    return b"\n" + encode_varint(len(key)) + key
 
 
 def decode_record(data: bytes) -> KeyValue:
@@ -138,7 +94,7 @@ def decode_record(data: bytes) -> KeyValue:
             elif tag == 0x20:
                 version = number
             elif tag == 0x30:
-                lease = _signed(number)
+                lease = to_int64(number)
             else:
                 raise EngineCorrupt(f"a record has the field tag {tag}")
     except IndexError as error:
@@ -171,5 +127,5 @@ def decode_record_head(data: bytes, after_key: int) -> tuple[int, int, int]:
         elif tag == 0x20:
             version = number
         elif tag == 0x30:
-            lease = _signed(number)
+            lease = to_int64(number)
     return create, version, lease

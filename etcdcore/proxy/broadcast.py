@@ -15,7 +15,6 @@ from typing import Final, final
 
 from etcdcore.api.watch import WATCH
 from etcdcore.logs.logger import get_logger
-from etcdcore.mvcc.revision import varint
 from etcdcore.pb import kv_pb2, rpc_pb2
 from etcdcore.proxy.counts import ProxyCounts
 from etcdcore.proxy.kv import is_lost
@@ -23,6 +22,7 @@ from etcdcore.proxy.namespace import Namespace
 from etcdcore.proxy.upstream import Upstream
 from etcdcore.rpc.channel import Stream
 from etcdcore.rpc.status import EtcdError, status_text
+from etcdcore.varint import encode_varint
 
 _log = get_logger()
 
@@ -223,12 +223,12 @@ def _encode(response: rpc_pb2.WatchResponse, receiver: Receiver, start_revision:
 
 def with_watch_id(body: bytes, watch_id: int) -> bytes:
     """A response for one watcher: fields of a message may come in any order."""
-    return body + b"\x10" + varint(watch_id) if watch_id else body
+    return body + b"\x10" + encode_varint(watch_id) if watch_id else body
 
 
 def with_revision(body: bytes, revision: int) -> bytes:
     """A response whose header has another revision: of a field that comes twice, messages are merged, numbers replaced.
 
     `0a` header, `18` its revision."""
-    number = varint(revision)
-    return body + b"\x0a" + varint(len(number) + 1) + b"\x18" + number
+    number = encode_varint(revision)
+    return body + b"\x0a" + encode_varint(len(number) + 1) + b"\x18" + number

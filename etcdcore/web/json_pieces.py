@@ -9,7 +9,7 @@ from typing import Final
 
 from google.protobuf.message import Message
 
-from etcdcore.mvcc.revision import decode_varint
+from etcdcore.varint import decode_varint
 from etcdcore.web.json_write import empty_message_of, write_field
 
 PIECE_BYTES: Final = 32 * 1024

@@ -11,10 +11,10 @@ always there.
 import struct
 from typing import Final, final
 
+from etcdcore.varint import decode_bounded_varint, encode_varint
 from zkbridge.keyspace.numbers import read_fixed
 from zkbridge.tree.acl import OPEN_ACL, Acl, AclEntry, intern_acl
 from zkbridge.tree.znode import INT32_MAX
-from zkbridge.varint import encode_varint
 
 NO_OVERRIDE: Final = -1
 """In place of an mzxid override, which may be 0 (the system znodes)."""
@@ -117,7 +117,7 @@ def encode_acl(acl: Acl) -> bytes:
         for entry in acl:
             message = b""
             if entry.perms != 0:
-                message = b"\x08" + encode_varint(entry.perms & 0xFFFFFFFFFFFFFFFF)
+                message = b"\x08" + encode_varint(entry.perms)
             message += _encode_text(0x12, entry.scheme) + _encode_text(0x1A, entry.id)
             parts.append(b"\x3a" + encode_varint(len(message)) + message)
         encoded = b"".join(parts)
@@ -334,16 +334,11 @@ def _decode_field(value: bytes, offset: int) -> tuple[int, int, bytes, int]:
 
 
 def _decode_varint(value: bytes, offset: int) -> tuple[int, int]:
-    number = 0
-    shift = 0
-    while offset < len(value) and shift < 70:
+    try:
         byte = value[offset]
-        offset += 1
-        number |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            return number, offset
-        shift += 7
-    raise KeyspaceError(f"a varint does not end within its {len(value)} bytes")
+        return (byte, offset + 1) if byte < 0x80 else decode_bounded_varint(value, offset, len(value))
+    except IndexError:
+        raise KeyspaceError(f"a varint does not end within its {len(value)} bytes") from None
 
 
 def _decode_text(raw: bytes) -> str:

@@ -27,10 +27,10 @@ from etcdcore.backup.schema import STORAGE_VERSION
 from etcdcore.errors import CoreError, EngineError, TooManyRequests
 from etcdcore.logs.logger import get_logger
 from etcdcore.member.member import Member
-from etcdcore.mvcc.revision import varint
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call
 from etcdcore.storage.write_back import check_write_back
+from etcdcore.varint import encode_varint
 
 SNAPSHOT_PATH: Final = "/etcdserverpb.Maintenance/Snapshot"
 SNAPSHOTS_MAX: Final = 4
@@ -126,10 +126,10 @@ async def _send(thread: ThreadPoolExecutor, file: BinaryIO, size: int, stream: C
     await stream.send(_encode(0, digest.digest()))
 
 
-_VERSION_FIELD: Final = b"\x22" + varint(len(STORAGE_VERSION)) + STORAGE_VERSION
+_VERSION_FIELD: Final = b"\x22" + encode_varint(len(STORAGE_VERSION)) + STORAGE_VERSION
 
 
 def _encode(remaining: int, blob: bytes) -> bytes:
     """SnapshotResponse: 2 remaining_bytes u64 | 3 blob bytes | 4 version string. It has no header."""
-    head = b"\x10" + varint(remaining) if remaining else b""
-    return b"".join((head, b"\x1a", varint(len(blob)), blob, _VERSION_FIELD))
+    head = b"\x10" + encode_varint(remaining) if remaining else b""
+    return b"".join((head, b"\x1a", encode_varint(len(blob)), blob, _VERSION_FIELD))

@@ -6,15 +6,15 @@
 from typing import Final, final
 
 from etcdcore.member.member import Member
-from etcdcore.mvcc.revision import varint
+from etcdcore.varint import encode_varint
 
 _HEADER_TAG: Final = b"\x0a"
 
 
 def encode_revision_header(revision: int) -> bytes:
     """The header of an operation inside a transaction: it says the revision and nothing else."""
-    body = b"\x18" + varint(revision)
-    return _HEADER_TAG + varint(len(body)) + body
+    body = b"\x18" + encode_varint(revision)
+    return _HEADER_TAG + encode_varint(len(body)) + body
 
 
 @final
@@ -25,7 +25,7 @@ class Headers:
 
     def __init__(self, member: Member) -> None:
         self._member: Final = member
-        self._head: Final = b"\x08" + varint(member.cluster_id) + b"\x10" + varint(member.member_id)
+        self._head: Final = b"\x08" + encode_varint(member.cluster_id) + b"\x10" + encode_varint(member.member_id)
         self._term = -1
         self._tail = b""
         self.revision = -1
@@ -37,12 +37,12 @@ class Headers:
         term = self._member.term
         if term != self._term:
             self._term = term
-            self._tail = b"\x20" + varint(term) if term else b""
+            self._tail = b"\x20" + encode_varint(term) if term else b""
         elif revision == self.revision:
             return self.whole
-        body = self._head + (b"\x18" + varint(revision) if revision else b"") + self._tail
+        body = self._head + (b"\x18" + encode_varint(revision) if revision else b"") + self._tail
         self.revision = revision
-        self.whole = _HEADER_TAG + varint(len(body)) + body
+        self.whole = _HEADER_TAG + encode_varint(len(body)) + body
         return self.whole
 
     def now(self) -> bytes:

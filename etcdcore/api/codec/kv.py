@@ -4,19 +4,14 @@ Requests are read by hand when they look as every client writes them (each field
 whatever else protobuf allows goes by the generated classes (`convert_slow`), and both give the same command.
 """
 
-from typing import Final
-
 from etcdcore.api.codec.generated import slow_delete_range, slow_put, slow_range
 from etcdcore.api.codec.header import encode_revision_header
 from etcdcore.apply.commands import DeleteRange, Put, Range
 from etcdcore.apply.reads import RecordsResult
 from etcdcore.apply.results import DeleteRangeResult, OpResult, PutResult, RangeResult, TxnResult
-from etcdcore.mvcc.revision import encode_mod_field, encode_record, varint
+from etcdcore.mvcc.revision import encode_mod_field, encode_record
 from etcdcore.types import KeyValue
-
-_UNUSUAL: Final = -1
-_INT64_SIGN: Final = 1 << 63
-_UINT64: Final = 1 << 64
+from etcdcore.varint import encode_varint, read_varint, to_int64
 
 
 def decode_put(data: bytes) -> Put:
@@ -53,7 +48,7 @@ def decode_put(data: bytes) -> Put:
             return slow_put(data)
     if offset != end:
         return slow_put(data)
-    return Put(key, value, signed(lease), prev_kv, ignore_value, ignore_lease)
+    return Put(key, value, to_int64(lease), prev_kv, ignore_value, ignore_lease)
 
 
 def decode_range(data: bytes) -> Range:
@@ -89,7 +84,7 @@ def decode_range(data: bytes) -> Range:
             return slow_range(data)
     if offset != end:
         return slow_range(data)
-    return Range(key, range_end, signed(limit), signed(revision), serializable=is_serializable)
+    return Range(key, range_end, to_int64(limit), to_int64(revision), serializable=is_serializable)
 
 
 def decode_delete_range(data: bytes) -> DeleteRange:
@@ -122,45 +117,20 @@ def decode_delete_range(data: bytes) -> DeleteRange:
     return DeleteRange(key, range_end, prev_kv)
 
 
-def read_varint(data: bytes, offset: int, end: int) -> tuple[int, int]:
-    """The number at `offset` and where it ends; -1 for one that ends early, or is longer than any client makes it."""
-    if offset >= end:
-        return _UNUSUAL, offset
-    byte = data[offset]
-    if byte < 128:
-        return byte, offset + 1
-    number = byte & 127
-    shift = 7
-    while shift < 70:
-        offset += 1
-        if offset >= end:
-            return _UNUSUAL, offset
-        byte = data[offset]
-        number |= (byte & 127) << shift
-        if byte < 128:
-            return (number, offset + 1) if number < _UINT64 else (_UNUSUAL, offset)
-        shift += 7
-    return _UNUSUAL, offset
-
-
-def signed(number: int) -> int:
-    return number - _UINT64 if number >= _INT64_SIGN else number
-
-
 # Responses: fields in number order, as every protobuf library writes them.
 
 
 def encode_pair(pair: KeyValue) -> bytes:
     """A KeyValue as the store's records are."""
     if not pair.version:
-        body = b"\n" + varint(len(pair.key)) + pair.key
-        return body + b"\x18" + varint(pair.mod_revision) if pair.mod_revision else body
+        body = b"\n" + encode_varint(len(pair.key)) + pair.key
+        return body + b"\x18" + encode_varint(pair.mod_revision) if pair.mod_revision else body
     mod_field = encode_mod_field(pair.mod_revision)
     return encode_record(pair.key, pair.create_revision, mod_field, pair.version, pair.value, pair.lease)
 
 
 def _field(tag: bytes, body: bytes) -> bytes:
-    return tag + varint(len(body)) + body
+    return tag + encode_varint(len(body)) + body
 
 
 def encode_range(header: bytes, result: RangeResult) -> bytes:
@@ -169,12 +139,12 @@ def encode_range(header: bytes, result: RangeResult) -> bytes:
     for pair in result.kvs:
         record = encode_pair(pair)
         parts.append(b"\x12")
-        parts.append(varint(len(record)))
+        parts.append(encode_varint(len(record)))
         parts.append(record)
     if result.more:
         parts.append(b"\x18\x01")
     if result.count:
-        parts.append(b"\x20" + varint(result.count))
+        parts.append(b"\x20" + encode_varint(result.count))
     return b"".join(parts)
 
 
@@ -182,16 +152,16 @@ def encode_records(header: bytes, result: RecordsResult) -> bytes:
     """A RangeResponse of records as they are."""
     if len(result.records) == 1 and result.count == 1:
         record = result.records[0]
-        return header + b"\x12" + varint(len(record)) + record + b"\x20\x01"
+        return header + b"\x12" + encode_varint(len(record)) + record + b"\x20\x01"
     parts = [header]
     for record in result.records:
         parts.append(b"\x12")
-        parts.append(varint(len(record)))
+        parts.append(encode_varint(len(record)))
         parts.append(record)
     if result.more:
         parts.append(b"\x18\x01")
     if result.count:
-        parts.append(b"\x20" + varint(result.count))
+        parts.append(b"\x20" + encode_varint(result.count))
     return b"".join(parts)
 
 
@@ -202,7 +172,7 @@ def encode_put(header: bytes, result: PutResult) -> bytes:
 
 def encode_delete_range(header: bytes, result: DeleteRangeResult) -> bytes:
     """A DeleteRangeResponse."""
-    encoded = header + (b"\x10" + varint(result.deleted) if result.deleted else b"")
+    encoded = header + (b"\x10" + encode_varint(result.deleted) if result.deleted else b"")
     if not result.prev_kvs:
         return encoded
     return encoded + b"".join([_field(b"\x1a", encode_pair(pair)) for pair in result.prev_kvs])
@@ -216,7 +186,7 @@ def encode_txn(header: bytes, result: TxnResult) -> bytes:
     for response in result.responses:
         body = _encode_op(response)
         parts.append(b"\x1a")
-        parts.append(varint(len(body)))
+        parts.append(encode_varint(len(body)))
         parts.append(body)
     return b"".join(parts)
 

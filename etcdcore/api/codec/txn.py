@@ -3,9 +3,10 @@
 from typing import Final
 
 from etcdcore.api.codec.generated import make_compare, slow_txn
-from etcdcore.api.codec.kv import decode_delete_range, decode_put, decode_range, read_varint, signed
+from etcdcore.api.codec.kv import decode_delete_range, decode_put, decode_range
 from etcdcore.apply.checks import EMPTY_OP
 from etcdcore.apply.commands import TARGET_LEASE, TARGET_VALUE, Compare, Op, Txn
+from etcdcore.varint import read_varint, to_int64
 
 DEPTH_MAX: Final = 130
 """Deeper nesting is refused by the checks whatever is in it, since each level uses up one of the operations."""
@@ -118,7 +119,7 @@ def _decode_compare(data: bytes) -> Compare:
         elif union >= 0:
             return _UNUSUAL
         else:
-            number = signed(field)
+            number = to_int64(field)
             if tag == 0x20:
                 union = 0
             elif tag == 0x28:

@@ -8,9 +8,9 @@ from typing import Final, final
 
 from etcdcore.api.codec.header import Headers
 from etcdcore.api.codec.kv import encode_pair
-from etcdcore.mvcc.revision import varint
 from etcdcore.mvcc.watch_stream import WatchResponse
 from etcdcore.types import KeyEvent
+from etcdcore.varint import encode_varint
 
 _FRAGMENT: Final = b"\x38\x01"
 
@@ -18,13 +18,13 @@ _FRAGMENT: Final = b"\x38\x01"
 def encode_event(event: KeyEvent) -> bytes:
     """An Event with its tag in the response."""
     pair = encode_pair(event.kv)
-    body = b"\x12" + varint(len(pair)) + pair
+    body = b"\x12" + encode_varint(len(pair)) + pair
     if event.kind:
         body = b"\x08\x01" + body
     if event.prev_kv is not None:
         former = encode_pair(event.prev_kv)
-        body = body + b"\x1a" + varint(len(former)) + former
-    return b"\x5a" + varint(len(body)) + body
+        body = body + b"\x1a" + encode_varint(len(former)) + former
+    return b"\x5a" + encode_varint(len(body)) + body
 
 
 @final
@@ -58,18 +58,18 @@ class WatchEncoder:
         if events:
             found = self._lists.get(id(events))
             encoded = self._encode_list(events) if found is None else found[1]
-            return head + b"\x10" + varint(watch_id) + encoded if watch_id else head + encoded
+            return head + b"\x10" + encode_varint(watch_id) + encoded if watch_id else head + encoded
         if watch_id:
-            head = head + b"\x10" + varint(watch_id)
+            head = head + b"\x10" + encode_varint(watch_id)
         if response.created:
             head += b"\x18\x01"
         if response.canceled:
             head += b"\x20\x01"
         if response.compact_revision:
-            head += b"\x28" + varint(response.compact_revision)
+            head += b"\x28" + encode_varint(response.compact_revision)
         if response.reason:
             reason = response.reason.encode()
-            head += b"\x32" + varint(len(reason)) + reason
+            head += b"\x32" + encode_varint(len(reason)) + reason
         return head
 
     def fragments(self, response: WatchResponse) -> list[bytes]:
@@ -79,7 +79,7 @@ class WatchEncoder:
             return [whole]
         head = self._headers.encode(response.revision)
         if response.watch_id:
-            head = head + b"\x10" + varint(response.watch_id)
+            head = head + b"\x10" + encode_varint(response.watch_id)
         head_bytes = len(head) + len(_FRAGMENT)
         messages: list[bytes] = []
         parts: list[bytes] = []

@@ -9,13 +9,14 @@ from typing import Final, final
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 
+from etcdcore.varint import VARINT_BYTES_MAX, decode_bounded_varint
+
 VARINT: Final = 0
 FIXED64: Final = 1
 LENGTH: Final = 2
 GROUP_START: Final = 3
 GROUP_END: Final = 4
 FIXED32: Final = 5
-_VARINT_BITS_MAX: Final = 64
 _INT64_MAX: Final = (1 << 63) - 1
 _UNEXPECTED_EOF: Final = "unexpected EOF"
 _BY_LENGTH: Final = (FieldDescriptor.TYPE_STRING, FieldDescriptor.TYPE_BYTES, FieldDescriptor.TYPE_MESSAGE)
@@ -86,18 +87,12 @@ class _Walk:
         return self._at + length
 
     def _varint(self, end: int) -> int:
-        number = shift = 0
-        while True:
-            if shift >= _VARINT_BITS_MAX:
-                raise WireError("proto: integer overflow")
-            if self._at >= end:
-                raise WireError(_UNEXPECTED_EOF)
-            byte = self._data[self._at]
-            self._at += 1
-            number |= (byte & 0x7F) << shift
-            if byte < 0x80:
-                return number & ((1 << 64) - 1)
-            shift += 7
+        try:
+            number, self._at = decode_bounded_varint(self._data, self._at, end)
+        except IndexError:
+            is_overlong = end - self._at >= VARINT_BYTES_MAX
+            raise WireError("proto: integer overflow" if is_overlong else _UNEXPECTED_EOF) from None
+        return number & ((1 << 64) - 1)
 
     def _skip(self, end: int) -> None:
         """An unknown field, groups in groups included."""

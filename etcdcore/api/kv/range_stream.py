@@ -17,10 +17,11 @@ from etcdcore.apply.checks import check_range
 from etcdcore.apply.commands import SORT_ASCEND, SORT_BY_KEY, SORT_NONE, Range
 from etcdcore.apply.scans import RangeScan
 from etcdcore.errors import UNIMPLEMENTED, CoreError
-from etcdcore.mvcc.revision import decode_record, varint
+from etcdcore.mvcc.revision import decode_record
 from etcdcore.rpc.response_memory import ResponseMemory
 from etcdcore.slicing import current_slicer
 from etcdcore.types import KeyValue
+from etcdcore.varint import encode_varint
 
 RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
 FIRST_PIECE_PAIRS: Final = 10
@@ -127,13 +128,13 @@ def _pair(record: bytes, keys_only: bool) -> bytes:
     if keys_only:
         pair = decode_record(record)
         record = encode_pair(KeyValue(pair.key, pair.create_revision, pair.mod_revision, pair.version, b"", 0))
-    return b"\x12" + varint(len(record)) + record
+    return b"\x12" + encode_varint(len(record)) + record
 
 
 def _count(count: int) -> bytes:
-    return b"\x20" + varint(count) if count else b""
+    return b"\x20" + encode_varint(count) if count else b""
 
 
 def _piece(body: bytes) -> bytes:
     """A RangeStreamResponse, whose one field is a RangeResponse."""
-    return b"\x0a" + varint(len(body)) + body
+    return b"\x0a" + encode_varint(len(body)) + body

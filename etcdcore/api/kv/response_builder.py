@@ -11,8 +11,8 @@ from etcdcore.api.codec.header import encode_revision_header
 from etcdcore.apply.commands import DeleteRange, Op, Put, Range, Txn
 from etcdcore.apply.results import DeleteRangeResult, OpResult, TxnResult
 from etcdcore.apply.scans import KEY_COST, WHOLE_REVISION, RangeScan
-from etcdcore.mvcc.revision import varint
 from etcdcore.mvcc.store import Store
+from etcdcore.varint import encode_varint
 
 _TEXT: Final = 0
 _OPEN: Final = 1
@@ -82,7 +82,7 @@ class ResponseBuilder:
         elif isinstance(op, DeleteRange):
             assert isinstance(result, DeleteRangeResult)
             if result.deleted:
-                self._add_text(b"\x10" + varint(result.deleted))
+                self._add_text(b"\x10" + encode_varint(result.deleted))
                 if op.prev_kv:
                     self._add_applied_scan(_PAIRS, b"\x1a", Range(op.key, op.range_end), revision_before)
             self._change_count += result.deleted
@@ -155,11 +155,12 @@ class ResponseBuilder:
                     continue
                 if field.kind == _RANGE:
                     self._write(
-                        (b"\x18\x01" if scan.more else b"") + (b"\x20" + varint(scan.count) if scan.count else b"")
+                        (b"\x18\x01" if scan.more else b"")
+                        + (b"\x20" + encode_varint(scan.count) if scan.count else b"")
                     )
             elif field.kind == _CLOSE:
                 index, start_bytes = self._open.pop()
-                length = varint(self.size_bytes - start_bytes)
+                length = encode_varint(self.size_bytes - start_bytes)
                 self._parts[index] += length
                 self.size_bytes += len(length)
             else:
@@ -172,7 +173,7 @@ class ResponseBuilder:
         pieces: list[bytes] = []
         for record in records:
             pieces.append(tag)
-            pieces.append(varint(len(record)))
+            pieces.append(encode_varint(len(record)))
             pieces.append(record)
         if not keeps_pairs:
             self.size_bytes += sum([len(piece) for piece in pieces])

@@ -7,9 +7,9 @@ from etcdcore.api.calls.response_queue import FIRST_STEP_BYTES, ResponseJob
 from etcdcore.api.kv.jobs import KvContext
 from etcdcore.apply.scans import KEY_COST
 from etcdcore.errors import ResponseTooLarge
-from etcdcore.mvcc.revision import varint
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call
+from etcdcore.varint import encode_varint
 
 SORTED_KEYS_MAX: Final = 10_000
 """More keys than this come in no particular order, as they always do on etcd."""
@@ -44,7 +44,7 @@ class LeaseKeysJob(ResponseJob):
         while self._keys and budget > 0:
             keys.append(self._keys.pop())
             budget -= KEY_COST + len(keys[-1])
-        self._parts.append(b"".join([b"\x2a" + varint(len(key)) + key for key in keys]))
+        self._parts.append(b"".join([b"\x2a" + encode_varint(len(key)) + key for key in keys]))
         self._size_bytes += len(self._parts[-1])
         error = context.gate.check_keys(self._identity, keys)
         if error is not None:

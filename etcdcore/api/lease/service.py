@@ -16,7 +16,6 @@ from etcdcore.api.calls.refused_stream import REFUSED
 from etcdcore.api.calls.write_call import WriteCall
 from etcdcore.api.codec.generated import INTERNAL, MessageInvalid, parse
 from etcdcore.api.codec.header import Headers
-from etcdcore.api.codec.kv import read_varint, signed
 from etcdcore.api.kv.jobs import KvContext
 from etcdcore.api.lease.keys_job import LeaseKeysJob
 from etcdcore.api.lease.list_job import LeaseListJob
@@ -25,9 +24,9 @@ from etcdcore.apply.results import LeaseGrantResult, LeaseRevokeResult, Outcome
 from etcdcore.errors import CoreError
 from etcdcore.member.leader_calls import LEASE_TIMES, RENEW, Reply, pack_numbers, unpack_numbers
 from etcdcore.member.proposals import Proposal
-from etcdcore.mvcc.revision import varint
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
+from etcdcore.varint import encode_varint, read_varint, to_int64
 
 GRANT: Final = "/etcdserverpb.Lease/LeaseGrant"
 REVOKE: Final = "/etcdserverpb.Lease/LeaseRevoke"
@@ -93,7 +92,7 @@ class LeaseCall(WriteCall):
         call = self.call
         if isinstance(result, LeaseGrantResult):
             header = self._headers.encode(result.revision)
-            call.reply(header + b"\x10" + varint(result.lease_id) + b"\x18" + varint(result.ttl_s))
+            call.reply(header + b"\x10" + encode_varint(result.lease_id) + b"\x18" + encode_varint(result.ttl_s))
         elif isinstance(result, LeaseRevokeResult):
             call.reply(self._headers.encode(result.revision))
         else:
@@ -187,8 +186,8 @@ class KeepAliveStream(CallListener):
     def _answer(self, ttl_s: int) -> None:
         lease_id = self._requests.popleft()
         header = self._service.headers.now()
-        answer = header + b"\x10" + varint(lease_id) if lease_id else header
-        self._call.send(answer + b"\x18" + varint(ttl_s) if ttl_s else answer)
+        answer = header + b"\x10" + encode_varint(lease_id) if lease_id else header
+        self._call.send(answer + b"\x18" + encode_varint(ttl_s) if ttl_s else answer)
 
     def _finish_if_ended(self) -> None:
         self._service.waiting.pop(self, None)
@@ -243,7 +242,7 @@ def decode_lease_id(data: bytes, is_revoke: bool = False) -> int:
     if data[0] == 0x08:
         number, offset = read_varint(data, 1, len(data))
         if number >= 0 and offset == len(data):
-            return signed(number)
+            return to_int64(number)
     if is_revoke:
         return parse(rpc_pb2.LeaseRevokeRequest, data).ID
     return parse(rpc_pb2.LeaseKeepAliveRequest, data).ID

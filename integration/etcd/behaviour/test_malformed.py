@@ -15,8 +15,8 @@ import grpc
 import pytest
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
 
-from etcdcore.mvcc.revision import varint
 from etcdcore.pb.files import FILES
+from etcdcore.varint import encode_varint
 from integration.peers.etcd import EtcdServer, OurEtcd, RealEtcd
 
 SEED = 11
@@ -62,7 +62,7 @@ def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[EtcdServer,
 
 
 def _field(number: int, wire_type: int, body: bytes) -> bytes:
-    return varint(number << 3 | wire_type) + body
+    return encode_varint(number << 3 | wire_type) + body
 
 
 BODIES_BY_WIRE_TYPE = {
@@ -114,7 +114,7 @@ def _bodies(kind: Descriptor, depth: int = 0) -> Iterator[bytes]:
             yield _field(field.number, 2, b"\x01\x80")
         if field.message_type is not None and depth < 2:
             for body in _bodies(field.message_type, depth + 1):
-                yield _field(field.number, 2, varint(len(body)) + body)
+                yield _field(field.number, 2, encode_varint(len(body)) + body)
 
 
 def _random_bodies(kind: Descriptor, rng: Random) -> Iterator[bytes]:

@@ -12,9 +12,9 @@ serializable and would answer it from a member that lags behind.
 
 from typing import Final, final
 
+from etcdcore.varint import decode_varint, encode_varint
 from zkbridge.backend.external.batches import Chain
 from zkbridge.backend.external.interface import GuardedWrite
-from zkbridge.varint import encode_varint
 
 _COMPARE: Final = b"\x0a"
 _SUCCESS: Final = b"\x12"
@@ -104,7 +104,7 @@ def _add_operations(message: _Message, write: GuardedWrite) -> None:
     for key, value, lease in reversed(write.puts):
         end = message.size
         if lease:
-            message.add(_LEASE + encode_varint(lease & 0xFFFFFFFFFFFFFFFF))
+            message.add(_LEASE + encode_varint(lease))
         message.add_field(_VALUE, value)
         message.add_field(_KEY, key)
         message.begin(_OP_PUT, end)
@@ -159,9 +159,9 @@ def read_results(chains: list[Chain], answer: bytes, is_flat: bool) -> tuple[int
         counts.append(_applied_count(answer, 0, end, len(chains[0]), is_flat))
     while at < end:
         tag = answer[at]
-        number, at = _read_varint(answer, at + 1)
+        number, at = decode_varint(answer, at + 1)
         if tag == _RESPONSES and len(chains) > 1:
-            nested, start = _read_varint(answer, at + 1)  # behind the tag of a nested transaction
+            nested, start = decode_varint(answer, at + 1)  # behind the tag of a nested transaction
             counts.append(_applied_count(answer, start, start + nested, len(chains[len(counts)]), is_flat))
         elif tag == _HEADER:
             revision = _revision_of(answer, at, at + number)
@@ -177,7 +177,7 @@ def _applied_count(answer: bytes, at: int, end: int, link_count: int, is_flat: b
     last = 0
     while at < end:
         tag = answer[at]
-        number, at = _read_varint(answer, at + 1)
+        number, at = decode_varint(answer, at + 1)
         if tag == _SUCCEEDED:
             has_succeeded = number != 0
         elif tag == _RESPONSES:
@@ -190,31 +190,14 @@ def _applied_count(answer: bytes, at: int, end: int, link_count: int, is_flat: b
         return 0
     if is_flat or link_count == 1:
         return link_count
-    nested, start = _read_varint(answer, last + 1)
+    nested, start = decode_varint(answer, last + 1)
     return 1 + _applied_count(answer, start, start + nested, link_count - 1, False)
 
 
 def _revision_of(answer: bytes, at: int, end: int) -> int:
     while at < end:
         tag = answer[at]
-        number, at = _read_varint(answer, at + 1)
+        number, at = decode_varint(answer, at + 1)
         if tag == _REVISION:
             return number
     return 0
-
-
-def _read_varint(data: bytes, at: int) -> tuple[int, int]:
-    """(number, where it ends)."""
-    number = data[at]
-    at += 1
-    if number < 0x80:
-        return number, at
-    number &= 0x7F
-    shift = 7
-    while True:
-        byte = data[at]
-        at += 1
-        number |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            return number, at
-        shift += 7

@@ -14,7 +14,6 @@ from etcdcore.mvcc.revision import (
     encode_tombstone,
     record_key,
     tombstone_key,
-    varint,
 )
 from etcdcore.types import KeyValue
 
@@ -41,10 +40,6 @@ def test_a_record_has_its_fields_in_order_and_leaves_out_zeros() -> None:
     bare = encode_record(b"k", 2, encode_mod_field(2), 1, b"", 0)
     assert bare == b"\x0a\x01k\x10\x02\x18\x02\x20\x01"
     assert encode_tombstone(b"k") == b"\x0a\x01k"
-
-
-def test_a_negative_lease_takes_ten_bytes() -> None:
-    assert varint(-1) == b"\xff" * 9 + b"\x01"
 
 
 @given(st.binary(min_size=1, max_size=300), counts, counts, counts, st.binary(max_size=300), int64)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from etcdcore.varint import encode_varint
 from tests.property.plan.world import KEYSPACE
 from tests.unit.zkbridge.plan.worlds import NOW_MS, SESSION, World, create
 from zkbridge.backend.interface import StoreEvent
@@ -22,7 +23,6 @@ from zkbridge.tree.changes import (
     ZnodeDeleted,
 )
 from zkbridge.tree.replica import Replica
-from zkbridge.varint import encode_varint
 
 
 def lease_ended(world: World) -> tuple[list[Change], list[str]]:

@@ -9,9 +9,9 @@ from etcdcore.api.codec import txn as convert_txn
 from etcdcore.apply.checks import EMPTY_OP
 from etcdcore.apply.commands import Command, Txn
 from etcdcore.apply.results import DeleteRangeResult, OpResult, PutResult, RangeResult, TxnResult
-from etcdcore.mvcc.revision import varint
 from etcdcore.pb import kv_pb2, rpc_pb2
 from etcdcore.types import KeyValue
+from etcdcore.varint import encode_varint
 
 _INT64 = st.integers(-(1 << 63), (1 << 63) - 1) | st.integers(0, 300)
 _ENUM = st.integers(-2, 6)
@@ -148,8 +148,8 @@ def test_whatever_the_bytes_both_ways_say_the_same(data: bytes) -> None:
 def test_nesting_past_every_limit_is_a_transaction_that_no_check_lets_pass() -> None:
     data = b""
     for _ in range(400):
-        data = rpc_pb2.RequestOp().SerializeToString() + b"\x22" + varint(len(data)) + data
-        data = b"\x12" + varint(len(data)) + data
+        data = rpc_pb2.RequestOp().SerializeToString() + b"\x22" + encode_varint(len(data)) + data
+        data = b"\x12" + encode_varint(len(data)) + data
     txn = convert_txn.decode_txn(data)
     depth = 0
     while isinstance(txn, Txn) and isinstance(txn.success[0], Txn):
@@ -216,5 +216,5 @@ def test_results_are_written_as_by_the_generated_classes(result: TxnResult) -> N
     header = rpc_pb2.ResponseHeader(cluster_id=1 << 63, member_id=3, revision=result.revision, raft_term=2)
     expected = _txn_response(header, result).SerializeToString()
     encoded = header.SerializeToString()
-    encoded_header = b"\n" + varint(len(encoded)) + encoded
+    encoded_header = b"\n" + encode_varint(len(encoded)) + encoded
     assert convert_kv.encode_txn(encoded_header, result) == expected
