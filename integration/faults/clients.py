@@ -15,8 +15,8 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any, Final
 
-from tests.simulation.system.client import PING_XID, SimClient, Wire
-from tests.simulation.system.history import History
+from tests.simulation.harness.zookeeper.client import PING_XID, SimClient, Wire
+from tests.simulation.harness.zookeeper.history import History
 
 TIMEOUT_MS: Final = 6000
 CONNECT_S_MAX: Final = 1.0

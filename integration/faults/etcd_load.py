@@ -19,7 +19,7 @@ from integration.faults.judge import ANY, Call, require_linearizable
 from integration.faults.load import LARGE_BYTES, MUCH, Load
 from integration.faults.members import ETCD_PORT
 from integration.faults.upkeep import until_taken
-from tests.simulation.system.history import Broken
+from tests.simulation.harness.zookeeper.history import Broken
 from tests.waiting import until
 
 CLIENTS: Final = 4

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Final
 
 from integration.peers import golang
-from tests.simulation.system.checkers import check_all
-from tests.simulation.system.history import OK, UNKNOWN, History, Kind, Operation
+from tests.simulation.harness.zookeeper.checkers import check_all
+from tests.simulation.harness.zookeeper.history import OK, UNKNOWN, History, Kind, Operation
 
 ANY: Final = -1
 SEARCH_S_MAX: Final = 120

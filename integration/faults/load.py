@@ -21,9 +21,9 @@ from integration.conformance.frame_socket import Closed
 from integration.conformance.raw_client import RawClient
 from integration.faults.clients import TIMEOUT_MS, Address, Doors, RealClient, RealTime
 from integration.faults.judge import judge_history
-from tests.simulation.system.checkers import check_final
-from tests.simulation.system.history import Broken, History, Kind
-from tests.simulation.system.traffic import Traffic
+from tests.simulation.harness.zookeeper.checkers import check_final
+from tests.simulation.harness.zookeeper.history import Broken, History, Kind
+from tests.simulation.harness.zookeeper.traffic import Traffic
 from tests.waiting import until
 
 READER_TIMEOUT_S = 60.0

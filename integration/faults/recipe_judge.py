@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from itertools import count, pairwise
 from typing import Final
 
-from tests.simulation.system.history import Broken
+from tests.simulation.harness.zookeeper.history import Broken
 
 SEQUENCE_DIGITS: Final = 10
 

@@ -26,7 +26,7 @@ from kazoo.retry import KazooRetry
 from integration.faults.clients import TIMEOUT_MS, Address
 from integration.faults.load import Load
 from integration.faults.recipe_judge import QueueHistory, check_turns
-from tests.simulation.system.history import Broken
+from tests.simulation.harness.zookeeper.history import Broken
 from tests.waiting import until
 
 WAIT_S: Final = 2.0

@@ -40,7 +40,7 @@ from integration.faults.load import Load, ZooKeeperLoad
 from integration.faults.members import Bridge, Core, Ensemble, Etcd, Member, RemoteBridge, UnmergedBridge, ZooKeeper
 from integration.faults.recipe_load import RecipeLoad
 from integration.peers.build import earlier_python
-from tests.simulation.system.history import Kind
+from tests.simulation.harness.zookeeper.history import Kind
 from tests.simulation.system.run import KINDS, simulate
 
 ROUND_INJECTIONS: Final = 12

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from integration.faults.judge import Call, NotLinearizable, judge_calls, judge_history, require_linearizable
-from tests.simulation.system.history import Broken, Event, History, Kind, Operation
+from tests.simulation.harness.zookeeper.history import Broken, Event, History, Kind, Operation
 
 READS = frozenset({Kind.GET, Kind.SYNC_GET})
 

@@ -11,7 +11,7 @@ from kazoo.exceptions import ConnectionLoss, NoNodeError
 
 from integration.faults.recipe_judge import QueueHistory, check_turns
 from integration.faults.recipe_load import Consumer
-from tests.simulation.system.history import Broken
+from tests.simulation.harness.zookeeper.history import Broken
 
 
 def filled() -> tuple[QueueHistory, dict[str, bytes]]:

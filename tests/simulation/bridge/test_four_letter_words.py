@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.simulation.bridge.harness import Peer, World, run_world
+from tests.simulation.bridge.world import Peer, World, run_world
 from zkbridge import opcodes
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.simulation.bridge.harness import World, run_world
+from tests.simulation.bridge.world import World, run_world
 from zkbridge import opcodes
 from zkbridge.errors import OK
 from zkbridge.jute.records import SyncRequest

@@ -9,7 +9,7 @@ import struct
 import pytest
 
 from etcdcore.slicing import SLICE_S
-from tests.simulation.bridge.harness import OPEN, Peer, run_world
+from tests.simulation.bridge.world import OPEN, Peer, run_world
 from zkbridge import opcodes
 from zkbridge.errors import OK
 from zkbridge.jute.records import ACL, ConnectRequest, CreateRequest, GetDataRequest, Id, SetDataRequest, SetWatches

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from pathlib import Path
 
-from tests.simulation.bridge.harness import World, run_world
+from tests.simulation.bridge.world import World, run_world
 from zkbridge import opcodes
 from zkbridge.errors import MARSHALLING_ERROR
 from zkbridge.jute.multi import MultiReadRequest, MultiRequest

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.bridge.harness import OPEN, Peer, World, run_world
+from tests.simulation.bridge.world import OPEN, Peer, World, run_world
 from zkbridge import opcodes
 from zkbridge.backend.interface import WriteToken
 from zkbridge.commit.ordered import OrderedCommitter

@@ -18,14 +18,14 @@ from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
 from tests.simulation.ensemble.machine import MemberMachine, MemberProcess
 from tests.simulation.ensemble.scenario import Scenario
-from tests.simulation.system.checkers import check_all, check_final, check_refused, write_count
-from tests.simulation.system.client import SimClient
-from tests.simulation.system.conversations import Conversations
-from tests.simulation.system.history import History
-from tests.simulation.system.network import SimNetwork
-from tests.simulation.system.server import REAPING_MS, tree_of
-from tests.simulation.system.traffic import Traffic
-from tests.simulation.system.world import World
+from tests.simulation.harness.network import SimNetwork
+from tests.simulation.harness.server import REAPING_MS, tree_of
+from tests.simulation.harness.world import World
+from tests.simulation.harness.zookeeper.checkers import check_all, check_final, check_refused, write_count
+from tests.simulation.harness.zookeeper.client import SimClient
+from tests.simulation.harness.zookeeper.conversations import Conversations
+from tests.simulation.harness.zookeeper.history import History
+from tests.simulation.harness.zookeeper.traffic import Traffic
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.config.load import Config

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Final
 
 from tests.simulation.ensemble.bridged import BridgedMachine, BridgedScenario
-from tests.simulation.system.client import SimClient
-from tests.simulation.system.history import Kind
+from tests.simulation.harness.zookeeper.client import SimClient
+from tests.simulation.harness.zookeeper.history import Kind
 
 SESSION_MS: Final = 20_000
 """So long that nobody is cut for his silence."""

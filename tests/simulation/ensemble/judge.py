@@ -18,7 +18,7 @@ from etcdcore.member.driver.committed_entries import CommittedEntries
 from etcdcore.raft.messages import Entry
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import LogIndex, MemberId
-from tests.simulation.raft.checkers import Checkers
+from tests.simulation.harness.raft_checks import Checkers
 
 
 @dataclass(slots=True)

@@ -12,7 +12,7 @@ from etcdcore.raft.encoding import decode_message, encode_message
 from etcdcore.raft.messages import Message
 from etcdcore.snapshot.ports import SnapshotBroken
 from etcdcore.types import MemberId
-from tests.simulation.system.world import World
+from tests.simulation.harness.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.ensemble.machine import MemberProcess

@@ -8,8 +8,8 @@ from typing import Final
 
 from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario
 from tests.simulation.ensemble.machine import MemberMachine
-from tests.simulation.system.client import SimClient
-from tests.simulation.system.history import Kind, Operation
+from tests.simulation.harness.zookeeper.client import SimClient
+from tests.simulation.harness.zookeeper.history import Kind, Operation
 
 CLIENTS: Final = 4
 PAUSE_S: Final = 0.02

@@ -15,9 +15,9 @@ from etcdcore.member.ports import PeersPort
 from etcdcore.types import MemberId
 from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links, SimPeers
-from tests.simulation.system.disk import SimDisk, SimEngine, SimFileOps
-from tests.simulation.system.loop import SimLoop
-from tests.simulation.system.world import World
+from tests.simulation.harness.disk import SimDisk, SimEngine, SimFileOps
+from tests.simulation.harness.loop import SimLoop
+from tests.simulation.harness.world import World
 
 DATA_DIR: Final = Path("/nowhere/simulated")
 TICK_MS: Final = 50

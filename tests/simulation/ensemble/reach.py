@@ -7,7 +7,7 @@ from typing import Final
 
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedMachine, BridgedScenario
 from tests.simulation.ensemble.follower import LIMIT_S, SESSION_MS
-from tests.simulation.system.client import SimClient
+from tests.simulation.harness.zookeeper.client import SimClient
 
 ELECTION_S: Final = ELECTION_MS / 1000
 WRITE_PAUSE_S: Final = ELECTION_S / 2

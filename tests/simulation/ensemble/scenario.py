@@ -20,9 +20,9 @@ from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.votes import Votes
-from tests.simulation.system.disk import LATENCY_S
-from tests.simulation.system.server import simulated_system
-from tests.simulation.system.world import World
+from tests.simulation.harness.disk import LATENCY_S
+from tests.simulation.harness.server import simulated_system
+from tests.simulation.harness.world import World
 
 KEYS: Final = tuple(b"r%d" % number for number in range(4))
 LOAD_S: Final = 5.0

@@ -17,9 +17,9 @@ from tests.simulation.ensemble.late_move import LateMove
 from tests.simulation.ensemble.lost_leader import LostLeader
 from tests.simulation.ensemble.planted import PLANTED_IN_BRIDGES
 from tests.simulation.ensemble.replaced import BridgedReplacing
-from tests.simulation.pinned import finds
-from tests.simulation.system.checkers import check_refused
-from tests.simulation.system.history import OK, Broken, History, Kind
+from tests.simulation.harness.planted import finds
+from tests.simulation.harness.zookeeper.checkers import check_refused
+from tests.simulation.harness.zookeeper.history import OK, Broken, History, Kind
 from tests.simulation.system.run import quiet
 from zkbridge.errors import NO_NODE, SYSTEM_ERROR
 from zkbridge.server import modes as write_sides

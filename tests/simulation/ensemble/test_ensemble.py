@@ -11,7 +11,7 @@ from tests.simulation.ensemble.far_behind import FarBehind, FullLeader
 from tests.simulation.ensemble.planted import PLANTED
 from tests.simulation.ensemble.replaced import ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario
-from tests.simulation.pinned import finds
+from tests.simulation.harness.planted import finds
 from tests.simulation.system.run import quiet
 
 SEEDS_PER_CHUNK = 10

@@ -13,8 +13,8 @@ import pytest
 from etcdcore import Command, DeleteRange, LeaseRevoke, Txn
 from tests.scale import scaled
 from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario, RoamingClient
-from tests.simulation.system.client import SimClient
-from tests.simulation.system.history import OK, Kind
+from tests.simulation.harness.zookeeper.client import SimClient
+from tests.simulation.harness.zookeeper.history import OK, Kind
 from tests.simulation.system.run import quiet
 from zkbridge.backend.embedded.pages import state_pages
 from zkbridge.errors import NO_NODE

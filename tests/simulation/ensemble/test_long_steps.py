@@ -11,7 +11,7 @@ from etcdcore.member.driver.committed_entries import CommittedEntries
 from etcdcore.member.leader_calls import RENEW, LeaderReply, pack_numbers
 from tests.scale import scaled
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
-from tests.simulation.system.client import SimClient
+from tests.simulation.harness.zookeeper.client import SimClient
 from tests.simulation.system.run import quiet
 
 ELECTION_S = ELECTION_MS / 1000

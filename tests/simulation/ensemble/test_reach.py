@@ -10,7 +10,7 @@ from tests.scale import scaled
 from tests.simulation.ensemble.bridged import BridgedMachine
 from tests.simulation.ensemble.follower import PAUSE_S, WatchedFollower
 from tests.simulation.ensemble.reach import ELECTION_S, WatchedServers
-from tests.simulation.system.disk import LATENCY_S
+from tests.simulation.harness.disk import LATENCY_S
 from tests.simulation.system.run import quiet
 from zkbridge.server.ensemble.quorum_monitor import PATIENCE_ELECTIONS
 

@@ -12,15 +12,15 @@ from typing import Final
 
 from tests.simulation.ensemble.bridged import CLIENTS, FIRST_PORT, PENDING_MAX, TICK_MS, TIMEOUT_MS, RoamingClient
 from tests.simulation.external.store import SharedStore, StepBackend
-from tests.simulation.system.checkers import check_all, check_final, write_count
-from tests.simulation.system.conversations import Conversations
-from tests.simulation.system.history import History
-from tests.simulation.system.loop import SimLoop
-from tests.simulation.system.network import SimNetwork
+from tests.simulation.harness.loop import SimLoop
+from tests.simulation.harness.network import SimNetwork
+from tests.simulation.harness.server import DATA_DIR, REAPING_MS, START_LIMIT_S, simulated_system, tree_of
+from tests.simulation.harness.world import World
+from tests.simulation.harness.zookeeper.checkers import check_all, check_final, write_count
+from tests.simulation.harness.zookeeper.conversations import Conversations
+from tests.simulation.harness.zookeeper.history import History
+from tests.simulation.harness.zookeeper.traffic import Traffic
 from tests.simulation.system.scenario import SETTLE_LIMIT_S, Summary
-from tests.simulation.system.server import DATA_DIR, REAPING_MS, START_LIMIT_S, simulated_system, tree_of
-from tests.simulation.system.traffic import Traffic
-from tests.simulation.system.world import World
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.interface import RevisionSink
 from zkbridge.config.load import Config

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.scale import scaled
-from tests.simulation.bridge.harness import OPEN, Peer
+from tests.simulation.bridge.world import OPEN, Peer
 from tests.simulation.external.world import SharedWorld, run_shared
 from zkbridge import opcodes
 from zkbridge.jute.multi import MultiOperation, MultiRequest

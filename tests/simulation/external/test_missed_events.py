@@ -6,7 +6,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from tests.scale import scaled
-from tests.simulation.bridge.harness import OPEN, Peer
+from tests.simulation.bridge.world import OPEN, Peer
 from tests.simulation.external.test_any_writes import COUNTED, WRITES, Clients
 from tests.simulation.external.test_two_bridges import EPHEMERAL, SEQUENTIAL, delete, make_due_container
 from tests.simulation.external.world import SharedWorld, run_shared

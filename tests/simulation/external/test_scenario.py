@@ -10,7 +10,7 @@ import pytest
 
 from tests.scale import scaled
 from tests.simulation.external.scenario import SharedScenario
-from tests.simulation.pinned import finds
+from tests.simulation.harness.planted import finds
 from tests.simulation.system.run import quiet
 from zkbridge.backend.external.interface import GuardedWrite
 from zkbridge.backend.external.outbox import Outbox

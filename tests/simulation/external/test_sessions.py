@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.bridge.harness import Peer
+from tests.simulation.bridge.world import Peer
 from tests.simulation.external.world import SharedWorld, run_shared
 from zkbridge import opcodes
 from zkbridge.jute.records import DeleteRequest

@@ -9,7 +9,7 @@ from random import Random
 from typing import Final
 from unittest.mock import patch
 
-from tests.simulation.bridge.harness import Peer
+from tests.simulation.bridge.world import Peer
 from tests.simulation.external.store import LIMITS, SharedStore, StepBackend
 from zkbridge.backend.external.batches import Limits
 from zkbridge.config.load import Config

@@ -12,7 +12,7 @@ from etcdcore.raft.messages import MSG_SNAPSHOT, ConfChangeV2, ConfState, Messag
 from etcdcore.raft.raw_node import RawNode
 from etcdcore.raft.replicator import RaftConfig
 from etcdcore.types import MemberId, Term
-from tests.simulation.raft.checkers import Checkers
+from tests.simulation.harness.raft_checks import Checkers
 from tests.simulation.raft.disk import Disk
 from tests.simulation.raft.member import Member
 from tests.simulation.raft.network import Network

@@ -11,7 +11,7 @@ from etcdcore.raft.messages import ConfState, Entry, HardState, Snapshot, Snapsh
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.types import LogIndex, Term
-from tests.simulation.raft.checkers import Checkers
+from tests.simulation.harness.raft_checks import Checkers
 
 
 class Write:

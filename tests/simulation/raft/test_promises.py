@@ -12,9 +12,9 @@ import pytest
 
 from etcdcore.raft.replicator import Replicator
 from tests.scale import scaled
-from tests.simulation.pinned import finds
+from tests.simulation.harness.planted import finds
+from tests.simulation.harness.raft_checks import Promise
 from tests.simulation.raft.chaos import Chaos, RestlessLeaders
-from tests.simulation.raft.checkers import Promise
 from tests.simulation.raft.cluster import Cluster
 
 KEPT_SEEDS = (1033, 1185, 2368)

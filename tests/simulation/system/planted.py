@@ -17,7 +17,7 @@ from etcdcore.raft.messages import SnapshotMeta
 from etcdcore.raft.raw_node import Ready
 from etcdcore.storage.wal import WalGroup, _WalReader
 from etcdcore.storage.wal_writer import WalWriter
-from tests.simulation.system.disk import SimDisk
+from tests.simulation.harness.disk import SimDisk
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.errors import OK
 from zkbridge.server.feed import RevisionFeed

@@ -11,15 +11,15 @@ from typing import Final
 
 from etcdcore.errors import EngineError
 from etcdcore.storage.errors import StorageError
-from tests.simulation.system.checkers import check_acknowledged, check_all, check_final, write_count
-from tests.simulation.system.client import SimClient
-from tests.simulation.system.conversations import Conversations
-from tests.simulation.system.disk import LATENCY_S
-from tests.simulation.system.history import History
-from tests.simulation.system.network import SimNetwork
-from tests.simulation.system.server import PORT, START_LIMIT_S, Machine, simulated_system, tree_of
-from tests.simulation.system.traffic import Traffic
-from tests.simulation.system.world import World
+from tests.simulation.harness.disk import LATENCY_S
+from tests.simulation.harness.network import SimNetwork
+from tests.simulation.harness.server import PORT, START_LIMIT_S, Machine, simulated_system, tree_of
+from tests.simulation.harness.world import World
+from tests.simulation.harness.zookeeper.checkers import check_acknowledged, check_all, check_final, write_count
+from tests.simulation.harness.zookeeper.client import SimClient
+from tests.simulation.harness.zookeeper.conversations import Conversations
+from tests.simulation.harness.zookeeper.history import History
+from tests.simulation.harness.zookeeper.traffic import Traffic
 
 CLIENTS: Final = 4
 TIMEOUT_MS: Final = 900

@@ -8,7 +8,7 @@ import pytest
 
 from etcdcore.storage.errors import WalCorrupted
 from tests.scale import scaled
-from tests.simulation.system.disk import SimFileOps
+from tests.simulation.harness.disk import SimFileOps
 from tests.simulation.system.planted import cached_commits_believed, cached_log_tail_believed
 from tests.simulation.system.run import quiet
 from tests.simulation.system.scenario import Scenario

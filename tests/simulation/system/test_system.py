@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.scale import scaled
-from tests.simulation.pinned import finds
+from tests.simulation.harness.planted import finds
 from tests.simulation.system.planted import PLANTED
 from tests.simulation.system.run import quiet
 from tests.simulation.system.scenario import Scenario

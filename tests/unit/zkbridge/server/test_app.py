@@ -8,8 +8,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from etcdcore import Member
-from tests.simulation.bridge.harness import World, run_world
 from tests.simulation.bridge.memory_backend import MemoryBackend
+from tests.simulation.bridge.world import World, run_world
 from tests.unit.etcdcore.member.fakes import on_loop, quick_config
 from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 from zkbridge.backend.embedded.store import EmbeddedBackend

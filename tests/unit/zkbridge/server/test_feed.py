@@ -5,8 +5,8 @@ from pathlib import Path
 
 from structlog.testing import capture_logs
 
-from tests.simulation.bridge.harness import World, run_world
 from tests.simulation.bridge.memory_backend import MemoryBackend
+from tests.simulation.bridge.world import World, run_world
 from zkbridge.backend.interface import StoreEvent
 from zkbridge.commit.ordered import TakeOver
 from zkbridge.config.load import Config

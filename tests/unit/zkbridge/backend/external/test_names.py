@@ -8,8 +8,8 @@ from etcdcore.client.client import Client
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Channel, Stream
 from etcdcore.rpc.status import cut_off
-from tests.simulation.system.loop import SimLoop
-from tests.simulation.system.world import World
+from tests.simulation.harness.loop import SimLoop
+from tests.simulation.harness.world import World
 from tests.unit.zkbridge.backend.external.test_arrivals import Listener
 from zkbridge.backend.external.names import Names
 

@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 
 from etcdcore.slicing import SLICE_S
-from tests.simulation.bridge.harness import World, run_world
+from tests.simulation.bridge.world import World, run_world
 from zkbridge import opcodes
 from zkbridge.commit.bridge_messages import OpenSession, WriteRequest
 from zkbridge.jute.records import RequestHeader, SetDataRequest

@@ -21,7 +21,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final
 
-from tests.simulation.system.history import OK, Event, History, Kind, Operation, Progress, Resume, require
+from tests.simulation.harness.zookeeper.history import OK, Event, History, Kind, Operation, Progress, Resume, require
 
 CREATED: Final = 1
 DELETED: Final = 2

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Any, Final, Protocol, cast
 
-from tests.simulation.system.history import OK, Event, History, Kind, Operation, Resume, SessionLife
+from tests.simulation.harness.zookeeper.history import OK, Event, History, Kind, Operation, Resume, SessionLife
 from zkbridge import opcodes
 from zkbridge.jute import multi
 from zkbridge.jute.records import (

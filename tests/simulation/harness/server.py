@@ -13,11 +13,11 @@ from unittest.mock import patch
 
 from etcdcore.config.settings import MemberConfig
 from etcdcore.member.member import Member
-from tests.simulation.system.disk import SimDisk, SimEngine, SimFileOps
-from tests.simulation.system.loop import SimLoop
-from tests.simulation.system.network import SimNetwork
-from tests.simulation.system.threads import SimExecutor, SimpleQueue, SimThread, SimThreads
-from tests.simulation.system.world import World
+from tests.simulation.harness.disk import SimDisk, SimEngine, SimFileOps
+from tests.simulation.harness.loop import SimLoop
+from tests.simulation.harness.network import SimNetwork
+from tests.simulation.harness.threads import SimExecutor, SimpleQueue, SimThread, SimThreads
+from tests.simulation.harness.world import World
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.config.load import Config
 from zkbridge.server.app import Bridge

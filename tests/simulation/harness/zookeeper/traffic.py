@@ -6,7 +6,7 @@ from collections import deque
 from random import Random
 from typing import Final
 
-from tests.simulation.system.client import SimClient
+from tests.simulation.harness.zookeeper.client import SimClient
 
 
 class Traffic:

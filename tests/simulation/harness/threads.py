@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
-from tests.simulation.system.world import World
+from tests.simulation.harness.world import World
 
 START_S: Final = (5e-6, 200e-6)
 """From a thread's start, or from the moment that it may go on, until the system lets it run: least and most."""

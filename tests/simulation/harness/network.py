@@ -10,8 +10,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Final
 
-from tests.simulation.system.loop import SimLoop
-from tests.simulation.system.world import World
+from tests.simulation.harness.loop import SimLoop
+from tests.simulation.harness.world import World
 
 DELAY_S: Final = (0.00005, 0.002)
 BUFFER_BYTES_MAX: Final = 1 << 16

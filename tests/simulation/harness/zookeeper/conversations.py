@@ -11,8 +11,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Final, cast
 
-from tests.simulation.system.client import EPHEMERAL, OPEN, SEQUENTIAL, Connector, SimClient
-from tests.simulation.system.history import require
+from tests.simulation.harness.zookeeper.client import EPHEMERAL, OPEN, SEQUENTIAL, Connector, SimClient
+from tests.simulation.harness.zookeeper.history import require
 from zkbridge import opcodes
 from zkbridge.errors import (
     BAD_ARGUMENTS,

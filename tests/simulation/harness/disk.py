@@ -24,8 +24,8 @@ from etcdcore.errors import EngineError, EngineFull
 from etcdcore.mvcc.engine import Engine, EngineView, IncomingEngine
 from etcdcore.storage.file_ops import FileOps
 from etcdcore.storage.memory_engine import MemoryEngine
-from tests.simulation.system.threads import current_threads
-from tests.simulation.system.world import World
+from tests.simulation.harness.threads import current_threads
+from tests.simulation.harness.world import World
 
 SECTOR_BYTES: Final = 512
 ROOM_BYTES: Final = 1 << 40

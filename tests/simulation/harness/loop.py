@@ -10,11 +10,11 @@ from collections.abc import Callable, Coroutine
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
-from tests.simulation.system.threads import SimThreads
-from tests.simulation.system.world import World
+from tests.simulation.harness.threads import SimThreads
+from tests.simulation.harness.world import World
 
 if TYPE_CHECKING:
-    from tests.simulation.system.network import SimServer
+    from tests.simulation.harness.network import SimServer
 
 TURN_S: Final = (1e-6, 30e-6)
 """How long one callback keeps the loop, least and most."""

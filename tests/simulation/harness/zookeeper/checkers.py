@@ -9,8 +9,18 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict
 
-from tests.simulation.system.history import OK, UNKNOWN, WRITES, Broken, History, Kind, Operation, Progress, require
-from tests.simulation.system.watch_checks import check_watches
+from tests.simulation.harness.zookeeper.history import (
+    OK,
+    UNKNOWN,
+    WRITES,
+    Broken,
+    History,
+    Kind,
+    Operation,
+    Progress,
+    require,
+)
+from tests.simulation.harness.zookeeper.watch_checks import check_watches
 
 
 def check_all(history: History) -> None:
