@@ -54,12 +54,12 @@ class _Subcommands(CommandGroup):
     """A group that knows what its commands do without having imported them."""
 
     def masker(self) -> Masker:
-        from zkbridge.config.flags import FLAG_MASKER
+        from zkbridge.config.table.flags import FLAG_MASKER
 
         return FLAG_MASKER
 
     def flag_aliases(self) -> Mapping[str, str]:
-        from zkbridge.config.flags import FLAG_BY_ZOO_KEY
+        from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY
 
         return {**_FLAG_ALIASES, **{key: f"--{flag.name}" for key, flag in FLAG_BY_ZOO_KEY.items()}}
 

@@ -38,7 +38,7 @@ from integration.peers.process import ask_four_letters
 from integration.peers.requirements import refuse
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
-from zkbridge.config.flags import FLAGS as BRIDGE_FLAGS
+from zkbridge.config.table.flags import FLAGS as BRIDGE_FLAGS
 from zkbridge.packaging import run_environment, wheels
 from zkbridge.packaging.wheels import PACKAGES, ROOT, Form
 

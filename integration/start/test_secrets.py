@@ -21,9 +21,9 @@ from tests.digest_md5 import answer
 from tests.waiting import wait_until
 from zkbridge.admin.commands import COMMANDS
 from zkbridge.cli import main
-from zkbridge.config.flags import FLAGS
 from zkbridge.config.load import ALL_WORDS, load_config
-from zkbridge.config.zoo_keys import KEYS, find_key
+from zkbridge.config.table.flags import FLAGS
+from zkbridge.config.table.zoo_keys import KEYS, find_key
 
 CANARY = "c4n4ry"
 SECRET = f"u:{CANARY}"

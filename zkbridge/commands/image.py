@@ -23,9 +23,9 @@ from typing import Final
 
 from etcdcore.masking import mask_text
 from etcdcore.text_files import read_text
-from zkbridge.config.flags import FLAGS, Flag
 from zkbridge.config.launch.image_variables import asked_restrictions
 from zkbridge.config.launch.scripts import DIRECTORY_VARIABLE, script_paths
+from zkbridge.config.table.flags import FLAGS, Flag
 from zkbridge.config.zoo_cfg import is_off, read_zoo_cfg
 
 CONF_DIR_DEFAULT: Final = "/conf"

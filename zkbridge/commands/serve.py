@@ -13,9 +13,9 @@ import click
 from etcdcore.spelling import closest, did_you_mean
 from zkbridge import __version__, cli
 from zkbridge.build import HOW_TO_COMPILE, build_name, is_compiled
-from zkbridge.config.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER
 from zkbridge.config.load import FLAGS, Config, ConfigError, Flag, load_config
 from zkbridge.config.quorum import wait_own_addresses
+from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER
 
 _ZOOKEEPER_DATA: Final = "version-2"
 _ZOOKEEPER_EPOCHS: Final = frozenset(("acceptedEpoch", "currentEpoch"))

@@ -4,8 +4,8 @@ import re
 import socket
 from ipaddress import ip_address
 
-from zkbridge.config.flags import FLAG_BY_KEY
 from zkbridge.config.sources import Sources
+from zkbridge.config.table.flags import FLAG_BY_KEY
 from zkbridge.protocol.server_lines import ServerLine
 
 __all__ = ["client_address", "etcd_address", "every_interface", "flag_address"]

@@ -6,12 +6,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from etcdcore.masking import mask_text
-from zkbridge.config.flags import FLAGS
 from zkbridge.config.launch.image_variables import AskedRestriction
 from zkbridge.config.load import Config, ConfigError, build_config, read_settings
+from zkbridge.config.table.flags import FLAGS
+from zkbridge.config.table.zoo_keys import Outcome
 from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, Entry, ZooCfg
 from zkbridge.config.zoo_cfg_files import read_my_id
-from zkbridge.config.zoo_keys import Outcome
 
 __all__ = ["Report", "check_config", "report_of"]
 

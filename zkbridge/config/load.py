@@ -18,17 +18,17 @@ from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.config.addresses import client_address, etcd_address, every_interface, flag_address
 from zkbridge.config.ensemble import ensemble_settings
 from zkbridge.config.external_etcd import ExternalEtcd, external_etcd
-from zkbridge.config.flags import FLAG_BY_KEY, FLAGS, JAAS_KEY, LOG_LEVELS, Flag, unknown_variables
 from zkbridge.config.launch.image_variables import AskedRestriction, asked_restrictions
 from zkbridge.config.launch.jvm_flags import with_jvm_flags
 from zkbridge.config.quorum import QuorumPeer, quorum_of
 from zkbridge.config.restrictions import Exposure, check_restrictions
 from zkbridge.config.sasl import SaslSettings, sasl_settings, unasked_sasl_keys
 from zkbridge.config.sources import ConfigError, Sources
+from zkbridge.config.table.flags import FLAG_BY_KEY, FLAGS, JAAS_KEY, LOG_LEVELS, Flag, unknown_variables
+from zkbridge.config.table.zoo_keys import ENSEMBLE_PROVIDER, PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER
 from zkbridge.config.tls import TlsSettings, tls_settings, unasked_keys
 from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, ZooCfg, is_off
 from zkbridge.config.zoo_cfg_files import read_my_id, read_zoo_cfg_file
-from zkbridge.config.zoo_keys import ENSEMBLE_PROVIDER, PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER
 from zkbridge.jute.frames import FRAME_BYTES_MAX_DEFAULT
 from zkbridge.protocol.connection import FOUR_LETTER_WORDS
 from zkbridge.sessions.credentials import DIGEST_ALGORITHMS, AuthRules

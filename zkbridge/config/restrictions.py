@@ -10,11 +10,11 @@ from typing import Final
 
 from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.config.addresses import every_interface
-from zkbridge.config.flags import FLAG_BY_ZOO_KEY
 from zkbridge.config.launch.image_variables import AskedRestriction
 from zkbridge.config.sources import Sources
+from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY
+from zkbridge.config.table.zoo_keys import JVM_TLS_KEYS, KEY_MASKER, find_key
 from zkbridge.config.zoo_cfg import is_off, java_int
-from zkbridge.config.zoo_keys import JVM_TLS_KEYS, KEY_MASKER, find_key
 
 __all__ = ["Exposure", "check_restrictions"]
 

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from zkbridge.config.flags import JAAS_KEY
 from zkbridge.config.sources import Sources
+from zkbridge.config.table.flags import JAAS_KEY
 
 __all__ = ["SaslSettings", "jaas_path", "sasl_settings", "unasked_sasl_keys"]
 

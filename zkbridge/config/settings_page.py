@@ -6,9 +6,9 @@
 from collections.abc import Iterator
 
 from zkbridge.config.check import report_of
-from zkbridge.config.flags import FLAGS, Flag
+from zkbridge.config.table.flags import FLAGS, Flag
+from zkbridge.config.table.zoo_keys import KEYS, Outcome, ZooKey
 from zkbridge.config.zoo_cfg import read_zoo_cfg
-from zkbridge.config.zoo_keys import KEYS, Outcome, ZooKey
 
 _SECRET = " Never shown."
 _SAMPLE = """tickTime=2000

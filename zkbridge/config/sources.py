@@ -4,9 +4,9 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from zkbridge.config.flags import FLAG_BY_KEY
+from zkbridge.config.table.flags import FLAG_BY_KEY
+from zkbridge.config.table.zoo_keys import Kind, find_key
 from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, INT32_MAX, Entry, ZooCfg, read_boolean, read_number
-from zkbridge.config.zoo_keys import Kind, find_key
 
 __all__ = ["INT32_MAX", "ConfigError", "Sources"]
 

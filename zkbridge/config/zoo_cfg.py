@@ -13,8 +13,8 @@ from typing import Final
 
 from etcdcore.masking import MASK, looks_secret, mask_text
 from etcdcore.spelling import closest, did_you_mean
-from zkbridge.config.flags import FLAGS
-from zkbridge.config.zoo_keys import KEY_MASKER, KEYS, Kind, Outcome, ZooKey, find_key
+from zkbridge.config.table.flags import FLAGS
+from zkbridge.config.table.zoo_keys import KEY_MASKER, KEYS, Kind, Outcome, ZooKey, find_key
 from zkbridge.protocol.properties import Property, parse_properties
 
 __all__ = [

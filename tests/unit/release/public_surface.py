@@ -18,7 +18,7 @@ from zkbridge.admin import metrics_page, probes
 from zkbridge.admin.commands import COMMANDS
 from zkbridge.cli import main
 from zkbridge.config.load import ALL_WORDS, AdminSettings
-from zkbridge.config.zoo_keys import KEYS
+from zkbridge.config.table.zoo_keys import KEYS
 
 LISTED = Path(__file__).with_suffix(".txt")
 MODULES = (

@@ -9,7 +9,7 @@ import yaml
 from etcdcore.member.shutdown import STOP_DRAIN_S
 from zkbridge.admin.http_port import STOP_S
 from zkbridge.admin.probes import LIVE, READY
-from zkbridge.config.flags import FLAG_BY_KEY, FLAGS
+from zkbridge.config.table.flags import FLAG_BY_KEY, FLAGS
 from zkbridge.server.app import DRAIN_TIMEOUT_S
 
 DOCKER = Path(__file__).parents[3] / "docker"

@@ -10,8 +10,8 @@ from typing import Final
 
 from etcdcore.spelling import fold
 from etcdcore.text_files import read_text
+from zkbridge.config.table.zoo_keys import KEYS, find_key
 from zkbridge.config.zoo_cfg import PREFIX
-from zkbridge.config.zoo_keys import KEYS, find_key
 
 __all__ = ["AskedRestriction", "asked_restrictions"]
 

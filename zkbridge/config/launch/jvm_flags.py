@@ -11,11 +11,11 @@ from typing import Final
 
 from etcdcore.masking import MASK
 from etcdcore.text_files import read_text
-from zkbridge.config.flags import JAAS_KEY
 from zkbridge.config.launch.scripts import SCRIPT_BYTES_MAX, Evaluation, evaluate_scripts
 from zkbridge.config.sasl import jaas_path
+from zkbridge.config.table.flags import JAAS_KEY
+from zkbridge.config.table.zoo_keys import KEY_MASKER, Outcome, find_key, restrictions_in
 from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, PREFIX, Entry, ZooCfg, entry_of, is_about_members, with_properties
-from zkbridge.config.zoo_keys import KEY_MASKER, Outcome, find_key, restrictions_in
 from zkbridge.protocol.properties import Property
 from zkbridge.sasl.jaas import JaasError, parse_jaas
 

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Final
 
 from etcdcore.text_files import decode_text, read_bytes, read_text
-from zkbridge.config.zoo_keys import restrictions_in
+from zkbridge.config.table.zoo_keys import restrictions_in
 
 DIRECTORY_VARIABLE: Final = "ZOOCFGDIR"
 TIMEOUT_S: Final = 20.0

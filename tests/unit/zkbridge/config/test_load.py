@@ -15,8 +15,8 @@ from zkbridge.config.load import (
     build_config,
     load_config,
 )
+from zkbridge.config.table.zoo_keys import PROMETHEUS_PROVIDER
 from zkbridge.config.zoo_cfg import read_zoo_cfg
-from zkbridge.config.zoo_keys import PROMETHEUS_PROVIDER
 
 
 def config_of(text: str | None = None, **flags: str) -> Config:

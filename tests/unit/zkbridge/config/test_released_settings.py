@@ -4,8 +4,8 @@ import pytest
 
 from zkbridge.config.check import report_of
 from zkbridge.config.load import build_config, load_config
+from zkbridge.config.table.zoo_keys import KEYS, PROMETHEUS_PROVIDER, Outcome
 from zkbridge.config.zoo_cfg import read_zoo_cfg
-from zkbridge.config.zoo_keys import KEYS, PROMETHEUS_PROVIDER, Outcome
 
 BASE = "dataDir=d\nclientPort=1\n"
 NUMBERS = {

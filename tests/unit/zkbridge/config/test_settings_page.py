@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from zkbridge.config.flags import FLAGS
 from zkbridge.config.settings_page import settings_page
-from zkbridge.config.zoo_keys import KEYS
+from zkbridge.config.table.flags import FLAGS
+from zkbridge.config.table.zoo_keys import KEYS
 
 PAGE = Path(__file__).parents[4] / "docs" / "settings.md"
 

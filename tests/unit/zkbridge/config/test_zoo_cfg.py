@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from zkbridge.config.table.zoo_keys import KEYS, Kind, Outcome, ZooKey, find_key
 from zkbridge.config.zoo_cfg import java_int, read_zoo_cfg
-from zkbridge.config.zoo_keys import KEYS, Kind, Outcome, ZooKey, find_key
 
 
 @given(st.text(max_size=200))
