@@ -66,8 +66,8 @@ class _Outlet(WatchOutlet):
     def responses_ready(self) -> None:
         self._session.responses_ready()
 
-    def has_room(self) -> bool:
-        return self._session.has_room()
+    def has_capacity(self) -> bool:
+        return self._session.has_capacity()
 
 
 @final
@@ -139,7 +139,7 @@ class WatchSession(CallListener):
         """Something is in the outbox; it is sent by the next flush."""
         self._service.ready.append(self)
 
-    def has_room(self) -> bool:
+    def has_capacity(self) -> bool:
         return self._call.is_writable and self._service.has_memory_for(self._call)
 
     def send_waiting(self) -> None:
@@ -217,7 +217,7 @@ class WatchService(RevisionListener):
         self.memory: Final = memory
         self.member: Final = member
         self.hub: Final = member.watch_hub
-        self.hub.former_bytes_max = settings.response_bytes_max // FORMER_VALUES_SHARE
+        self.hub.prev_kv_bytes_max = settings.response_bytes_max // FORMER_VALUES_SHARE
         self.gate: Final = gate
         self.leader_watch: Final = leader_watch
         self.encoder: Final = WatchEncoder(headers, settings.request_bytes_max + OVERHEAD_BYTES)

@@ -42,7 +42,7 @@ CHANGE_PROMOTE: Final = "promote"
 CHANGE_REMOVE: Final = "remove"
 CHANGE_UPDATE: Final = "update"
 
-_OPEN_TO_ALL: Final[tuple[int, ...]] = (
+_UNCHECKED_KINDS: Final[tuple[int, ...]] = (
     AUTHENTICATE,
     ALARM_ACTIVATE,
     ALARM_DEACTIVATE,
@@ -59,16 +59,16 @@ class AdminState:
 
     __slots__ = ("alarms", "auth", "entry_index", "members", "tokens")
 
-    def __init__(self, engine: Engine, tokens: SimpleTokens, founders: Sequence[ClusterMember]) -> None:
+    def __init__(self, engine: Engine, tokens: SimpleTokens, initial_members: Sequence[ClusterMember]) -> None:
         self.auth: Final = AuthStore(engine)
         self.alarms: Final = Alarms(engine)
-        self.members: Final = Members(engine, founders)
+        self.members: Final = Members(engine, initial_members)
         self.tokens: Final = tokens
         self.entry_index = 0
 
     def check_user(self, user_name: str, command: AdminCommand) -> CoreError | None:
         """Whether this user may: an administrator, where the table asks for one."""
-        return None if command.kind in _OPEN_TO_ALL else self.auth.check_admin(user_name)
+        return None if command.kind in _UNCHECKED_KINDS else self.auth.check_admin(user_name)
 
     def apply(self, command: AdminCommand, revision: int) -> Outcome:
         """Changes the state; `revision` is the store's, for the answer."""

@@ -50,7 +50,7 @@ class Alarms:
     def __init__(self, engine: Engine) -> None:
         self._engine: Final = engine
         self._active: Final[set[Alarm]] = {_decode(key) for key, _ in engine.scan(ALARM, b"", b"")}
-        self._note()
+        self._update_flags()
 
     @property
     def is_active(self) -> bool:
@@ -73,7 +73,7 @@ class Alarms:
                 return []
             self._active.add(alarm)
             self._engine.put(ALARM, _encode(alarm), b"")
-            self._note()
+            self._update_flags()
         return [alarm]
 
     def deactivate(self, member_id: int, kind: int) -> list[Alarm]:
@@ -83,7 +83,7 @@ class Alarms:
             return []
         self._active.discard(alarm)
         self._engine.delete(ALARM, _encode(alarm))
-        self._note()
+        self._update_flags()
         return [alarm]
 
     def refusal(self, is_growing: bool) -> CoreError | None:
@@ -92,7 +92,7 @@ class Alarms:
             return ClusterCorrupt()
         return NoSpace() if is_growing and self.is_full else None
 
-    def _note(self) -> None:
+    def _update_flags(self) -> None:
         self.is_full = any(alarm.kind == ALARM_NOSPACE for alarm in self._active)
         self.is_corrupt = any(alarm.kind == ALARM_CORRUPT for alarm in self._active)
 

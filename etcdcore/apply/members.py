@@ -4,7 +4,7 @@ MEMBERS table: `key: member id in hex`, value JSON as etcd writes it; MEMBERS_RE
 clusterVersion and downgrade. Source: etcd server/etcdserver/api/membership, server/storage/schema/membership.go.
 
 Invariants:
-1. The tables hold exactly what is here, but for founders that stand in while the tables are empty (see `Members`).
+1. The tables hold exactly what is here, but for the initial members while the tables are empty (see `Members`).
 2. The id of a removed member never comes back.
 3. Changes are checked again when they are applied: what does not fit any more changes nothing, on all members alike.
 """
@@ -77,13 +77,13 @@ def derive_cluster_id(member_ids: Sequence[int]) -> int:
 class Members:
     """Opens what the engine holds.
 
-    `founders` stand in while the tables are empty: a cluster begins without entries that add its members. They are
+    `initial_members` apply while the tables are empty: a cluster begins without entries that add its members. They are
     written with the first change, so that a snapshot names them from then on.
     """
 
     __slots__ = ("_engine", "_is_written", "cluster_version", "downgrade_target", "members", "removed")
 
-    def __init__(self, engine: Engine, founders: Sequence[ClusterMember]) -> None:
+    def __init__(self, engine: Engine, initial_members: Sequence[ClusterMember]) -> None:
         self._engine: Final = engine
         self.members: Final[dict[int, ClusterMember]] = {}
         self.removed: Final[set[int]] = {int(key, 16) for key, _ in engine.scan(MEMBERS_REMOVED, b"", b"")}
@@ -92,8 +92,8 @@ class Members:
             self.members[member_id] = decode_member(member_id, data)
         self._is_written = bool(self.members or self.removed)
         if not self._is_written:
-            for founder in founders:
-                self.members[founder.member_id] = founder
+            for member in initial_members:
+                self.members[member.member_id] = member
         version = engine.get(CLUSTER, _CLUSTER_VERSION)
         self.cluster_version = "" if version is None else version.decode()
         """Such as 3.6.0; empty until it was agreed on."""
@@ -137,8 +137,8 @@ class Members:
             return MemberNotFound()
         return PeerUrlsExist() if self._is_taken(peer_urls, member_id) else None
 
-    def _is_taken(self, peer_urls: Sequence[str], but_by: int) -> bool:
-        taken = {url for member in self.members.values() if member.member_id != but_by for url in member.peer_urls}
+    def _is_taken(self, peer_urls: Sequence[str], except_id: int) -> bool:
+        taken = {url for member in self.members.values() if member.member_id != except_id for url in member.peer_urls}
         return any(url in taken for url in peer_urls)
 
     # What the strict check of reconfigurations asks, on the leader alone.
@@ -167,7 +167,7 @@ class Members:
         self._put(added)
 
     def remove(self, member_id: int) -> None:
-        self._write_founders()
+        self._write_initial_members()
         del self.members[member_id]
         self.removed.add(member_id)
         self._engine.delete(MEMBERS, _key(member_id))
@@ -197,11 +197,11 @@ class Members:
         self._engine.put(CLUSTER, _DOWNGRADE, _to_json(data))
 
     def _put(self, member: ClusterMember) -> None:
-        self._write_founders()
+        self._write_initial_members()
         self.members[member.member_id] = member
         self._engine.put(MEMBERS, _key(member.member_id), encode_member(member))
 
-    def _write_founders(self) -> None:
+    def _write_initial_members(self) -> None:
         if not self._is_written:
             self._is_written = True
             for member in self.members.values():

@@ -11,7 +11,7 @@ from etcdcore.auth.store import AuthStore
 from etcdcore.errors import CoreError
 from etcdcore.lease.lessor import Lessor
 
-NOBODY: Final = 0
+ANONYMOUS_REVISION: Final = 0
 """The auth revision of a caller that named no user."""
 
 

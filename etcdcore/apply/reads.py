@@ -95,7 +95,7 @@ def read_few_records(store: Store, wanted: Range) -> RecordsResult | CoreError |
         error = store.check_revision(revision)
         if error is not None:
             return error
-    if wanted.range_end and not store.sorted_keys.settle_some():
+    if wanted.range_end and not store.sorted_keys.sort_some_pending():
         return None
     keys = store.keys_between(wanted.key, wanted.range_end, FEW_KEYS_MAX + 1)
     if len(keys) > FEW_KEYS_MAX:

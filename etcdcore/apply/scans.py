@@ -75,9 +75,9 @@ class RangeScan:
         self._has_filter: Final = has_filter(wanted)
         self._is_sorted: Final = wanted.sort_target != SORT_BY_KEY or wanted.sort_order == SORT_DESCEND
         # etcd applies the limit before the sort if there is neither an order nor a filter. One more pair gives `more`.
-        is_cut_early = not self._is_sorted or (wanted.sort_order == SORT_NONE and not self._has_filter)
+        is_limited_early = not self._is_sorted or (wanted.sort_order == SORT_NONE and not self._has_filter)
         self._taken_max: Final = (
-            0 if wanted.count_only else wanted.limit + 1 if wanted.limit > 0 and is_cut_early else -1
+            0 if wanted.count_only else wanted.limit + 1 if wanted.limit > 0 and is_limited_early else -1
         )
         self._taken_count = 0
         self._is_counted = False
@@ -95,7 +95,7 @@ class RangeScan:
         if merged is not None:
             return self._emit_sorted(store, merged, records, budget)
         wanted = self._wanted
-        if wanted.range_end and not store.sorted_keys.settle_some():
+        if wanted.range_end and not store.sorted_keys.sort_some_pending():
             return 0
         keys_max = budget // (COUNTED_KEY_COST if self._taken_count == self._taken_max else KEY_COST) + 1
         keys = store.keys_between(self._start, wanted.range_end, keys_max + 1)
@@ -216,7 +216,7 @@ class CompareScan:
     def step(self, store: Store, budget: int) -> int:
         """Returns what is left of the budget."""
         compare = self._compare
-        if compare.range_end and not store.sorted_keys.settle_some():
+        if compare.range_end and not store.sorted_keys.sort_some_pending():
             return 0
         keys_max = budget // KEY_COST + 1
         for position, key in enumerate(store.keys_between(self._start, compare.range_end, keys_max + 1)):

@@ -168,7 +168,7 @@ def execute_put(store: Store, lessor: Lessor, put: Put, events: list[KeyEvent] |
     former: KeyValue | None = None
     wants_former = reads and put.prev_kv
     if wants_former or put.ignore_value:
-        former = store.key_now(key)
+        former = store.current_pair(key)
         if put.ignore_value and former is not None:
             value = former.value
     if put.ignore_lease:
@@ -193,7 +193,7 @@ def execute_delete(
     former: list[KeyValue] = []
     if reads and op.prev_kv:
         for key in keys:
-            pair = store.key_now(key)
+            pair = store.current_pair(key)
             assert pair is not None
             former.append(pair)
     delete_keys(store, lessor, keys, events)

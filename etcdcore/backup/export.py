@@ -3,7 +3,7 @@
 Invariants:
 1. The file is of one log index: every record comes from one view, and so does the index in the meta bucket.
 2. The thread never works longer than a page of records without letting the loop have the interpreter.
-3. The disk keeps `room_bytes_min` free: rather than take it the export fails, since the log needs it more.
+3. The disk keeps `reserve_bytes` free: rather than take it the export fails, since the log needs it more.
 """
 
 import os
@@ -28,7 +28,7 @@ PAUSE_S_MIN: Final = 0.0005
 """A page takes half a millisecond or more, and then the thread rests for as long: the loop waits for one page, not for
 a switch interval, and keeps half of the interpreter at least."""
 """A segment of the log."""
-_ROOM_CHECK_PAGES: Final = 64
+_SPACE_CHECK_PAGES: Final = 64
 
 
 class ExportFailed(Exception):
@@ -43,7 +43,7 @@ class ExportCancelled(ExportFailed):
 class Export:
     """One copy. `run` in a thread; `cancel` from the loop, after which `run` ends within a page."""
 
-    __slots__ = ("_conf_state", "_index", "_is_cancelled", "_output", "_room_bytes_min", "_term", "_view")
+    __slots__ = ("_conf_state", "_index", "_is_cancelled", "_output", "_reserve_bytes", "_term", "_view")
 
     def __init__(
         self,
@@ -52,7 +52,7 @@ class Export:
         term: int,
         conf_state: ConfState,
         output: BinaryIO,
-        room_bytes_min: int = RESERVE_BYTES_MAX,
+        reserve_bytes: int = RESERVE_BYTES_MAX,
     ) -> None:
         """`output` is a new file on the disk that the room is counted on."""
         self._view: Final = view
@@ -60,7 +60,7 @@ class Export:
         self._term: Final = term
         self._conf_state: Final = conf_state
         self._output: Final = output
-        self._room_bytes_min: Final = room_bytes_min
+        self._reserve_bytes: Final = reserve_bytes
         self._is_cancelled = False
 
     def cancel(self) -> None:
@@ -95,8 +95,8 @@ class Export:
         while True:
             if self._is_cancelled:
                 raise ExportCancelled("the copy is not wanted any more")
-            if pages % _ROOM_CHECK_PAGES == 0:
-                self._check_room()
+            if pages % _SPACE_CHECK_PAGES == 0:
+                self._check_space()
             began = time.perf_counter()
             page = self._view.page(table, start, PAGE_RECORDS, SCAN_BYTES_MAX)
             if not page:
@@ -106,7 +106,7 @@ class Export:
             pages += 1
             time.sleep(max(PAUSE_S_MIN, time.perf_counter() - began))
 
-    def _check_room(self) -> None:
-        facts = os.fstatvfs(self._output.fileno())
-        if facts.f_bavail * facts.f_frsize < self._room_bytes_min:
-            raise ExportFailed(f"the disk has less than {self._room_bytes_min} bytes left, which the log may need")
+    def _check_space(self) -> None:
+        stats = os.fstatvfs(self._output.fileno())
+        if stats.f_bavail * stats.f_frsize < self._reserve_bytes:
+            raise ExportFailed(f"the disk has less than {self._reserve_bytes} bytes left, which the log may need")

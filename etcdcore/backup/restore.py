@@ -1,7 +1,7 @@
 """Makes a data directory from a snapshot, as `etcdutl snapshot restore` does, or from the db file of a real etcd.
 
 Keys with all their revisions, leases, alarms, users and roles come over as they are; who the members are does not: the
-directory is that of a founder of a new cluster, with ids of its own, whose log begins behind a snapshot marker.
+directory is that of a member of a new cluster, with ids of its own, whose log begins behind a snapshot marker.
 Founders that are restored from one snapshot agree on all of it.
 
 <data-dir>/restoring/member/... -> renamed to <data-dir>/member when everything is on the disk
@@ -45,7 +45,7 @@ REVISION_MAX: Final = (1 << 63) - 1
 _FIRST_INDEX: Final = LogIndex(1)
 _FIRST_TERM: Final = Term(1)
 """As if the log's only entry so far were the one that added the member."""
-_OTHERS_TABLES: Final = frozenset((META, MEMBERS, MEMBERS_REMOVED))
+_REBUILT_TABLES: Final = frozenset((META, MEMBERS, MEMBERS_REMOVED))
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,13 +85,13 @@ def restore(config: RestoreConfig) -> RestoreReport:
             report = _fill(config, file, data_dir, restoring, identity)
             _publish(data_dir, restoring)
         except (BboltCorrupt, EngineCorrupt) as error:
-            _give_up(data_dir, restoring, is_new)
+            _clean_up(data_dir, restoring, is_new)
             raise SnapshotRefused(f"{config.snapshot_path} is damaged: {error}") from error
         except (EngineError, StorageError, OSError) as error:
-            _give_up(data_dir, restoring, is_new)
+            _clean_up(data_dir, restoring, is_new)
             raise SnapshotRefused(f"cannot restore to {data_dir}: {error}") from error
         except BaseException:
-            _give_up(data_dir, restoring, is_new)
+            _clean_up(data_dir, restoring, is_new)
             raise
     return report
 
@@ -115,10 +115,12 @@ def _identity(config: RestoreConfig) -> Identity:
             f"{','.join(sorted(config.peer_urls))}"
         )
     token = config.initial_cluster_token
-    founders = [ClusterMember(derive_member_id(urls, token), name, urls, (), False) for name, urls in cluster.items()]
-    founders.sort(key=_id_of)
-    cluster_id = derive_cluster_id([founder.member_id for founder in founders])
-    return Identity(derive_member_id(own, token), cluster_id, tuple(founders))
+    initial_members = [
+        ClusterMember(derive_member_id(urls, token), name, urls, (), False) for name, urls in cluster.items()
+    ]
+    initial_members.sort(key=_id_of)
+    cluster_id = derive_cluster_id([member.member_id for member in initial_members])
+    return Identity(derive_member_id(own, token), cluster_id, tuple(initial_members))
 
 
 def _id_of(member: ClusterMember) -> int:
@@ -138,7 +140,7 @@ def _claim(data_dir: Path) -> bool:
     return True
 
 
-def _give_up(data_dir: Path, restoring: Path, is_new: bool) -> None:
+def _clean_up(data_dir: Path, restoring: Path, is_new: bool) -> None:
     shutil.rmtree(restoring, ignore_errors=True)
     if is_new:
         shutil.rmtree(data_dir, ignore_errors=True)
@@ -165,7 +167,7 @@ def _fill(config: RestoreConfig, file: BinaryIO, data_dir: Path, restoring: Path
         engine = LmdbEngine(str(parts.db_path))
         try:
             copy = _Copy(engine)
-            copy.take_all(Database(FileSource(file)))
+            copy.copy_all(Database(FileSource(file)))
             revision = copy.bump(config.bump_revision) if config.bump_revision else copy.revision
             for member in identity.members:
                 copy.put(MEMBERS, b"%x" % member.member_id, encode_member(member))
@@ -204,7 +206,7 @@ class _Copy:
         self.revision = 0
         self.record_count = 0
 
-    def take_all(self, database: Database) -> None:
+    def copy_all(self, database: Database) -> None:
         """Every bucket that there is a table for. Raises BboltCorrupt, also when one is missing that etcd needs."""
         database.check()
         buckets = dict(database.root.buckets())
@@ -215,23 +217,23 @@ class _Copy:
             if bucket is None:
                 continue
             if table == KEY:
-                self._take_keys(bucket.pairs())
+                self._copy_keys(bucket.pairs())
             elif table == META:
                 for key, value in bucket.pairs():
                     if key in KEPT_META:
                         self.put(META, key, value)
-            elif table not in _OTHERS_TABLES:
+            elif table not in _REBUILT_TABLES:
                 for key, value in bucket.pairs():
                     self.put(table, key, value)
 
-    def _take_keys(self, pairs: Iterable[tuple[bytes, bytes]]) -> None:
+    def _copy_keys(self, pairs: Iterable[tuple[bytes, bytes]]) -> None:
         append = self._engine.append
         for key, value in pairs:
             main, _, _ = decode_record_key(key)
             decode_record(value)
             self.revision = main
             append(KEY, key, value)
-            self._note(len(key) + len(value))
+            self._count(len(key) + len(value))
             self.record_count += 1
 
     def bump(self, amount: int) -> int:
@@ -249,9 +251,9 @@ class _Copy:
 
     def put(self, table: int, key: bytes, value: bytes) -> None:
         self._engine.put(table, key, value)
-        self._note(len(key) + len(value))
+        self._count(len(key) + len(value))
 
-    def _note(self, size: int) -> None:
+    def _count(self, size: int) -> None:
         self._pending_count += 1
         self._pending_bytes += size
         if self._pending_count >= COMMIT_RECORDS or self._pending_bytes >= COMMIT_BYTES:

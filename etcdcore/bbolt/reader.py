@@ -200,12 +200,12 @@ class Database:
             raise BboltCorrupt(f"the freelist is said to be page {number}, which is of kind {kind}")
         used.add(number, span)
         offset = number * self.meta.page_bytes + PAGE_HEADER.size
-        room = span * self.meta.page_bytes - PAGE_HEADER.size
+        capacity = span * self.meta.page_bytes - PAGE_HEADER.size
         if count == COUNT_OVERFLOWS:
             count = int.from_bytes(self._read(offset, 8), "little")
             offset += 8
-            room -= 8
-        if count * 8 > room:
+            capacity -= 8
+        if count * 8 > capacity:
             raise BboltCorrupt(f"the freelist on page {number} is said to have {count} entries")
         free = self.new_page_set()
         for begin in range(0, count, _FREELIST_CHUNK):

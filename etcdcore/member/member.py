@@ -40,7 +40,7 @@ from etcdcore.raft.raw_node import RawNode
 from etcdcore.raft.replicator import RaftConfig
 from etcdcore.storage.errors import DiskFull, StorageError
 from etcdcore.storage.file_ops import FileOps
-from etcdcore.storage.wal_writer import DiskRecovered, WalFact
+from etcdcore.storage.wal_writer import DiskRecovered, WalEvent
 from etcdcore.types import LogIndex, MemberId
 
 _log = get_logger()
@@ -361,7 +361,7 @@ class Member(MemberView, TimedWork):
         except Exception as error:  # an outer boundary: see fail
             self.fail(error)
 
-    def _on_wal_fact(self, fact: WalFact) -> None:
+    def _on_wal_fact(self, fact: WalEvent) -> None:
         if self._life.state is LifeState.CLOSED:
             return
         if isinstance(fact, DiskFull):

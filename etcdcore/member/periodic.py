@@ -28,7 +28,7 @@ from etcdcore.mvcc.compaction import CompactionRun
 from etcdcore.mvcc.hashing import HashRun
 from etcdcore.slicing import SLICE_S
 from etcdcore.storage.datadir import DataDir
-from etcdcore.storage.space import is_store_cramped
+from etcdcore.storage.space import is_store_low_on_space
 
 EXPIRED_LEASES_MAX: Final = 500
 """Leases reported at a time, as etcd."""
@@ -288,7 +288,7 @@ class Routine:
         self._work.commit()
         file_bytes, used_bytes = state.size()
         free_bytes = self._data_dir.free_bytes()
-        if not is_store_cramped(free_bytes, file_bytes, used_bytes):
+        if not is_store_low_on_space(free_bytes, file_bytes, used_bytes):
             return
         target = (state.store.compacted_revision + state.store.current_revision) // 2
         is_due = self._driver.write_state.is_writer and target > state.store.compacted_revision

@@ -342,7 +342,7 @@ class Snapshots(SnapshotPort):
         """Gives the disk the room of former engines and of what was not installed."""
         self._is_discarding = True
         try:
-            await asyncio.get_running_loop().run_in_executor(None, self._state.engine.discard_others)
+            await asyncio.get_running_loop().run_in_executor(None, self._state.engine.remove_leftovers)
         finally:
             self._is_discarding = False
 

@@ -127,7 +127,7 @@ class Engine(ABC):
 
     @property
     @abstractmethod
-    def is_viewed(self) -> bool:
+    def has_open_view(self) -> bool:
         """Whether a view is open: then there can be no `swap`."""
 
     @abstractmethod
@@ -146,15 +146,15 @@ class Engine(ABC):
 
     @abstractmethod
     def open_successor(self) -> "Engine | None":
-        """The successor that was finished, if there is one. Nothing may be committed there before `give_way`."""
+        """The successor that was finished, if there is one. Nothing may be committed there before `replace_with`."""
 
     @abstractmethod
-    def give_way(self, successor: "Engine") -> None:
+    def replace_with(self, successor: "Engine") -> None:
         """Closes this engine for good: a later open finds the successor. A crash in between leaves the successor, to be
         found by `open_successor`, beside this engine or beside an empty one. Raises EngineSwapFailed."""
 
     @abstractmethod
-    def discard_others(self) -> None:
+    def remove_leftovers(self) -> None:
         """Removes what is left of former engines and unfinished successors. May run in another thread."""
 
     @abstractmethod

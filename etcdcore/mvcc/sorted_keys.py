@@ -67,7 +67,7 @@ class SortedKeys:
 
         It touches the chunks that the answer is in and no others.
         """
-        self._settle()
+        self._merge_changes()
         firsts = self._firsts
         chunks = self._chunks
         number = max(bisect_right(firsts, start) - 1, 0)
@@ -91,7 +91,7 @@ class SortedKeys:
 
     def count(self, start: bytes, end: bytes) -> int:
         """How many keys `between` would return. Its cost is the number of their chunks."""
-        self._settle()
+        self._merge_changes()
         count = 0
         for number in range(max(bisect_right(self._firsts, start) - 1, 0), len(self._chunks)):
             chunk = self._chunks[number]
@@ -101,7 +101,7 @@ class SortedKeys:
             count += max(high - (bisect_left(chunk, start) if chunk[0] < start else 0), 0)
         return count
 
-    def settle_some(self) -> bool:
+    def sort_some_pending(self) -> bool:
         """True if few keys are pending, so that an interval is read quickly. Otherwise it puts some in order."""
         if len(self._pending) <= PENDING_KEYS_HIGH:
             return True
@@ -112,7 +112,7 @@ class SortedKeys:
             self._rebuild(some)
         return False
 
-    def _settle(self) -> None:
+    def _merge_changes(self) -> None:
         if self._dropped:
             self._remove_dropped()
         if not self._pending:

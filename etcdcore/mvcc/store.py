@@ -191,7 +191,7 @@ class Store:
         index = self.index
         return [found for found in self.keys_between(key, range_end) if index[found].version]
 
-    def key_now(self, key: bytes) -> KeyValue | None:
+    def current_pair(self, key: bytes) -> KeyValue | None:
         """The pair as it is now, within a request its own changes included."""
         entry = self.index.get(key)
         if entry is None or entry.version == 0:

@@ -98,7 +98,7 @@ class WatchGroups:
                 self._rebuild()
             for group in self._fresh:
                 if group.covers(key):
-                    _give(group, event, touched)
+                    _add_event(group, event, touched)
             self._search(0, len(self._sorted), event, touched)
 
     def _search(self, low: int, high: int, event: KeyEvent, touched: list[WatchGroup]) -> None:
@@ -114,7 +114,7 @@ class WatchGroups:
             if group.key > key:
                 return
             if group.end is None or key < group.end:
-                _give(group, event, touched)
+                _add_event(group, event, touched)
             low = middle + 1
 
     def _rebuild(self) -> None:
@@ -143,7 +143,7 @@ class WatchGroups:
         assert [group.key for group in self._sorted] == sorted(group.key for group in self._sorted)
 
 
-def _give(group: WatchGroup, event: KeyEvent, touched: list[WatchGroup]) -> None:
+def _add_event(group: WatchGroup, event: KeyEvent, touched: list[WatchGroup]) -> None:
     if not group.watchers:
         return
     if not group.events:

@@ -15,6 +15,6 @@ class WatchOutlet(ABC):
     def responses_ready(self) -> None:
         """The outbox was empty and is not any more. Must not call back into the hub."""
 
-    def has_room(self) -> bool:
+    def has_capacity(self) -> bool:
         """Whether a large response could be sent now. If not, it stays in the history."""
         return True

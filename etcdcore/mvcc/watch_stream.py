@@ -150,9 +150,9 @@ class WatchStream:
         return len(self._outbox) >= RESPONSES_MAX or self._event_bytes >= EVENT_BYTES_MAX or self.is_closed
 
     @property
-    def has_room(self) -> bool:
+    def has_capacity(self) -> bool:
         """Whether it takes a large response, or one from the history."""
-        return not self.is_full and self._outlet.has_room()
+        return not self.is_full and self._outlet.has_capacity()
 
     def pending_event_count(self) -> int:
         return sum(len(response.events) for response in self._outbox)

@@ -6,9 +6,9 @@ client never holds others up, nor fills the memory. Differs from etcd: no "victi
 
 Invariants:
 1. All events of a revision that a watcher wants are in one response.
-2. No watcher is told of a revision twice, or of r before all those below r that it wants.
+2. No watcher is matched of a revision twice, or of r before all those below r that it wants.
 3. A watcher whose next revision is compacted is canceled with the compacted revision, never passed over in silence.
-4. A watcher is canceled if the previous values of one revision exceed `former_bytes_max`, since I1 forbids a split.
+4. A watcher is canceled if the previous values of one revision exceed `prev_kv_bytes_max`, since I1 forbids a split.
 
 Source: etcd server/storage/mvcc/watchable_store.go, docs/etcd-api.md#watches.
 """
@@ -40,7 +40,7 @@ and so many bytes of large responses are sent while a revision is applied."""
 EVENTS_PER_ROUND_MAX: Final = 20_000
 """A round ends once it has tested this many events against its watchers."""
 LARGE_RESPONSE_BYTES: Final = 64 * 1024
-FORMER_BYTES_MAX: Final = 64 << 20
+PREV_KV_BYTES_MAX: Final = 64 << 20
 
 EMPTY_RANGE: Final = "mvcc: watcher range is empty"
 TOO_LARGE: Final = "etcdserver: watch response is too large; watch without prev_kv, or raise --max-response-bytes"
@@ -58,7 +58,7 @@ class WatchHub:
         "_streams",
         "_synced",
         "event_count",
-        "former_bytes_max",
+        "prev_kv_bytes_max",
         "unsynced_count",
         "watcher_count",
     )
@@ -69,11 +69,11 @@ class WatchHub:
         self.watcher_count = 0
         self._streams: Final[dict[WatchStream, None]] = {}
         self.event_count = 0
-        """Events told to watchers so far, each as often as it was told."""
+        """Events matched to watchers so far, each as often as it was matched."""
         self._behind: Final[dict[WatchStream, None]] = {}
         """The streams with unsynced watchers, in the order in which they are served."""
         self.unsynced_count = 0
-        self.former_bytes_max = FORMER_BYTES_MAX
+        self.prev_kv_bytes_max = PREV_KV_BYTES_MAX
         self._large_bytes = 0
         """Of the large responses to the revision that is being applied."""
 
@@ -138,7 +138,7 @@ class WatchHub:
         """At the client's wish; an unknown id is passed over in silence."""
         watcher = stream.watchers.get(watch_id)
         if watcher is not None:
-            self._forget(watcher)
+            self._remove(watcher)
             stream.send(WatchResponse(watch_id, self._store.current_revision, [], canceled=True))
 
     def close_stream(self, stream: WatchStream, watchers_max: int = 1 << 60) -> bool:
@@ -149,7 +149,7 @@ class WatchHub:
             self._unlink(stream.watchers.popitem()[1])
         return not stream.watchers
 
-    def _forget(self, watcher: Watcher) -> None:
+    def _remove(self, watcher: Watcher) -> None:
         del watcher.stream.watchers[watcher.watch_id]
         self._unlink(watcher)
 
@@ -196,10 +196,10 @@ class WatchHub:
         for event in events:
             synced.collect(event, touched)
         for group in touched:
-            told, group.events = group.events, []
-            self._tell_group(group, revision, told)
+            matched, group.events = group.events, []
+            self._notify_group(group, revision, matched)
 
-    def _tell_group(self, group: WatchGroup, revision: int, events: list[KeyEvent]) -> None:
+    def _notify_group(self, group: WatchGroup, revision: int, events: list[KeyEvent]) -> None:
         """Each form of the events is made once, and its list shared by all who want it."""
         by_form: list[list[KeyEvent] | None] = [None] * 8
         bytes_by_form = [0] * 8
@@ -211,8 +211,8 @@ class WatchHub:
             wanted = by_form[form]
             if wanted is None:
                 # Many previous values are not read while a revision is applied.
-                former_bytes_max = min(max(BYTES_PER_ROUND_MAX - self._large_bytes, 0), self.former_bytes_max)
-                wanted = None if bytes_by_form[form] else self._in_form(events, form, former_bytes_max)
+                prev_kv_bytes_max = min(max(BYTES_PER_ROUND_MAX - self._large_bytes, 0), self.prev_kv_bytes_max)
+                wanted = None if bytes_by_form[form] else self._in_form(events, form, prev_kv_bytes_max)
                 if wanted is None:
                     self._large_bytes = BYTES_PER_ROUND_MAX
                     bytes_by_form[form] = -1
@@ -228,7 +228,7 @@ class WatchHub:
             ):
                 behind.append(watcher)
             else:
-                self._tell(watcher, revision, wanted, event_bytes)
+                self._deliver(watcher, revision, wanted, event_bytes)
         for watcher in behind:
             self._remove_synced(watcher)
             watcher.next_revision = revision
@@ -236,15 +236,15 @@ class WatchHub:
 
     def _admit(self, watcher: Watcher, event_bytes: int) -> bool:
         """Whether a large response is sent while its revision is applied."""
-        if self._large_bytes >= BYTES_PER_ROUND_MAX or not watcher.stream.has_room:
+        if self._large_bytes >= BYTES_PER_ROUND_MAX or not watcher.stream.has_capacity:
             return False
         self._large_bytes += event_bytes
         return True
 
-    def _in_form(self, events: list[KeyEvent], form: int, former_bytes_max: int) -> list[KeyEvent] | None:
+    def _in_form(self, events: list[KeyEvent], form: int, prev_kv_bytes_max: int) -> list[KeyEvent] | None:
         """New events where they differ: the ones given belong to other watchers too. A DELETE is any kind but 0.
 
-        None if the previous values have more bytes than `former_bytes_max`.
+        None if the previous values have more bytes than `prev_kv_bytes_max`.
         """
         if form == 0:
             return events
@@ -253,21 +253,21 @@ class WatchHub:
             if form & (FORM_NO_DELETE if event.kind else FORM_NO_PUT):
                 continue
             if form & FORM_PREV_KV:
-                event = self._with_former(event)
-                former_bytes_max -= 0 if event.prev_kv is None else len(event.prev_kv.value)
-                if former_bytes_max < 0:
+                event = self._with_prev_kv(event)
+                prev_kv_bytes_max -= 0 if event.prev_kv is None else len(event.prev_kv.value)
+                if prev_kv_bytes_max < 0:
                     return None
             formed.append(event)
         return formed
 
-    def _tell(self, watcher: Watcher, revision: int, events: list[KeyEvent], event_bytes: int) -> None:
+    def _deliver(self, watcher: Watcher, revision: int, events: list[KeyEvent], event_bytes: int) -> None:
         watcher.sent_since_progress = True
         self.event_count += len(events)
         watcher.stream.send(
             WatchResponse(watcher.watch_id, revision, events, False, False, 0, "", event_bytes, watcher.can_fragment)
         )
 
-    def _with_former(self, event: KeyEvent) -> KeyEvent:
+    def _with_prev_kv(self, event: KeyEvent) -> KeyEvent:
         pair = event.kv
         if not event.kind and pair.version == 1:
             return event
@@ -304,7 +304,7 @@ class WatchHub:
     def _choose_round(self) -> list[Watcher]:
         chosen: list[Watcher] = []
         for stream in self._behind:
-            if stream.has_room:
+            if stream.has_capacity:
                 chosen.extend(islice(stream.unsynced, min(RESPONSES_MAX, WATCHERS_PER_ROUND_MAX - len(chosen))))
                 if len(chosen) == WATCHERS_PER_ROUND_MAX:
                     break
@@ -322,22 +322,22 @@ class WatchHub:
             if not covered:
                 continue
             formed = (
-                None if size >= BYTES_PER_ROUND_MAX else self._in_form(covered, watcher.form, self.former_bytes_max)
+                None if size >= BYTES_PER_ROUND_MAX else self._in_form(covered, watcher.form, self.prev_kv_bytes_max)
             )
             if formed is None:
                 if not wanted:
                     self._cancel_too_large(watcher)  # I4
-                    return self.former_bytes_max
+                    return self.prev_kv_bytes_max
                 following = revision
                 break
             wanted += formed
             size += _event_bytes(formed)
         current = self._store.current_revision
-        # A store that was rolled back may be behind what the watcher has been told: it is not told again.
+        # A store that was rolled back may be behind what the watcher has been matched: it is not matched again.
         watcher.next_revision = max(watcher.next_revision, following)
         self._requeue(watcher, following > current)
         if wanted:
-            self._tell(watcher, current, wanted, size)
+            self._deliver(watcher, current, wanted, size)
         return size
 
     def _requeue(self, watcher: Watcher, is_synced: bool) -> None:
@@ -353,12 +353,12 @@ class WatchHub:
             self._behind[stream] = None
 
     def _cancel_too_large(self, watcher: Watcher) -> None:
-        self._forget(watcher)
+        self._remove(watcher)
         revision = self._store.current_revision
         watcher.stream.send(WatchResponse(watcher.watch_id, revision, [], canceled=True, reason=TOO_LARGE))
 
     def _cancel_compacted(self, watcher: Watcher) -> None:
-        self._forget(watcher)
+        self._remove(watcher)
         compacted = self._store.compacted_revision
         # etcd leaves the header's revision 0 in this one response.
         watcher.stream.send(WatchResponse(watcher.watch_id, 0, [], canceled=True, compact_revision=compacted))
@@ -391,13 +391,13 @@ class WatchHub:
     def restore(self, store: Store) -> None:
         """Goes on over another store (a snapshot was installed, or the engine was rolled back and the log replayed).
 
-        Synced watchers have been told of everything up to the old store's present, and continue from there.
+        Synced watchers have been matched of everything up to the old store's present, and continue from there.
         """
-        told_to = self._store.current_revision
+        delivered_revision = self._store.current_revision
         self._store = store
         for watcher in self._synced.all():
             self._remove_synced(watcher)
-            watcher.next_revision = max(watcher.next_revision, told_to + 1)
+            watcher.next_revision = max(watcher.next_revision, delivered_revision + 1)
             self._add_unsynced(watcher)
 
     def check_invariants(self) -> None:

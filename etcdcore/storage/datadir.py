@@ -16,7 +16,7 @@ from typing import Final, final
 from etcdcore.storage.errors import DataDirLocked, DataDirUnusable
 from etcdcore.storage.file_ops import FILE_MODE, FileOps, OsFileOps, replace_file
 from etcdcore.storage.permissions import make_private_directory, restrict_to_owner
-from etcdcore.storage.segments import is_no_room
+from etcdcore.storage.segments import is_out_of_space
 from etcdcore.storage.space import SpacePlan
 
 FORMAT: Final = b"etcdcore data directory, format 1\n"
@@ -142,15 +142,15 @@ def _has_format(member_path: Path, ops: FileOps) -> bool:
         if found != FORMAT:
             raise DataDirUnusable(f"{member_path / 'format'}: expected {FORMAT!r}, found {found[:80]!r}")
         return True
-    strangers = [name for name in names if name != "format.tmp"]
-    if strangers:
-        raise DataDirUnusable(_not_ours(member_path, strangers))
+    unknown_names = [name for name in names if name != "format.tmp"]
+    if unknown_names:
+        raise DataDirUnusable(_describe_foreign(member_path, unknown_names))
     return False
 
 
-def _not_ours(member_path: Path, strangers: list[str]) -> str:
-    found = f"{member_path} holds {', '.join(strangers)} but no format file: not ours"
-    if not {"snap", "wal"} <= set(strangers):
+def _describe_foreign(member_path: Path, unknown_names: list[str]) -> str:
+    found = f"{member_path} holds {', '.join(unknown_names)} but no format file: not ours"
+    if not {"snap", "wal"} <= set(unknown_names):
         return found
     database = member_path / "snap" / "db"
     return (
@@ -174,7 +174,7 @@ def _lock(path: Path) -> int:
         os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
     except OSError as error:
         # The lock holds without the process id, and a start on a full disk makes room by shortening the log.
-        if not is_no_room(error):
+        if not is_out_of_space(error):
             os.close(descriptor)
             raise
     return descriptor

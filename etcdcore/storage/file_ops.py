@@ -188,11 +188,11 @@ class OsFileOps(FileOps):
             zeros = bytes(min(length, CLEAR_BYTES))
             for offset in range(0, length, CLEAR_BYTES):
                 self.write(descriptor, zeros[: length - offset], offset)
-            self._settle(path, descriptor)
+            self._flush(path, descriptor)
         finally:
             self.close(descriptor)
 
-    def _settle(self, path: Path, descriptor: int) -> None:
+    def _flush(self, path: Path, descriptor: int) -> None:
         write_back(path)  # the log's own writes do not wait for all of it
         self.sync(descriptor)
 
@@ -249,7 +249,7 @@ class UnsyncedFileOps(OsFileOps):
     def unlocked_writes(self) -> UnlockedWrites | None:
         return None
 
-    def _settle(self, path: Path, descriptor: int) -> None:
+    def _flush(self, path: Path, descriptor: int) -> None:
         """Left out."""
 
     def sync(self, descriptor: int) -> None:

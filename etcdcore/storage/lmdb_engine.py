@@ -31,13 +31,13 @@ from etcdcore.errors import EngineCommitFailed, EngineError, EngineFull, EngineS
 from etcdcore.mvcc.engine import KEY, TABLE_NAMES, Engine, EngineView, IncomingEngine
 from etcdcore.storage.file_ops import DIRECTORY_MODE, FILE_MODE, FileOps, OsFileOps
 from etcdcore.storage.lmdb_map import MAP_BYTES_DEFAULT, map_full, open_environment
-from etcdcore.storage.lmdb_successor import SUCCESSOR_NAME, LmdbIncoming, discard, take_place
+from etcdcore.storage.lmdb_successor import SUCCESSOR_NAME, LmdbIncoming, discard, install_successor
 from etcdcore.storage.permissions import make_private_directory
-from etcdcore.storage.segments import is_no_room
+from etcdcore.storage.segments import is_out_of_space
 from etcdcore.storage.synced_state import (
     DATA_FILE_NAME,
-    forget_synced_state,
     read_meta_page,
+    remove_synced_state,
     restore_synced_state,
     save_synced_state,
 )
@@ -102,12 +102,12 @@ class LmdbEngine(Engine):
             for name in TABLE_NAMES:
                 environment.open_db(name)
             environment.sync(True)
-        self._take_new_file()
+        self._install_new_file()
 
-    def _take_new_file(self) -> None:
+    def _install_new_file(self) -> None:
         """A crash in between leaves the old file or the new one. The synced state goes first: it is the old file's."""
         target = self._path / REWRITTEN_NAME
-        forget_synced_state(self._path)
+        remove_synced_state(self._path)
         (target / DATA_FILE_NAME).rename(self._path / DATA_FILE_NAME)
         _sync_path(self._path)
         rmtree(target)
@@ -124,12 +124,12 @@ class LmdbEngine(Engine):
         return (int(self._environment.info()["last_pgno"]) + 1) * self._page_bytes
 
     def get(self, table: int, key: bytes) -> bytes | None:
-        self._show_appended()
+        self._flush_for_read()
         # Without buffers=True, which nobody sets here, LMDB's binding returns bytes and never a memoryview.
         return cast("bytes | None", self._txn.get(key, None, self._tables[table]))
 
     def put(self, table: int, key: bytes, value: bytes) -> None:
-        self._write_appended()
+        self._flush_appended()
         try:
             self._txn.put(key, value, True, True, False, self._tables[table])
         except lmdb.Error as error:
@@ -137,12 +137,12 @@ class LmdbEngine(Engine):
 
     def append(self, table: int, key: bytes, value: bytes) -> None:
         if table != self._appended_table or self._appended_bytes >= _APPENDED_BYTES_MAX:
-            self._write_appended()
+            self._flush_appended()
             self._appended_table = table
         self._appended.append((key, value))
         self._appended_bytes += len(value)
 
-    def _write_appended(self) -> None:
+    def _flush_appended(self) -> None:
         """Puts what waits into the transaction. Raises EngineFull."""
         if not self._appended:
             return
@@ -150,22 +150,22 @@ class LmdbEngine(Engine):
             self._txn.cursor(self._tables[self._appended_table]).putmulti(self._appended, True, True, True)
         except lmdb.Error as error:
             self._fail(error)
-        self._forget_appended()
+        self._clear_appended()
 
-    def _show_appended(self) -> None:
-        """`_write_appended` for a read. Whoever reads may go on after an error, without writing anything anew."""
+    def _flush_for_read(self) -> None:
+        """`_flush_appended` for a read. Whoever reads may go on after an error, without writing anything anew."""
         try:
-            self._write_appended()
+            self._flush_appended()
         except EngineError:
             self._is_batch_lost = True
             raise
 
-    def _forget_appended(self) -> None:
+    def _clear_appended(self) -> None:
         self._appended.clear()
         self._appended_bytes = 0
 
     def delete(self, table: int, key: bytes) -> bool:
-        self._write_appended()
+        self._flush_appended()
         try:
             return bool(self._txn.delete(key, b"", self._tables[table]))
         except lmdb.Error as error:
@@ -184,7 +184,7 @@ class LmdbEngine(Engine):
     def scan(
         self, table: int, start: bytes, end: bytes, limit: int = 0, reverse: bool = False, bytes_max: int = 0
     ) -> list[tuple[bytes, bytes]]:
-        self._show_appended()
+        self._flush_for_read()
         cursor = self._txn.cursor(self._tables[table])
         if reverse:
             # Stand on the greatest key below `end`.
@@ -200,7 +200,7 @@ class LmdbEngine(Engine):
         if self._is_batch_lost:
             self.rollback()
             raise EngineCommitFailed("there was no room for the batch, back at the last commit")
-        self._write_appended()
+        self._flush_appended()
         try:
             self._txn.commit()
         except lmdb.Error as error:
@@ -217,7 +217,7 @@ class LmdbEngine(Engine):
         if left_bytes > self._headroom_bytes // 2:
             return
         is_urgent = left_bytes <= self._headroom_bytes // 4
-        if (self.is_viewed and not is_urgent) or not self._in_use.acquire(is_urgent):
+        if (self.has_open_view and not is_urgent) or not self._in_use.acquire(is_urgent):
             return
         try:
             self._grow()
@@ -238,7 +238,7 @@ class LmdbEngine(Engine):
             raise EngineSwapFailed(f"cannot open the engine in {self._path} with a larger map: {error}") from error
 
     def rollback(self) -> None:
-        self._forget_appended()
+        self._clear_appended()
         self._is_batch_lost = False
         self._txn.abort()
         self._txn = self._environment.begin(write=True)
@@ -274,7 +274,7 @@ class LmdbEngine(Engine):
             save_synced_state(self._path, meta)
         except OSError as error:
             problem = f"cannot record the synced state of the store in {self._path}: {error}"
-            raise (EngineFull(problem) if is_no_room(error) else EngineError(problem)) from error
+            raise (EngineFull(problem) if is_out_of_space(error) else EngineError(problem)) from error
 
     def _pin(self) -> tuple[lmdb.Transaction, bytes]:
         """A read transaction at the last commit, and that commit's meta page."""
@@ -326,7 +326,7 @@ class LmdbEngine(Engine):
         return view
 
     @property
-    def is_viewed(self) -> bool:
+    def has_open_view(self) -> bool:
         return not all(view.is_closed for view in self._views)
 
     def rewrite(self) -> None:
@@ -336,7 +336,7 @@ class LmdbEngine(Engine):
                 rmtree(target)
             self._copy_to(target)
         except (lmdb.Error, OSError) as error:
-            if isinstance(error, lmdb.DiskError) or (isinstance(error, OSError) and is_no_room(error)):
+            if isinstance(error, lmdb.DiskError) or (isinstance(error, OSError) and is_out_of_space(error)):
                 raise EngineFull(f"no room to rewrite into {target}: {error}") from error
             raise EngineError(f"rewriting into {target} failed: {error}") from error
 
@@ -344,7 +344,7 @@ class LmdbEngine(Engine):
         try:
             self._sync_pages()  # For a moment the old file has no synced state, and all of it counts.
             self.close()
-            self._take_new_file()
+            self._install_new_file()
             self._open()
             self.sync()
         except (lmdb.Error, OSError, EngineError) as error:
@@ -359,11 +359,11 @@ class LmdbEngine(Engine):
             return None
         return LmdbEngine(str(path), self._map_bytes, self._ops)
 
-    def give_way(self, successor: Engine) -> None:
+    def replace_with(self, successor: Engine) -> None:
         assert isinstance(successor, LmdbEngine)
         self.close()
         try:
-            take_place(self._path, self._ops)
+            install_successor(self._path, self._ops)
         except OSError as error:
             raise EngineSwapFailed(f"the successor of {self._path} could not be moved in: {error}") from error
         successor.move(self._path)
@@ -376,13 +376,13 @@ class LmdbEngine(Engine):
         except EngineError as error:
             raise EngineSwapFailed(f"the successor in {path} could not be synced: {error}") from error
 
-    def discard_others(self) -> None:
+    def remove_leftovers(self) -> None:
         discard(self._path, self._ops)
 
     def size(self) -> tuple[int, int]:
         """Bytes of the file, and of the pages in the tables as the open batch sees them."""
         allocated = (self._path / DATA_FILE_NAME).stat().st_size
-        self._show_appended()
+        self._flush_for_read()
         pages = 2
         for table in self._tables:
             stat = self._txn.stat(table)
@@ -395,7 +395,7 @@ class LmdbEngine(Engine):
     def close(self) -> None:
         for view in self._views:
             view.close()
-        self._forget_appended()
+        self._clear_appended()
         self._txn.abort()
         if self._pinned is not None:
             self._pinned.abort()

@@ -5,7 +5,7 @@ db/incoming/data.mdb    a successor that is being filled
 db/successor/data.mdb   a successor: it has this name only when it is complete and on the disk
 db/former.mdb           an engine that has given way, until it is removed
 
-The steps of `take_place`, each on the disk before the next, and what a crash behind it leaves in the directory:
+The steps of `install_successor`, each on the disk before the next, and what a crash behind it leaves in the directory:
 1. data.mdb becomes former.mdb             the successor, and no engine: opening makes an empty one
 2. the name of the synced state goes       the same; it says which pages of the old file count, not of the new one
 3. successor/data.mdb becomes data.mdb     the successor as the engine
@@ -96,7 +96,7 @@ class LmdbIncoming(IncomingEngine):
         self._environment.close()
 
 
-def take_place(directory: Path, ops: FileOps) -> None:
+def install_successor(directory: Path, ops: FileOps) -> None:
     """Puts the successor where the engine was, which is closed by now. Raises OSError."""
     data = directory / DATA_FILE_NAME
     if ops.exists(data):

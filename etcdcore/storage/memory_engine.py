@@ -189,7 +189,7 @@ class MemoryEngine(Engine):
         return _MemoryView([_Table(values) for values in self._committed()])
 
     @property
-    def is_viewed(self) -> bool:
+    def has_open_view(self) -> bool:
         return False  # a view is a copy
 
     def rewrite(self) -> None:
@@ -205,11 +205,11 @@ class MemoryEngine(Engine):
     def open_successor(self) -> Engine | None:
         return self.successor
 
-    def give_way(self, successor: Engine) -> None:
+    def replace_with(self, successor: Engine) -> None:
         assert successor is self.successor
         self.successor = None
 
-    def discard_others(self) -> None:
+    def remove_leftovers(self) -> None:
         self.successor = None
 
     def size(self) -> tuple[int, int]:

@@ -28,17 +28,17 @@ from etcdcore.storage.unlocked_writes import UnlockedWrites
 from etcdcore.types import LogIndex
 
 SEGMENT_BYTES: Final = 64 << 20
-RECYCLING_ROOM: Final = 4
+RECYCLING_FREE_SEGMENTS_MIN: Final = 4
 """With less room than for so many segments on the disk, none is kept to be used again."""
 TEMPORARY_SUFFIX: Final = ".tmp"
 _SPARE_NAME: Final = "spare" + TEMPORARY_SUFFIX
 _RECYCLED_NAME: Final = "recycled" + TEMPORARY_SUFFIX
 _NAME: Final = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})-([0-9a-f]{8})\.wal")
-_NO_ROOM: Final[tuple[int, ...]] = (errno.ENOSPC, errno.EDQUOT)
+_OUT_OF_SPACE: Final[tuple[int, ...]] = (errno.ENOSPC, errno.EDQUOT)
 
 
-def is_no_room(error: OSError) -> bool:
-    return error.errno in _NO_ROOM
+def is_out_of_space(error: OSError) -> bool:
+    return error.errno in _OUT_OF_SPACE
 
 
 @final
@@ -166,9 +166,9 @@ class SegmentFiles:
                 self._allocated = target
             self._file_ops.write_synced(self._descriptor, data, write.offset)
         except OSError as error:
-            if not is_no_room(error):
+            if not is_out_of_space(error):
                 raise WalWriteFailed(self.path, str(error)) from error
-            self.take_back(write.offset)
+            self.discard_failed_write(write.offset)
             raise DiskFull(self.path, len(data), blocked=True) from error
 
     def reserve_spare(self) -> None:
@@ -187,7 +187,7 @@ class SegmentFiles:
             finally:
                 self._file_ops.close(descriptor)
         except OSError as error:
-            if not is_no_room(error):
+            if not is_out_of_space(error):
                 raise WalWriteFailed(path, str(error)) from error
             self._drop_reserved(path)
             raise DiskFull(path, self._segment_bytes, blocked=False) from error
@@ -203,7 +203,7 @@ class SegmentFiles:
         try:
             may_recycle = (
                 not self._has_recycled
-                and self._file_ops.free_bytes(self._directory) >= self._segment_bytes * RECYCLING_ROOM
+                and self._file_ops.free_bytes(self._directory) >= self._segment_bytes * RECYCLING_FREE_SEGMENTS_MIN
             )
             for name in names:
                 path = self._directory / name.text
@@ -225,7 +225,7 @@ class SegmentFiles:
         try:
             self._file_ops.clear(recycled)
         except OSError as error:
-            if not is_no_room(error):
+            if not is_out_of_space(error):
                 raise
             # A file system that writes nothing in place: here a new segment is as good.
             self._file_ops.unlink(recycled)
@@ -260,7 +260,7 @@ class SegmentFiles:
         self._descriptor = descriptor
         self._allocated = self._segment_bytes
 
-    def take_back(self, offset: int) -> None:
+    def discard_failed_write(self, offset: int) -> None:
         """Truncates the segment in use where a write began that found no room. Raises WalWriteFailed.
 
         A restart meanwhile finds no torn tail, and the next try gets new pages and blocks instead of those whose

@@ -33,7 +33,7 @@ class SpacePlan:
         return min(log_bytes, self._share_bytes)
 
 
-def is_store_cramped(free_bytes: int, file_bytes: int, used_bytes: int) -> bool:
+def is_store_low_on_space(free_bytes: int, file_bytes: int, used_bytes: int) -> bool:
     """Whether the store may soon fill the volume. Its free pages count as available.
 
     A compaction needs space itself, and the pages that it frees can be used only after the next checkpoint.

@@ -48,7 +48,7 @@ def save_synced_state(directory: Path, page: bytes) -> None:
     replace_file(_OPS, directory / SYNCED_FILE_NAME, PREFIX + page)
 
 
-def forget_synced_state(directory: Path) -> None:
+def remove_synced_state(directory: Path) -> None:
     """Must be called before another file gets the data file's name. Raises OSError."""
     (directory / SYNCED_FILE_NAME).unlink(missing_ok=True)
     _OPS.sync_directory(directory)

@@ -1,6 +1,6 @@
 /* The part of unlocked_writes.py that runs without the interpreter's lock. Part of the compiled wheel on Linux.
 
-   An order comes through one pipe; that it is on the disk, and how long that took, leaves through another. */
+   An request comes through one pipe; that it is on the disk, and how long that took, leaves through another. */
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -10,48 +10,48 @@
 #include <time.h>
 #include <unistd.h>
 
-struct order {
+struct request {
     int descriptor;
     const char *data;
     size_t size; /* 0: no write, the thread is called back */
     off_t offset;
 };
 
-int give_order(int orders, int descriptor, const char *data, size_t size, off_t offset)
+int send_request(int requests, int descriptor, const char *data, size_t size, off_t offset)
 {
-    struct order order = {descriptor, data, size, offset};
+    struct request request = {descriptor, data, size, offset};
     ssize_t sent;
     do {
-        sent = write(orders, &order, sizeof order); /* whole or not at all: it is less than PIPE_BUF */
+        sent = write(requests, &request, sizeof request); /* whole or not at all: it is less than PIPE_BUF */
     } while (sent < 0 && errno == EINTR);
     return sent < 0 ? errno : 0;
 }
 
-static ssize_t write_synced(const struct order *order)
+static ssize_t write_synced(const struct request *request)
 {
-    struct iovec part = {(void *)order->data, order->size};
-    ssize_t written = pwritev2(order->descriptor, &part, 1, order->offset, RWF_DSYNC);
+    struct iovec part = {(void *)request->data, request->size};
+    ssize_t written = pwritev2(request->descriptor, &part, 1, request->offset, RWF_DSYNC);
     if (written < 0 && (errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL)) {
         /* A file system or sandbox without the flag. */
-        written = pwrite(order->descriptor, order->data, order->size, order->offset);
-        if (written >= 0 && fdatasync(order->descriptor) != 0)
+        written = pwrite(request->descriptor, request->data, request->size, request->offset);
+        if (written >= 0 && fdatasync(request->descriptor) != 0)
             return -1;
     }
     return written;
 }
 
-static int carry_out(struct order order)
+static int execute(struct request request)
 {
-    while (order.size > 0) {
-        ssize_t written = write_synced(&order);
+    while (request.size > 0) {
+        ssize_t written = write_synced(&request);
         if (written < 0) {
             if (errno == EINTR)
                 continue;
             return errno;
         }
-        order.data += written;
-        order.size -= written;
-        order.offset += written;
+        request.data += written;
+        request.size -= written;
+        request.offset += written;
     }
     return 0;
 }
@@ -63,26 +63,26 @@ static double now_s(void)
     return now.tv_sec + now.tv_nsec / 1e9;
 }
 
-/* Carries out orders until it is called back or `timeout_ms` are over (-1: never): 0. Or an errno: that of a write that
+/* Carries out requests until it is called back or `timeout_ms` are over (-1: never): 0. Or an errno: that of a write that
    failed, of which nothing is told through `results`. */
-int serve(int orders, int results, int timeout_ms)
+int serve(int requests, int results, int timeout_ms)
 {
     for (;;) {
-        struct pollfd source = {orders, POLLIN, 0};
-        struct order order;
+        struct pollfd source = {requests, POLLIN, 0};
+        struct request request;
         double began_s, took_s;
         int error;
         if (timeout_ms >= 0 && poll(&source, 1, timeout_ms) <= 0)
             return 0; /* a signal ends the time early: `read` would wait without one */
-        if (read(orders, &order, sizeof order) != sizeof order) {
+        if (read(requests, &request, sizeof request) != sizeof request) {
             if (errno == EINTR)
                 continue;
             return errno;
         }
-        if (order.size == 0)
+        if (request.size == 0)
             return 0;
         began_s = now_s();
-        error = carry_out(order);
+        error = execute(request);
         if (error)
             return error;
         took_s = now_s() - began_s;

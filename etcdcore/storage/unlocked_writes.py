@@ -4,7 +4,7 @@ A thread of Python takes the lock from a busy loop twice for each group, to begi
 and each time both stop and start again. Here the thread waits in C, where it needs no lock; it comes back for what is
 more than a write, and if one fails.
 
-    loop     give_order -> pipe                                   take_result <- pipe
+    loop     send_request -> pipe                                   take_result <- pipe
     thread   serve ........ write and sync, no lock .................. ^ serve goes on
 """
 
@@ -19,7 +19,7 @@ LIBRARY_PATH: Final = Path(__file__).with_suffix(".lib")
 """Built by the packaging's compile_hook. It is no Python module, hence an ending that none has."""
 _TOOK_S: Final = struct.Struct("d")
 
-GiveOrder = Callable[[int, int, bytes, int, int], int]
+SendRequest = Callable[[int, int, bytes, int, int], int]
 """Pipe, descriptor, data, its size, offset; 0 or an errno. No data calls the thread back."""
 Serve = Callable[[int, int, int], int]
 """Pipe of orders, pipe of results, milliseconds (-1: no end); see the C file."""
@@ -29,10 +29,10 @@ Serve = Callable[[int, int, int], int]
 class WriteLibrary:
     """The two functions of the C file."""
 
-    __slots__ = ("give_order", "serve")
+    __slots__ = ("send_request", "serve")
 
-    def __init__(self, give_order: GiveOrder, serve: Serve) -> None:
-        self.give_order: Final = give_order
+    def __init__(self, send_request: SendRequest, serve: Serve) -> None:
+        self.send_request: Final = send_request
         self.serve: Final = serve
 
 
@@ -41,22 +41,22 @@ def load_library(path: Path = LIBRARY_PATH) -> WriteLibrary | None:
     if not path.exists():
         return None
     # Giving an order takes a microsecond: giving up the lock for it would cost more. Serving is what must not hold it.
-    give_order = ctypes.PyDLL(str(path)).give_order
-    give_order.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_char_p, ctypes.c_size_t, ctypes.c_int64)
+    send_request = ctypes.PyDLL(str(path)).send_request
+    send_request.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_char_p, ctypes.c_size_t, ctypes.c_int64)
     serve = ctypes.CDLL(str(path)).serve
     serve.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_int)
-    return WriteLibrary(give_order, serve)
+    return WriteLibrary(send_request, serve)
 
 
 @final
 class UnlockedWrites:
     """Between one loop and one thread. One write at a time is under way."""
 
-    __slots__ = ("_data", "_is_closed", "_library", "_orders", "_orders_in", "_results_in", "results")
+    __slots__ = ("_data", "_is_closed", "_library", "_requests", "_requests_in", "_results_in", "results")
 
     def __init__(self, library: WriteLibrary) -> None:
         self._library: Final = library
-        self._orders, self._orders_in = os.pipe()
+        self._requests, self._requests_in = os.pipe()
         self.results, self._results_in = os.pipe()
         """Readable when a write is on the disk."""
         self._data = b""
@@ -66,15 +66,15 @@ class UnlockedWrites:
     def begin(self, descriptor: int, data: bytes, offset: int) -> None:
         """On the loop: has the thread write and sync."""
         self._data = data
-        self._give(descriptor, data, offset)
+        self._send(descriptor, data, offset)
 
-    def call_back(self) -> None:
+    def interrupt(self) -> None:
         """From any thread: ends `serve`."""
         if not self._is_closed:
-            self._give(-1, b"", 0)
+            self._send(-1, b"", 0)
 
-    def _give(self, descriptor: int, data: bytes, offset: int) -> None:
-        error = self._library.give_order(self._orders_in, descriptor, data, len(data), offset)
+    def _send(self, descriptor: int, data: bytes, offset: int) -> None:
+        error = self._library.send_request(self._requests_in, descriptor, data, len(data), offset)
         assert error == 0, os.strerror(error)
 
     def take_result(self) -> float:
@@ -84,11 +84,11 @@ class UnlockedWrites:
 
     def serve(self, timeout_s: float | None) -> int:
         """In the thread: returns 0 once called back or after the time, or the errno of the write that failed."""
-        return self._library.serve(self._orders, self._results_in, -1 if timeout_s is None else int(timeout_s * 1000))
+        return self._library.serve(self._requests, self._results_in, -1 if timeout_s is None else int(timeout_s * 1000))
 
     def close(self) -> None:
         """The thread has ended, and no loop reads `results` any more."""
         if not self._is_closed:
             self._is_closed = True
-            for descriptor in (self._orders, self._orders_in, self.results, self._results_in):
+            for descriptor in (self._requests, self._requests_in, self.results, self._results_in):
                 os.close(descriptor)

@@ -33,7 +33,7 @@ from typing import Final, final
 from etcdcore.raft.messages import Entry, HardState, SnapshotMeta
 from etcdcore.statistics import DISK_BOUNDS_S, Histogram
 from etcdcore.storage.errors import DiskFull, WalClosed, WalWriteFailed
-from etcdcore.storage.segments import SegmentName, is_no_room
+from etcdcore.storage.segments import SegmentName, is_out_of_space
 from etcdcore.storage.wal import Wal, WalGroup
 from etcdcore.types import LogIndex
 
@@ -49,7 +49,7 @@ class DiskRecovered:
     __slots__ = ()
 
 
-WalFact = DiskFull | DiskRecovered | WalWriteFailed
+WalEvent = DiskFull | DiskRecovered | WalWriteFailed
 
 
 class _Stopped(Exception):
@@ -69,7 +69,7 @@ class WalWriter:
         wal: Wal,
         loop: asyncio.AbstractEventLoop,
         on_durable: Callable[[int], None],
-        on_failure: Callable[[WalFact], None],
+        on_failure: Callable[[WalEvent], None],
         retry_s: float = RETRY_S,
     ) -> None:
         self._wal: Final = wal
@@ -220,7 +220,7 @@ class WalWriter:
                 self._is_idle = True
             elif not self._hand_over():
                 self._wake()
-        self._note_write(took_s, group.byte_count)
+        self._record_write(took_s, group.byte_count)
         self.group_count += 1
         if token is not None:
             self._loop.call_soon(self._on_durable, token)  # behind what the thread has told before (I1)
@@ -230,7 +230,7 @@ class WalWriter:
         if self._unlocked is None:
             self._wake_up.put(None)
         else:
-            self._unlocked.call_back()
+            self._unlocked.interrupt()
 
     # --- the thread's side ---
 
@@ -300,7 +300,7 @@ class WalWriter:
                     self._is_idle = True
             error_number = self._wait()
             if error_number:
-                return self._take_back(error_number)
+                return self._recover_failed_handover(error_number)
             if self._full is not None:
                 self._reserve()
 
@@ -316,17 +316,17 @@ class WalWriter:
             return 0
         return 0
 
-    def _take_back(self, error_number: int) -> WalGroup:
+    def _recover_failed_handover(self, error_number: int) -> WalGroup:
         """The group that was handed over and could not be written. If there was no room for it, the thread writes it
         anew, as any that finds none; else raises WalWriteFailed."""
         error = OSError(error_number, os.strerror(error_number))
-        if not is_no_room(error):
+        if not is_out_of_space(error):
             raise WalWriteFailed(self._wal.files.path, str(error)) from error
         with self._lock:
             group = self._handed_over
             self._handed_over = None
         assert group is not None
-        self._wal.files.take_back(group.writes[0].offset)
+        self._wal.files.discard_failed_write(group.writes[0].offset)
         return group
 
     def _persist(self, group: WalGroup) -> None:
@@ -342,11 +342,11 @@ class WalWriter:
                         raise _Stopped from full
                     self._wait()
                     continue
-                self._note_write(perf_counter() - started, len(data))
+                self._record_write(perf_counter() - started, len(data))
                 break
         self.group_count += 1
 
-    def _note_write(self, took_s: float, size: int) -> None:
+    def _record_write(self, took_s: float, size: int) -> None:
         self.write_s_last = took_s
         self.write_s.observe(took_s)
         self.byte_count += size

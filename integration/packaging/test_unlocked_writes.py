@@ -13,7 +13,7 @@ from etcdcore.storage.errors import WalWriteFailed
 from etcdcore.storage.file_ops import OsFileOps
 from etcdcore.storage.unlocked_writes import UnlockedWrites, WriteLibrary, load_library
 from etcdcore.storage.wal import Wal
-from etcdcore.storage.wal_writer import WalFact, WalWriter
+from etcdcore.storage.wal_writer import WalEvent, WalWriter
 from etcdcore.types import LogIndex
 from integration.peers import requirements
 from tests.unit.etcdcore.storage.fakes import entry
@@ -37,7 +37,7 @@ def serve_one(library: WriteLibrary, descriptor: int, data: bytes, offset: int) 
     writes = UnlockedWrites(library)
     try:
         writes.begin(descriptor, data, offset)
-        writes.call_back()
+        writes.interrupt()
         error_number = writes.serve(None)
         if not error_number:
             assert writes.take_result() >= 0.0
@@ -89,7 +89,7 @@ def test_a_signal_does_not_make_the_thread_wait_for_ever(library: WriteLibrary) 
                 break
         assert returned.is_set()
     finally:
-        writes.call_back()
+        writes.interrupt()
         may_end.set()
         thread.join()
         signal.signal(signal.SIGUSR1, before)
@@ -151,10 +151,10 @@ def make_read_only(path: Path) -> None:
 
 def test_a_failed_write_ends_the_log(library: WriteLibrary, tmp_path: Path) -> None:
     async def main() -> None:
-        facts: list[WalFact] = []
+        facts: list[WalEvent] = []
         heard = asyncio.Event()
 
-        def on_failure(fact: WalFact) -> None:
+        def on_failure(fact: WalEvent) -> None:
             facts.append(fact)
             heard.set()
 

@@ -62,7 +62,7 @@ class Identity:
         self.auth_revision: Final = auth_revision
 
 
-NOBODY: Final = Identity("", 0)
+ANONYMOUS_REVISION: Final = Identity("", 0)
 """The caller while authentication is off, who may do everything; and one without a token while it is on."""
 
 
@@ -132,15 +132,15 @@ class Gate:
         return self.check_call(call, True) is None
 
     def identify(self, call: Call) -> Identity | CoreError:
-        """Who is calling; `NOBODY` while authentication is off, or if he names nobody. Refuses InvalidAuthToken."""
+        """Who is calling; `0` while authentication is off, or if he names nobody. Refuses InvalidAuthToken."""
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
-            return NOBODY
+            return ANONYMOUS_REVISION
         token = _token_of(call)
         if token is None:
             if self._settings.client_cert_auth and call.common_name:
                 return Identity(call.common_name, auth.revision)
-            return NOBODY
+            return ANONYMOUS_REVISION
         found = self._member.authentication.identify(token.removeprefix("Bearer "))
         return found if isinstance(found, CoreError) else Identity(found[0], found[1])
 

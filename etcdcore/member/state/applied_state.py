@@ -128,7 +128,7 @@ class AppliedState:
 
     def replace(self, loaded: LoadedState, conf_state: ConfState) -> None:
         """Goes on from a snapshot: the engine gives way to the one that holds it. Raises EngineSwapFailed."""
-        self.engine.give_way(loaded.engine)
+        self.engine.replace_with(loaded.engine)
         self.engine = loaded.engine
         self._take(loaded, self.store.counts)
         self.is_full = False

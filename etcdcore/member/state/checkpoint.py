@@ -19,7 +19,7 @@ from etcdcore.member.state.applied_state import AppliedState
 from etcdcore.member.state.log_growth import LogGrowth
 from etcdcore.member.state.recovery import OpenedParts
 from etcdcore.raft.messages import ConfState, SnapshotMeta
-from etcdcore.storage.segments import is_no_room
+from etcdcore.storage.segments import is_out_of_space
 from etcdcore.types import LogIndex
 
 
@@ -96,7 +96,7 @@ class Checkpoints:
         work = self._syncing = asyncio.get_running_loop().run_in_executor(None, self._rewrite_engine)
         try:
             has_room = await asyncio.shield(work)
-            while state.engine.is_viewed and self._syncing is not None:  # noqa: ASYNC110  # one opened meanwhile
+            while state.engine.has_open_view and self._syncing is not None:  # noqa: ASYNC110  # one opened meanwhile
                 await asyncio.sleep(REWRITE_PAUSE_S)
             if self._syncing is None:
                 raise ServerStopped
@@ -166,7 +166,7 @@ class Checkpoints:
             self._parts.snapshots.save(meta)
             self._state.counts.marker_s.observe(perf_counter() - marking)
         except OSError as error:
-            if is_no_room(error):
+            if is_out_of_space(error):
                 return False
             raise
         except EngineFull:

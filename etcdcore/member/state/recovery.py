@@ -176,11 +176,11 @@ def _settle_successor(engine: Engine, marker: SnapshotMeta | None) -> Engine:
     if successor is not None:
         index = read_applied_index(successor)
         if marker is not None and read_applied_index(engine) < marker.index == index:
-            engine.give_way(successor)
+            engine.replace_with(successor)
             engine = successor
         else:
             successor.close()
-    engine.discard_others()
+    engine.remove_leftovers()
     return engine
 
 

@@ -7,7 +7,7 @@ from typing import Final, final
 from etcdcore.member.ports import LogPort
 from etcdcore.raft.messages import Entry, HardState, SnapshotMeta
 from etcdcore.storage.wal import Wal
-from etcdcore.storage.wal_writer import WalFact, WalWriter
+from etcdcore.storage.wal_writer import WalEvent, WalWriter
 from etcdcore.types import LogIndex
 
 
@@ -29,7 +29,7 @@ class WalLog(LogPort):
         self,
         loop: asyncio.AbstractEventLoop,
         on_durable: Callable[[int], None],
-        on_fact: Callable[[WalFact], None],
+        on_fact: Callable[[WalEvent], None],
     ) -> None:
         """Both are called on the loop from now on."""
         self._writer = WalWriter(self._wal, loop, on_durable, on_fact)

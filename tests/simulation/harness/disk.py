@@ -409,8 +409,8 @@ class SimEngine(Engine):
         return self._alive().open_view()
 
     @property
-    def is_viewed(self) -> bool:
-        return self._alive().is_viewed
+    def has_open_view(self) -> bool:
+        return self._alive().has_open_view
 
     def rewrite(self) -> None:
         self._disk.rest()
@@ -426,13 +426,13 @@ class SimEngine(Engine):
     def open_successor(self) -> Engine | None:
         return None if self._alive().successor is None else SimEngine(self._disk, self)
 
-    def give_way(self, successor: Engine) -> None:
+    def replace_with(self, successor: Engine) -> None:
         assert isinstance(successor, SimEngine)
-        self._alive().give_way(successor._engine)
+        self._alive().replace_with(successor._engine)
         self._disk.engine = successor._engine
 
-    def discard_others(self) -> None:
-        self._alive().discard_others()
+    def remove_leftovers(self) -> None:
+        self._alive().remove_leftovers()
 
     def size(self) -> tuple[int, int]:
         return self._alive().size()

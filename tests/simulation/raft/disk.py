@@ -122,9 +122,9 @@ class Disk(LogPort):
         successor = self.engine.successor
         if successor is not None and read_applied_index(self.engine) < self._base.index:
             # The log says that a snapshot takes the engine's place, and the crash came before it did.
-            self.engine.give_way(successor)
+            self.engine.replace_with(successor)
             self.engine = successor
-        self.engine.discard_others()
+        self.engine.remove_leftovers()
         self.log = MemoryStorage()
         self.log.apply_snapshot(Snapshot(self._base))
         self.log.append([Entry(entry.index, entry.term, entry.kind, entry.data) for entry in self._entries])

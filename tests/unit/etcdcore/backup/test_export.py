@@ -29,8 +29,8 @@ def engine_with(count: int) -> MemoryEngine:
     return engine
 
 
-def export_to(file: BinaryIO, view: EngineView, room_bytes_min: int = 0) -> Export:
-    return Export(view, 7, 2, ConfState((MemberId(9),)), file, room_bytes_min)
+def export_to(file: BinaryIO, view: EngineView, reserve_bytes: int = 0) -> Export:
+    return Export(view, 7, 2, ConfState((MemberId(9),)), file, reserve_bytes)
 
 
 def test_a_file_holds_every_bucket_of_etcd_and_the_index_of_the_view(tmp_path: Path) -> None:

@@ -85,7 +85,7 @@ def test_a_key_put_again_while_compaction_runs_is_kept() -> None:
     store.end_revision()
     run_through(store)
     assert records(engine) == "5 6"
-    pair = store.key_now(b"a")
+    pair = store.current_pair(b"a")
     assert pair is not None and (pair.create_revision, pair.version) == (6, 1)
 
 

@@ -29,7 +29,7 @@ def test_writes_within_a_request_are_seen_before_its_revision_is_current() -> No
     events: list[KeyEvent] = []
     store.put(b"a", b"1", 0, events)
     assert (store.current_revision, store.visible_revision) == (1, 2)
-    assert store.key_now(b"a") == KeyValue(b"a", 2, 2, 1, b"1", 0)
+    assert store.current_pair(b"a") == KeyValue(b"a", 2, 2, 1, b"1", 0)
     assert (store.end_revision(), len(events)) == (2, 1)
     assert (store.current_revision, store.visible_revision) == (2, 2)
     assert store.end_revision() == 2

@@ -149,7 +149,7 @@ def _stand_in_library(ops: FaultyFileOps) -> WriteLibrary:
     """What unlocked_writes.c does, in Python and with faults."""
     orders: SimpleQueue[tuple[int, bytes, int]] = SimpleQueue()
 
-    def give_order(_: int, descriptor: int, data: bytes, size: int, offset: int) -> int:
+    def send_request(_: int, descriptor: int, data: bytes, size: int, offset: int) -> int:
         assert len(data) == size
         orders.put((descriptor, data, offset))
         return 0
@@ -169,7 +169,7 @@ def _stand_in_library(ops: FaultyFileOps) -> WriteLibrary:
                 return error.errno
             os.write(results, struct.pack("d", 0.001))
 
-    return WriteLibrary(give_order, serve)
+    return WriteLibrary(send_request, serve)
 
 
 def entry(index: int, term: int = 1, data: bytes = b"") -> Entry:

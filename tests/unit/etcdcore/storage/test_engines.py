@@ -392,9 +392,9 @@ def test_a_crash_of_the_machine_between_the_steps_of_a_swap_loses_nothing(tmp_pa
 
 def test_an_engine_with_an_open_view_says_so(engine: Engine) -> None:
     view = engine.open_view()
-    assert engine.is_viewed == isinstance(engine, LmdbEngine), "a view of memory is a copy"
+    assert engine.has_open_view == isinstance(engine, LmdbEngine), "a view of memory is a copy"
     view.close()
-    assert not engine.is_viewed
+    assert not engine.has_open_view
     engine.rewrite()
     engine.swap()
 
@@ -425,7 +425,7 @@ def test_a_successor_is_seen_when_it_is_finished_and_takes_the_place_of_the_engi
     successor = engine.open_successor()
     assert successor is not None
     assert engine.get(META, b"a") == b"old"
-    engine.give_way(successor)
+    engine.replace_with(successor)
     assert successor.scan(META, b"", b"") == [(b"a", b"new"), (b"b", b""), (b"c", b"new")]
     assert successor.get(KEY, b"k") == b"v" * 5000
     successor.put(META, b"a", b"later")
@@ -436,9 +436,9 @@ def test_a_successor_is_seen_when_it_is_finished_and_takes_the_place_of_the_engi
     assert second is not None
     second.rollback()
     assert successor.get(META, b"a") == b"later"
-    successor.give_way(second)
+    successor.replace_with(second)
     assert second.scan(META, b"", b"") == []
-    second.discard_others()
+    second.remove_leftovers()
     second.close()
 
 
@@ -453,7 +453,7 @@ def test_an_unfinished_successor_and_what_has_given_way_leave_nothing_behind(tmp
     engine.open_incoming().finish()
     successor = engine.open_successor()
     assert successor is not None
-    engine.give_way(successor)
-    successor.discard_others()
+    engine.replace_with(successor)
+    successor.remove_leftovers()
     assert sorted(path.name for path in tmp_path.rglob("*.*")) == ["data.mdb", "lock.mdb", "synced.meta"]
     successor.close()

@@ -82,7 +82,7 @@ for number in range(55):
     incoming.append(KEY, [(b"%04d" % number, VALUE)])
 incoming.finish()
 successor = engine.open_successor()
-engine.give_way(successor)
+engine.replace_with(successor)
 write(successor, range(55, 90))
 successor.rewrite()
 successor.swap()

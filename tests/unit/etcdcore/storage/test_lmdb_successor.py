@@ -36,9 +36,9 @@ def test_a_crash_leaves_the_successor_as_the_engine_or_ready_to_be_it(
     ops.live_for(steps)
     if steps < STEPS:
         with pytest.raises(EngineSwapFailed):
-            engine.give_way(successor)
+            engine.replace_with(successor)
     else:
-        engine.give_way(successor)
+        engine.replace_with(successor)
     successor.close()
     ops.revive(power_fails)
 
@@ -46,11 +46,11 @@ def test_a_crash_leaves_the_successor_as_the_engine_or_ready_to_be_it(
     found = again.open_successor()
     if found is not None:
         assert again.get(META, b"a") in (b"old", None)
-        again.give_way(found)
+        again.replace_with(found)
         assert isinstance(found, LmdbEngine)
         again = found
     assert again.get(META, b"a") == b"new"
-    again.discard_others()
+    again.remove_leftovers()
     again.close()
 
 

@@ -18,7 +18,7 @@ import pytest
 from etcdcore.raft.messages import ConfState, SnapshotMeta
 from etcdcore.storage.errors import DiskFull, WalClosed, WalWriteFailed
 from etcdcore.storage.wal import Wal, WalContents
-from etcdcore.storage.wal_writer import DiskRecovered, WalFact, WalWriter
+from etcdcore.storage.wal_writer import DiskRecovered, WalEvent, WalWriter
 from etcdcore.types import LogIndex, Term
 from tests.unit.etcdcore.storage.fakes import PATIENCE_S, FaultyFileOps, entry, hard_state
 
@@ -39,7 +39,7 @@ class Harness:
         self.directory: Final = directory
         self.ops: Final = ops
         self.durable: Final[list[int]] = []
-        self.facts: Final[list[WalFact]] = []
+        self.facts: Final[list[WalEvent]] = []
         self._heard: Final = asyncio.Event()
         wal = Wal.create(directory, b"metadata", SEGMENT_BYTES, ops)
         self.writer: Final = WalWriter(wal, asyncio.get_running_loop(), self._on_durable, self._on_failure, NEVER_S)
@@ -48,7 +48,7 @@ class Harness:
         self.durable.append(token)
         self._heard.set()
 
-    def _on_failure(self, fact: WalFact) -> None:
+    def _on_failure(self, fact: WalEvent) -> None:
         self.facts.append(fact)
         self._heard.set()
 

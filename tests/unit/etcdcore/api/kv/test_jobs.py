@@ -223,7 +223,7 @@ async def test_small_reads_overtake_a_long_one(tmp_path, path, request_):
         iteration_count = 0
         while not long_call.is_done:
             assert begin(client, kv.RANGE, pb.RangeRequest(key=b"k000001")).is_done
-            if member.store.sorted_keys.settle_some():
+            if member.store.sorted_keys.sort_some_pending():
                 assert begin(client, kv.RANGE, pb.RangeRequest(key=b"k000001", range_end=b"k000050")).is_done
             iteration_count += 1
             await asyncio.sleep(0)
