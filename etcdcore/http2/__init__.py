@@ -1,7 +1,10 @@
-"""The server's side of HTTP/2 (RFC 9113) as a pure machine: bytes in, requests out; responses in, bytes out.
+"""HTTP/2 (RFC 9113) without I/O: state machines that take received bytes and produce the bytes to send.
 
-`connection` is the facade; `stream`, `header_decoder`, `header_encoder`, `request_head`, `frames` are its parts. Header
-compression takes its tables from the `hpack` package. Imports nothing of ours.
-Invariants: nothing that a client sends raises out of `Connection.receive_bytes`; every queue and count that it can fill
-has a bound; no stream ever sends past its window or the connection's.
+Start with `connection` (the server side) or `client_connection` (the client side). Both send through `output`. Header
+compression uses the static table and the Huffman decoder of the `hpack` package. Imports no other package of ours.
+
+Invariants:
+1. No input from the peer makes `receive_bytes` raise.
+2. Every queue and counter that a client can fill is bounded.
+3. No stream sends more than its own or the connection's flow-control window allows.
 """

@@ -1,12 +1,12 @@
-"""The client's end of one HTTP/2 connection: requests out by way of `output`, responses in to the audience.
+"""The client side of one HTTP/2 connection. Requests are sent through `output`; responses go to a `ResponseListener`.
 
-It is made of the server's parts, which speak as servers do: what `Stream` calls the request is what the peer sends, and
-that is the response here.
+It reuses the server's classes, whose names take the server's point of view. The "request" of a `Stream` is whatever the
+peer sends, which here is the response.
 
 Invariants:
-1. `receive_bytes` raises nothing: a violation ends its stream, or the connection, after which `is_broken` is true.
-2. The audience hears of each stream's end once: `response_ended` or `stream_reset`; nothing after our own reset.
-3. No stream is opened past what the server allows, nor after it has said that it goes away.
+1. `receive_bytes` never raises. A protocol violation ends the stream, or ends the connection and sets `is_broken`.
+2. The listener is notified of a stream's end once, by `response_ended` or `stream_reset`, unless the client reset it.
+3. No stream is opened beyond the server's limit or after its GOAWAY.
 """
 
 from abc import ABC, abstractmethod
@@ -67,39 +67,43 @@ from etcdcore.http2.stream import STREAM_WINDOW, Stream
 from etcdcore.http2.stream_table import StreamTable
 
 CONNECTION_WINDOW: Final = 64 << 20
-"""How much the server may send on all streams together before we have read it: so much that no response waits."""
+"""The receive window of the connection. It is large enough that the server never has to wait for it."""
 HEADER_BLOCK_BYTES_MAX: Final = 65_536
 STREAM_ID_MAX: Final = 0x7FFFFFFF
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ResponseListener(ABC):
-    """Hears what comes on the streams. It may send from within; it must not raise."""
+    """Receives the responses of a `ClientConnection`. Its methods may send on the connection and must not raise."""
 
     @abstractmethod
     def head_received(self, stream: Stream, head: dict[str, str]) -> None:
-        """Also trailers, if the response ends with them. Not to be changed: equal blocks share one."""
+        """Handles response headers or trailers. Must not modify `head`, which is shared by equal header blocks."""
 
     @abstractmethod
     def body_received(self, stream: Stream, data: bytes) -> None:
-        """Part of the body, to be given back by `consume`."""
+        """Handles part of a response body. The listener must call `consume` later to reopen the window."""
 
     @abstractmethod
     def response_ended(self, stream: Stream) -> None:
-        """The server has said everything."""
+        """Called when the response is complete."""
 
     @abstractmethod
     def stream_reset(self, stream: Stream, code: int) -> None:
-        """The server or a violation has ended the stream. REFUSED_STREAM: the request was never looked at."""
+        """Called when the server or a violation ends the stream. REFUSED_STREAM means the request was not processed."""
 
     @abstractmethod
     def stream_writable(self, stream: Stream) -> None:
-        """`is_throttled` was true, and the pending data is sent for the most part."""
+        """Called when a throttled stream has sent most of its pending data."""
 
 
 @final
 class ClientConnection:
-    """Its owner hands it bytes, writes what `take_bytes` has, and calls `resume_output` while the socket takes it."""
+    """The state of one HTTP/2 client connection.
+
+    The owner passes received bytes to `receive_bytes`, writes the result of `take_bytes` to the socket, and calls
+    `resume_output` whenever the socket can take more.
+    """
 
     __slots__ = (
         "_audience",
@@ -136,10 +140,10 @@ class ClientConnection:
         self._block_flags = 0
         self._receive_window = CONNECTION_WINDOW
         self.has_settings = False
-        """The server has answered our greeting."""
+        """True once the server's first SETTINGS frame has arrived."""
         self.is_going_away = False
         self.is_broken = False
-        """Nothing is read any more: send what is left, then close."""
+        """True after a connection error. Input is ignored; the owner sends the remaining output and closes."""
         self.broken_text = ""
         settings = [
             (SETTINGS_ENABLE_PUSH, 0),
@@ -153,7 +157,6 @@ class ClientConnection:
 
     @property
     def can_open(self) -> bool:
-        """Whether a new stream may be opened now."""
         return (
             not self.is_going_away
             and not self.is_broken
@@ -162,7 +165,7 @@ class ClientConnection:
         )  # I3
 
     def open(self, head: ResponseFields) -> Stream:
-        """A new stream whose request has this head. The body follows by way of `output`."""
+        """Opens a stream and sends the request headers. The caller sends the body through `output`."""
         assert self.can_open
         stream_id = self._next_id
         self._next_id += 2
@@ -174,11 +177,11 @@ class ClientConnection:
         return stream
 
     def cancel(self, stream: Stream) -> None:
-        """The answer is of no interest any more."""
+        """Resets a stream whose response is no longer needed."""
         self.output.reset(stream, CANCEL)
 
     def consume(self, stream: Stream, count: int) -> None:
-        """The layer above has taken so many bytes: the server may send as many again."""
+        """Returns `count` processed body bytes to the stream's receive window."""
         if stream.is_request_ended:
             return
         stream.unacknowledged_bytes += count
@@ -191,11 +194,11 @@ class ClientConnection:
         self.output.put(encode_ping(opaque, False))
 
     def take_bytes(self) -> bytes:
-        """Everything to be written, once."""
+        """Removes and returns the bytes to write to the socket."""
         return self.output.take_bytes()
 
     def resume_output(self) -> None:
-        """The socket takes more."""
+        """Resumes sending pending data, now that the socket can take more."""
         self.output.resume()
         self._tell_drained()
 
@@ -296,7 +299,7 @@ class ClientConnection:
             self._end(stream)
 
     def _decode(self, block: bytes) -> dict[str, str]:
-        """A block that leaves the table as it is means the same until the table changes."""
+        """Decodes a header block. Blocks that leave the dynamic table unchanged are cached until it changes."""
         head = self._heads.get(block)
         if head is None:
             before = self._decoder.change_count
@@ -330,7 +333,7 @@ class ClientConnection:
             self._end(stream)
 
     def _end(self, stream: Stream) -> None:
-        """The server has said everything. What is left of our request, nobody wants."""
+        """Handles the end of a response, and cancels the rest of the request if it is still being sent."""
         if stream.is_closed:
             return
         stream.end_request()
@@ -373,7 +376,7 @@ class ClientConnection:
         self.output.pump()
 
     def _receive_goaway(self, payload: bytes) -> None:
-        """Later streams than the last one named were never looked at; the others go on to their end."""
+        """Refuses the streams that the server did not process (ids above its last one). The others continue."""
         if len(payload) < 8:
             raise ConnectionViolation(FRAME_SIZE_ERROR, "GOAWAY is too short")
         self.is_going_away = True

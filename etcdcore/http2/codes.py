@@ -1,4 +1,4 @@
-"""Numbers of the protocol, and the two kinds of violation. Source: RFC 9113 §6, §7, §5.4."""
+"""HTTP/2 constants, and the exceptions for connection errors and stream errors. Source: RFC 9113 §6, §7, §5.4."""
 
 from typing import Final
 
@@ -40,15 +40,15 @@ SETTINGS_MAX_HEADER_LIST_SIZE: Final = 0x6
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 FRAME_HEAD_BYTES: Final = 9
 FRAME_BYTES_MAX: Final = 16_384
-"""A payload may be so long: the protocol's default, which we never raise for what we receive."""
+"""The largest frame payload. This is the protocol's default, and we never announce a larger one."""
 WINDOW_DEFAULT: Final = 65_535
 WINDOW_MAX: Final = 0x7FFFFFFF
 HEADER_TABLE_BYTES: Final = 4096
-"""The protocol's default size of a dynamic table, which we never change for what we receive."""
+"""The size of the HPACK dynamic table. This is the protocol's default, and we never announce another."""
 
 
 class Http2Violation(Exception):
-    """Bytes or an order of frames that the protocol forbids; `code` is the error code that says so."""
+    """The peer violated the protocol. `code` is the HTTP/2 error code to send to it."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
@@ -57,8 +57,8 @@ class Http2Violation(Exception):
 
 
 class ConnectionViolation(Http2Violation):
-    """Ends the connection with a GOAWAY."""
+    """A connection error, which ends the connection with a GOAWAY."""
 
 
 class StreamViolation(Http2Violation):
-    """Ends one stream with a RST_STREAM."""
+    """A stream error, which ends one stream with a RST_STREAM."""

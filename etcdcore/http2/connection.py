@@ -1,15 +1,14 @@
-"""The server's end of one HTTP/2 connection: bytes in, requests to the audience; responses in, bytes out.
+"""The server side of one HTTP/2 connection. Requests go to a `ConnectionListener`; responses are sent through `output`.
 
-Inputs are `receive_bytes` and what is sent by way of `output`; `take_bytes` has the bytes. Time comes as an argument.
+The module reads no clock: the caller passes the time.
 
 Invariants:
-1. `receive_bytes` raises nothing for what a client sent: a violation becomes a RST_STREAM, or a GOAWAY after which
-   `is_broken` is true and nothing is read any more.
-2. A client sends no more than the windows that it was given.
-3. Whatever a client can make us keep is bounded: streams, header blocks, closed streams we remember, and by its credit
-   the frames that cost us more than they cost it.
-4. The audience hears of a stream's end exactly once: `request_ended` is not one, `stream_reset` is; after our own
-   response or reset it hears nothing more of it.
+1. `receive_bytes` never raises for client input. A violation becomes a RST_STREAM, or a GOAWAY that sets `is_broken`.
+2. A client cannot send more than its flow-control windows allow.
+3. The state that a client can create is bounded: open streams, header blocks and remembered closed streams. `Credit`
+   limits the rate of frames that cost the server more than the client.
+4. The listener gets `stream_reset` at most once per stream, and no callback after the server itself has completed the
+   response or reset the stream. `request_ended` does not end a stream.
 """
 
 from typing import Final, final
@@ -69,18 +68,18 @@ from etcdcore.http2.stream import STREAM_WINDOW, Stream
 from etcdcore.http2.stream_table import StreamTable
 
 STREAMS_MAX: Final = 65_536
-"""Streams at once, however many more the limits allow: each costs about a kilobyte."""
+"""The cap on concurrent streams, even if the configured limit is higher. A stream costs about a kilobyte."""
 
 CONNECTION_WINDOW: Final = 16 << 20
-"""What a client may send on all its streams before we have read it. The layer above bounds what it keeps of it."""
+"""The receive window of the connection. It reopens as frames arrive, so the listener must bound what it buffers."""
 
 HEADER_BLOCK_BYTES_MAX: Final = 65_536
-"""One compressed block may be so long, over all its CONTINUATION frames."""
+"""The largest compressed header block, including all its CONTINUATION frames."""
 
 
 @final
 class _PartialBlock:
-    """A header block whose CONTINUATION frames are not all here."""
+    """A header block that still lacks CONTINUATION frames."""
 
     __slots__ = ("data", "is_end", "is_self_dependent", "stream_id")
 
@@ -96,9 +95,10 @@ class _PartialBlock:
 
 @final
 class Connection:
-    """Its owner hands it bytes, writes what `take_bytes` has, and calls `resume_output` while the socket takes it.
+    """The state of one HTTP/2 server connection.
 
-    Responses are sent by way of `output`.
+    The owner passes received bytes to `receive_bytes`, writes the result of `take_bytes` to the socket, and calls
+    `resume_output` whenever the socket can take more. Responses are sent through `output`.
     """
 
     __slots__ = (
@@ -136,11 +136,11 @@ class Connection:
         self._receive_window = WINDOW_DEFAULT
         self.is_going_away = False
         self.is_broken = False
-        """Nothing is read any more: send what is left, then close."""
+        """True after a connection error. Input is ignored; the owner sends the remaining output and closes."""
         self.broken_text = ""
         self.pong_count = 0
         self.unfinished_since_ms = -1
-        """Since when the greeting, a frame or a header block is incomplete; -1: none is."""
+        """When the currently incomplete preface, frame or header block began, or -1 if there is none."""
         self._greet()
 
     def _greet(self) -> None:
@@ -172,7 +172,7 @@ class Connection:
 
     @property
     def missing_bytes(self) -> int:
-        """What an incomplete frame still lacks, if its head is here."""
+        """The number of bytes that the partly received frame lacks, or 0 if its header is incomplete too."""
         rest = self._rest
         if len(rest) < FRAME_HEAD_BYTES:
             return 0
@@ -279,14 +279,17 @@ class Connection:
             raise StreamViolation(PROTOCOL_ERROR, "a stream that depends on itself")
         if len(self.streams) >= self._streams_max:
             raise StreamViolation(REFUSED_STREAM, "too many streams")
-        # A request that ends with its head has no body, whatever length it says: as Go's server, and h2spec's 6.1.
+        # If HEADERS ends the request, content-length is ignored. Go's server does the same, and h2spec 6.1 needs it.
         stream = self.output.open(stream_id, -1 if is_end else head.content_length)
         if is_end:
             stream.end_request()
         self._audience.request_received(stream, head)
 
     def _receive_late_block(self, stream_id: int, block: bytes, is_end: bool) -> None:
-        """Trailers, or a stream that was there before. The block is read whatever becomes of it."""
+        """Handles a header block on a stream id that is already used: trailers, or a violation.
+
+        The block is always decoded, to keep the HPACK table in sync.
+        """
         fields = self._decoder.decode(block)
         stream = self.streams.get(stream_id)
         if stream is None:
@@ -353,7 +356,7 @@ class Connection:
         self._credit.charge(len(payload) // 60)
         for at in range(0, len(payload), 6):
             self._set(payload[at] << 8 | payload[at + 1], u32(payload, at + 2))
-        # Before any data: until the client has read it, it holds us to the windows of before.
+        # The ACK must precede any data, because the client enforces the old windows until it has read the ACK.
         self.output.put(SETTINGS_ACK)
         self.output.pump()
 
@@ -412,7 +415,7 @@ class Connection:
             self._audience.stream_reset(stream, u32(payload, 0))
 
     def _receive_priority(self, stream_id: int, payload: bytes) -> None:
-        """Priorities are ignored, but have to be well-formed."""
+        """Validates a PRIORITY frame. Priorities are otherwise ignored."""
         if stream_id == 0:
             raise ConnectionViolation(PROTOCOL_ERROR, "PRIORITY without a stream")
         self._credit.charge(1)
@@ -421,11 +424,13 @@ class Connection:
         if u32(payload, 0) & 0x7FFFFFFF == stream_id:
             raise StreamViolation(PROTOCOL_ERROR, "a stream that depends on itself")
 
-    # Endings
+    # Resets, shutdown and flow control
 
     def _violated(self, stream_id: int, code: int, has_ended: bool) -> None:
-        """A stream's violation: reset it, whether it was there or not. A client that has ended its request can't have
-        more under way."""
+        """Resets a stream after a stream error, even one that was never opened.
+
+        `has_ended` is true if the offending frame ended the request, so that no further frames can be in flight.
+        """
         stream = self.streams.get(stream_id)
         if stream is not None:
             self.output.close(stream, not stream.is_request_ended)
@@ -437,13 +442,13 @@ class Connection:
         self._credit.charge(RESET_COST)
 
     def go_away(self, text: str = "") -> None:
-        """Takes no more streams; those that are open go on."""
+        """Starts a graceful shutdown: sends GOAWAY and accepts no new streams. Open streams continue."""
         if not self.is_going_away:
             self.is_going_away = True
             self.output.put(encode_goaway(self._table.last_id, NO_ERROR, text.encode()))
 
     def break_off(self, code: int, text: str) -> None:
-        """Ends the connection; the streams that are open are for the owner to end."""
+        """Sends GOAWAY with an error and stops reading. The owner must end the open streams."""
         if not self.is_broken:
             self.is_broken = True
             self.broken_text = text
@@ -455,7 +460,7 @@ class Connection:
         self.output.put(encode_ping(opaque, False))
 
     def consume(self, stream: Stream, count: int) -> None:
-        """The layer above has taken so many bytes of the stream's body: the client may send as many again."""
+        """Returns `count` processed body bytes to the stream's receive window."""
         if stream.is_request_ended:
             return
         stream.unacknowledged_bytes += count
@@ -467,15 +472,15 @@ class Connection:
     # Output
 
     def take_bytes(self) -> bytes:
-        """Everything to be written, once."""
+        """Removes and returns the bytes to write to the socket."""
         return self.output.take_bytes()
 
     def hold_output(self) -> None:
-        """The socket is full: data waits in its streams until `resume_output`."""
+        """Keeps data queued in its streams until `resume_output`, because the socket is full."""
         self.output.hold()
 
     def resume_output(self) -> None:
-        """The socket takes more."""
+        """Resumes sending pending data, now that the socket can take more."""
         self.output.resume()
         if self.output.drained:
             self._tell_drained()

@@ -1,4 +1,4 @@
-"""Frames to bytes, and the parts of a payload that several kinds share.
+"""Encodes HTTP/2 frames, and strips padding and priority from received ones.
 
 frame: length u24 | type u8 | flags u8 | reserved bit and stream id u31 | payload. Source: RFC 9113 §4.1.
 """
@@ -27,13 +27,13 @@ def encode_frame(kind: int, flags: int, stream_id: int, payload: bytes) -> bytes
 
 
 def encode_frame_start(kind: int, flags: int, length: int) -> bytes:
-    """A frame's first five bytes, before its stream's id."""
+    """Encodes the first five bytes of a frame header: everything but the stream id."""
     return (length << 16 | kind << 8 | flags).to_bytes(5, "big")
 
 
 @final
 class FrameStarts:
-    """First five bytes of the frames of one kind that most answers consist of: for short ones they are made once."""
+    """Precomputed `encode_frame_start` results for short frames of one type and set of flags."""
 
     __slots__ = ("_flags", "_kind", "_short")
 
@@ -77,7 +77,7 @@ def u32(data: bytes, at: int) -> int:
 
 
 def strip_padding(flags: int, payload: bytes) -> bytes:
-    """A DATA or HEADERS payload without its padding. Padding longer than the payload is PROTOCOL_ERROR (§6.1)."""
+    """Returns a DATA or HEADERS payload without its padding. Overlong padding is a PROTOCOL_ERROR (§6.1)."""
     if not flags & FLAG_PADDED:
         return payload
     if not payload or payload[0] >= len(payload):
@@ -86,7 +86,7 @@ def strip_padding(flags: int, payload: bytes) -> bytes:
 
 
 def strip_priority(flags: int, payload: bytes, stream_id: int) -> tuple[bytes, bool]:
-    """A HEADERS payload without its priority, and whether the stream depends on itself, which is its error (§5.3.1)."""
+    """Returns a HEADERS payload without its priority fields, and whether the stream depends on itself (§5.3.1)."""
     if not flags & FLAG_PRIORITY:
         return payload, False
     if len(payload) < 5:

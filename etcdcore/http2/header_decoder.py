@@ -1,15 +1,16 @@
-"""Header blocks to fields (RFC 7541), with a cache of whole heads.
+"""Decodes HPACK header blocks (RFC 7541) and caches the decoded request heads.
 
-A client sends the same block for every call of a method. What a block means depends on the dynamic table it is read
-with, so the cache lives as long as the table stays as it is, and holds only blocks that leave it so.
+A client sends the same block for every call of a method. The meaning of a block depends on the dynamic table, so the
+cache must know whether a block changed the table. The decoder of the `hpack` package does not report that, which is why
+this module has its own. A client that sets deadlines inserts each new `grpc-timeout` value and so misses the cache.
 
 Invariants:
-1. Every cached head is what its block means with the present table: any change of the table empties the cache.
-2. A block that changes the table is never cached, since reading it again would change the table again.
-3. The table is kept even for blocks whose message is refused; one that can't be read ends the connection.
+1. Any change of the dynamic table empties the cache.
+2. A block that changes the table is never cached, because decoding it again must change the table again.
+3. The table is updated even if the block's request is refused. An undecodable block ends the connection.
 
-Example: `[insert a: 1]` is read, never cached (table: a). `[index 62]` means a: 1 and is cached; `[insert b: 2]`
-empties the cache (table: b, a); now `[index 62]` is read anew and means b: 2.
+Example: `[insert a: 1]` is decoded but not cached (table: a). `[index 62]` means a: 1 and is cached. `[insert b: 2]`
+empties the cache (table: b, a). Now `[index 62]` is decoded again and means b: 2.
 """
 
 from typing import Final, final
@@ -29,13 +30,15 @@ from etcdcore.http2.header_field import HeaderField
 from etcdcore.http2.request_head import RequestHead, build_request_head
 
 HEADER_LIST_BYTES_MAX: Final = 65_536
-"""A message's fields may be so long, as their sizes are counted. We announce it, and refuse longer requests."""
+"""The largest decoded header list, as RFC 7541 counts sizes. It is announced in SETTINGS; larger requests are refused.
+"""
 
 CACHED_HEADS_MAX: Final = 256
 CACHED_BLOCK_BYTES_MAX: Final = 1024
 
 _INTEGER_MAX: Final = 1 << 24
-"""No length or index comes near: longer ones are an attack on whoever counts in fixed words."""
+"""The largest HPACK integer accepted. No valid length or index is this large; larger values aim at integer overflows.
+"""
 
 _STATIC: Final[list[HeaderField]] = [HeaderField(name, value) for name, value in HeaderTable.STATIC_TABLE]
 _STATIC_COUNT: Final = 61
@@ -43,13 +46,13 @@ _STATIC_COUNT: Final = 61
 
 @final
 class HeaderDecoder:
-    """One connection's table and cache."""
+    """The HPACK dynamic table of one connection, and its cache of request heads."""
 
     __slots__ = ("_at", "_dynamic", "_dynamic_bytes", "_dynamic_bytes_max", "_heads", "change_count")
 
     def __init__(self) -> None:
         self._dynamic: Final[list[HeaderField]] = []
-        """The newest last."""
+        """The dynamic table, newest entry last."""
         self._dynamic_bytes = 0
         self._dynamic_bytes_max = HEADER_TABLE_BYTES
         self.change_count = 0
@@ -57,7 +60,7 @@ class HeaderDecoder:
         self._at = 0
 
     def decode_head(self, block: bytes) -> RequestHead:
-        """Raises ConnectionViolation for a block that can't be read, StreamViolation for a malformed request."""
+        """Decodes a request's headers. Raises ConnectionViolation for bad HPACK, StreamViolation for a bad request."""
         head = self._heads.get(block)
         if head is not None:
             return head
@@ -70,7 +73,10 @@ class HeaderDecoder:
         return head
 
     def decode(self, block: bytes) -> list[HeaderField]:
-        """Raises as `decode_head`. A list past its bound is read to its end (I3) before it is refused."""
+        """Decodes a block into fields. Raises like `decode_head`.
+
+        An oversized list is decoded to its end before it is refused (I3).
+        """
         fields: list[HeaderField] = []
         size = 0
         end = len(block)
@@ -97,7 +103,7 @@ class HeaderDecoder:
         return fields
 
     def _integer(self, block: bytes, mask: int) -> int:
-        """RFC 7541 §5.1."""
+        """Reads a prefixed integer (RFC 7541 §5.1)."""
         value = block[self._at] & mask
         self._at += 1
         if value < mask:
@@ -145,7 +151,7 @@ class HeaderDecoder:
             raise ConnectionViolation(COMPRESSION_ERROR, "a header block has a bad Huffman code") from error
 
     def _insert(self, field: HeaderField) -> None:
-        """A field larger than the table empties it, and that is no error (RFC 7541 §4.4)."""
+        """Adds a field to the dynamic table. A field larger than the table empties it (RFC 7541 §4.4)."""
         self._changed()
         self._dynamic_bytes += field.size
         self._dynamic.append(field)

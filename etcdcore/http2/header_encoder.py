@@ -1,8 +1,8 @@
-"""Response fields to header blocks (RFC 7541).
+"""Encodes header fields as HPACK blocks (RFC 7541).
 
-Most blocks use no dynamic table, so they are bytes that fit every connection. The few that every call repeats are put
-into the client's table the first time and are an index from then on: two bytes instead of thirty, which also spares the
-client the reading.
+Most blocks do not use the dynamic table, so the same bytes are valid on every connection. The few fields that every
+call repeats are inserted into the peer's table once and then sent as an index. That takes two bytes instead of thirty
+and is cheaper for the peer to decode.
 """
 
 from typing import Final, final
@@ -22,11 +22,11 @@ _STATIC_NAMES: Final[dict[bytes, int]] = {
 }
 
 TABLE_CLOSED: Final = b"\x20"
-"""A table size of 0: the first bytes of the next block after a client has made its table smaller than usual."""
+"""A dynamic table size update to 0. It starts the next block after the peer has reduced its table size."""
 
 
 def encode_integer(value: int, mask: int, first: int) -> bytes:
-    """RFC 7541 §5.1: `mask` are the bits of the first byte that are the number's, `first` its other bits."""
+    """Encodes a prefixed integer (RFC 7541 §5.1). `mask` selects the prefix bits; `first` has the other bits."""
     if value < mask:
         return bytes([first | value])
     encoded = bytearray([first | mask])
@@ -49,7 +49,7 @@ def encode_literal(name: bytes, value: bytes, mask: int, first: int) -> bytes:
 @final
 @mypyc_attr(native_class=True)
 class ResponseFields:
-    """Fields of a response's head or trailers. `is_common`: a constant of ours that most answers have."""
+    """Headers or trailers to send. `is_common` marks a constant that is worth entering in the dynamic table."""
 
     __slots__ = ("fields", "is_common", "plain")
 
@@ -57,7 +57,7 @@ class ResponseFields:
         self.fields: Final = fields
         self.is_common: Final = is_common
         self.plain: Final = b"".join([_encode_plain(name, value) for name, value in fields])
-        """The block without a dynamic table."""
+        """The fields, encoded without the dynamic table."""
 
 
 def _encode_plain(name: bytes, value: bytes) -> bytes:
@@ -67,28 +67,29 @@ def _encode_plain(name: bytes, value: bytes) -> bytes:
 
 @final
 class HeaderEncoder:
-    """What we know of one client's dynamic table."""
+    """Encodes the header blocks of one connection and tracks the peer's dynamic table."""
 
     __slots__ = ("_encoded", "_has_table", "_inserted", "_inserted_bytes", "_is_closing_table")
 
     def __init__(self) -> None:
         self._inserted: Final[dict[tuple[bytes, bytes], int]] = {}
-        """Field to how many were inserted before it. Never more than fit, so that none is ever evicted."""
+        """Maps each inserted field to its insertion number. Insertion stops when the table is full, so none is evicted.
+        """
         self._inserted_bytes = 0
         self._encoded: Final[dict[ResponseFields, bytes]] = {}
-        """Valid until the next insertion."""
+        """Cached blocks, valid until the next insertion."""
         self._has_table = True
         self._is_closing_table = False
 
     def set_table_bytes_max(self, size: int) -> None:
-        """What the client's SETTINGS allow. Smaller than usual: we do without from then on."""
+        """Applies the peer's SETTINGS_HEADER_TABLE_SIZE. A size below the default disables the table permanently."""
         if size < HEADER_TABLE_BYTES and self._has_table:
             self._has_table = False
             self._is_closing_table = True
             self._encoded.clear()
 
     def encode(self, response: ResponseFields) -> bytes:
-        """The block to send next: it has to be sent, and in this order."""
+        """Returns the header block for `response`. Every returned block must be sent, in the order of the calls."""
         block = self._encoded.get(response)
         if block is not None:
             return block

@@ -1,6 +1,6 @@
-"""One header field, judged when it is made: tables and caches hold it, so that nothing is judged twice.
+"""A header field that is validated once, when it is created, and then reused by the HPACK tables.
 
-Source: RFC 9113 §8.2: what a name and a value may hold, and the fields of HTTP/1.1 that may not be there.
+Source: RFC 9113 §8.2, which lists the allowed characters and the forbidden HTTP/1.1 fields.
 """
 
 import re
@@ -9,7 +9,7 @@ from typing import Final, final
 from mypy_extensions import mypyc_attr
 
 FIELD_OVERHEAD_BYTES: Final = 32
-"""Added to name and value for a field's size. Source: RFC 7541 §4.1."""
+"""The overhead that HPACK adds to the lengths of name and value to get a field's size. Source: RFC 7541 §4.1."""
 
 _NAME: Final = re.compile(rb":?[!#$%&'*+\-.^_`|~0-9a-z]+\Z")
 _VALUE_FAULT: Final = re.compile(rb"[\0\r\n]|\A[ \t]|[ \t]\Z")
@@ -21,7 +21,7 @@ _CONNECTION_FIELDS: Final = frozenset(
 @final
 @mypyc_attr(native_class=True)
 class HeaderField:
-    """Text is latin-1: the wire has bytes. `fault` is empty, or why a message that has this field is malformed."""
+    """A name and a value, decoded as latin-1. `fault` explains why the field is invalid, or is empty."""
 
     __slots__ = ("fault", "is_pseudo", "name", "size", "value")
 

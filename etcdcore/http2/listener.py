@@ -1,4 +1,4 @@
-"""What a connection tells the layer above."""
+"""The callbacks through which an HTTP/2 server connection delivers requests."""
 
 from abc import ABC, abstractmethod
 
@@ -10,28 +10,28 @@ from etcdcore.http2.stream import Stream
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ConnectionListener(ABC):
-    """It may send from within; it must not raise."""
+    """Receives the requests of a `Connection`. Its methods may send on the connection and must not raise."""
 
     @abstractmethod
     def request_received(self, stream: Stream, head: RequestHead) -> None:
-        """A new stream; `stream.is_request_ended` if no body follows."""
+        """Handles the headers of a new request. `stream.is_request_ended` is true if no body follows."""
 
     @abstractmethod
     def body_received(self, stream: Stream, data: bytes) -> None:
-        """Part of a body; it is to be given back by `Connection.consume` once it is no longer kept."""
+        """Handles part of a request body. The listener calls `Connection.consume` once it has released the data."""
 
     @abstractmethod
     def request_ended(self, stream: Stream) -> None:
-        """After the last data: the client has said everything."""
+        """Called after the last part of the request body."""
 
     @abstractmethod
     def stream_reset(self, stream: Stream, code: int) -> None:
-        """The client or a violation ended the stream."""
+        """Called when the client or a protocol violation ends the stream."""
 
     @abstractmethod
     def stream_writable(self, stream: Stream) -> None:
-        """`is_throttled` was true, and the pending data is sent for the most part."""
+        """Called when a throttled stream has sent most of its pending data."""
 
     @abstractmethod
     def ping_received(self) -> None:
-        """Answered already."""
+        """Called for each PING of the client, after the acknowledgement has been queued."""

@@ -1,11 +1,12 @@
-"""What a connection sends: control frames at once, responses as far as the windows and the socket allow.
+"""The sending half of an HTTP/2 connection: queues frames and applies flow control.
 
-A stream whose data has to wait is throttled when it is much; `take_drained` says when it may go on.
+Control frames are queued at once. Data waits until the windows and the socket allow it. A stream with much waiting data
+is marked `is_throttled`, and `take_drained` returns it when it may send again.
 
 Invariants:
-1. No frame leaves past a window.
-2. No header block is encoded before the place where it is sent: the client decodes them in that order.
-3. A stream with pending data and a window of its own is among the ready ones.
+1. No frame exceeds a flow-control window.
+2. Header blocks are encoded in the order in which they are sent, because the peer decodes them in that order.
+3. A stream with pending data and a positive window is in `_ready`.
 """
 
 from typing import Final, final
@@ -30,13 +31,13 @@ from etcdcore.http2.stream import Stream
 from etcdcore.http2.stream_table import StreamTable
 
 STREAM_PENDING_BYTES_HIGH: Final = 64 * 1024
-"""Unsent data of a stream past which the layer above is told to hold back."""
+"""A stream is throttled when this much of its data is unsent."""
 
 CONNECTION_PENDING_BYTES_HIGH: Final = 32 << 20
-"""Unsent data of all streams together past which each that sends more is told so."""
+"""When all streams together have this much unsent data, every stream that queues more is throttled."""
 
 OUTPUT_STEP_BYTES: Final = 256 * 1024
-"""Data written in one go. Past this the socket is asked first whether the peer takes it at all."""
+"""The most data produced for one socket write. More is produced only after the socket has accepted it."""
 
 _HEAD_STARTS: Final = FrameStarts(HEADERS, FLAG_END_HEADERS)
 _DATA_STARTS: Final = FrameStarts(DATA, 0)
@@ -45,7 +46,7 @@ _TRAILERS_STARTS: Final = FrameStarts(HEADERS, FLAG_END_HEADERS | FLAG_END_STREA
 
 @final
 class Output:
-    """One connection's. The layer above sends its responses here; a client its requests, in the same way."""
+    """The outgoing frames of one connection. A server sends its responses through it, a client its requests."""
 
     __slots__ = (
         "_credit",
@@ -75,42 +76,42 @@ class Output:
         self._out: list[bytes] = []
         self._out_bytes = 0
         self._ping_ack = b""
-        """The last one that was put."""
+        """The most recently queued PING acknowledgement."""
         self._is_held = False
         self.pending_bytes = 0
-        """Data of all streams that waits for windows or for the socket."""
+        """The total data of all streams that waits for a window or for the socket."""
         self.pumped_bytes = 0
-        """Counts the data that has left after waiting."""
+        """The total data that has been sent after waiting."""
         self._ready: Final[dict[int, Stream]] = {}
-        """Streams with pending data and a window of their own, in turn."""
+        """The streams with pending data and a positive window, in round-robin order."""
         self.drained: list[Stream] = []
-        """Streams that were throttled and have sent most of what waited, until `take_drained`."""
+        """The streams that have stopped being throttled since the last `take_drained`."""
         self._has_answered = False
 
     # Control frames and windows
 
     def put(self, frame: bytes) -> None:
-        """A frame that waits for no window."""
+        """Queues a frame that is not subject to flow control."""
         self._out.append(frame)
 
     def put_ping_ack(self, frame: bytes) -> None:
-        """The answer to a ping."""
+        """Queues a PING acknowledgement."""
         self._ping_ack = frame
         self._out.append(frame)
 
     @property
     def has_only_ping_ack(self) -> bool:
-        """Whether the answer to one ping is all that `take_bytes` would give."""
+        """True if the only queued frame is one PING acknowledgement."""
         return len(self._out) == 1 and self._out[0] is self._ping_ack
 
     def open(self, stream_id: int, content_length: int) -> Stream:
-        """A new stream with the window that the client gives to new ones."""
+        """Creates a stream with the peer's initial window size."""
         stream = Stream(stream_id, self._peer_stream_window, content_length)
         self._streams.add(stream)
         return stream
 
     def set_peer_stream_window(self, window: int) -> None:
-        """The client changes the window of all streams. Raises ConnectionViolation."""
+        """Applies the peer's SETTINGS_INITIAL_WINDOW_SIZE to all streams. Raises ConnectionViolation on overflow."""
         change = window - self._peer_stream_window
         self._peer_stream_window = window
         if not change:
@@ -123,13 +124,13 @@ class Output:
             self._note_window(stream)
 
     def widen_window(self, increment: int) -> None:
-        """The connection's. Raises ConnectionViolation."""
+        """Applies a WINDOW_UPDATE for the connection. Raises ConnectionViolation on overflow."""
         self._send_window += increment
         if self._send_window > WINDOW_MAX:
             raise ConnectionViolation(FLOW_CONTROL_ERROR, "the connection's window past its largest")
 
     def widen_stream_window(self, stream: Stream, increment: int) -> None:
-        """Raises StreamViolation."""
+        """Applies a WINDOW_UPDATE for one stream. Raises StreamViolation on overflow."""
         stream.widen_send_window(increment)
         self._note_window(stream)
 
@@ -138,14 +139,14 @@ class Output:
             self._ready[stream.stream_id] = stream
 
     def close(self, stream: Stream, was_reset: bool) -> None:
-        """Nothing more is sent on the stream; what waited is gone."""
+        """Closes a stream and discards its pending data."""
         if stream.pending_bytes:
             self.pending_bytes -= stream.pending_bytes
             self._ready.pop(stream.stream_id, None)
         self._streams.close(stream, was_reset)
 
     def reset(self, stream: Stream, code: int) -> None:
-        """Ends a stream from our side. The audience is not told."""
+        """Closes a stream and sends RST_STREAM. The listener is not notified."""
         if not stream.is_closed:
             self.close(stream, True)
             self._out.append(encode_rst_stream(stream.stream_id, code))
@@ -153,7 +154,7 @@ class Output:
     # Responses
 
     def respond(self, stream: Stream, head: ResponseFields, body: bytes, trailers: ResponseFields) -> None:
-        """A whole response, in one piece if the windows allow it."""
+        """Sends a complete response. Headers, body and trailers are queued as one buffer if the windows allow it."""
         size = len(body)
         if (
             stream.is_closed
@@ -190,7 +191,7 @@ class Output:
         self._ended(stream)
 
     def send_head(self, stream: Stream, head: ResponseFields, is_end: bool) -> None:
-        """The response's head; with `is_end` it is all of it. Heads of 16 KiB and less only."""
+        """Sends the headers, at most 16 KiB, unless they have been sent already. `is_end` also ends the stream."""
         if stream.is_closed or stream.has_sent_head:
             return
         stream.has_sent_head = True
@@ -208,7 +209,7 @@ class Output:
             stream.is_throttled = True
 
     def send_last(self, stream: Stream, data: bytes) -> None:
-        """Some data and the end, without trailers: in one frame if the windows allow it."""
+        """Sends the last data and ends the stream without trailers, in one frame if the windows allow it."""
         if stream.is_closed:
             return
         if self._take_window(stream, len(data)):
@@ -219,7 +220,7 @@ class Output:
             self._queue(stream, data)
 
     def _take_window(self, stream: Stream, size: int) -> bool:
-        """Whether so much may leave at once, in one frame: then the windows are that much smaller."""
+        """Deducts `size` from both windows and returns True if that much can be sent now in one frame."""
         if (
             stream.pending_bytes
             or self._is_held
@@ -233,7 +234,7 @@ class Output:
         return True
 
     def _queue(self, stream: Stream, data: bytes) -> None:
-        """The data leaves behind what waits already, as far as it may."""
+        """Appends data to the stream's pending data, and sends as much as flow control allows."""
         stream.queue(data)
         self.pending_bytes += len(data)
         if stream.send_window > 0:
@@ -241,7 +242,7 @@ class Output:
             self.pump()
 
     def send_trailers(self, stream: Stream, trailers: ResponseFields) -> None:
-        """The end of the response, behind all its data."""
+        """Ends the stream with trailers, after its pending data."""
         if stream.is_closed:
             return
         if stream.pending_bytes:
@@ -250,7 +251,7 @@ class Output:
             self._write_block(stream, trailers, True)
 
     def send_end(self, stream: Stream) -> None:
-        """The end of a response without trailers."""
+        """Ends the stream without trailers, after its pending data."""
         if stream.is_closed:
             return
         if stream.pending_bytes:
@@ -260,7 +261,7 @@ class Output:
             self._ended(stream)
 
     def take_bytes(self) -> bytes:
-        """Everything to be written, once."""
+        """Removes and returns the bytes to write to the socket."""
         out = self._out
         if not out:
             return b""
@@ -269,17 +270,17 @@ class Output:
         return out[0] if len(out) == 1 else b"".join(out)
 
     def hold(self) -> None:
-        """The socket is full: data waits in its streams until `resume`."""
+        """Keeps data queued in its streams until `resume`, because the socket is full."""
         self._is_held = True
 
     def resume(self) -> None:
-        """The socket takes more."""
+        """Resumes sending pending data, now that the socket can take more."""
         self._is_held = self._out_bytes >= OUTPUT_STEP_BYTES
         if self._ready:
             self.pump()
 
     def _write_block(self, stream: Stream, fields: ResponseFields, is_end: bool) -> None:
-        """A block past the largest frame goes on in CONTINUATION frames, in one piece with its HEADERS."""
+        """Queues a HEADERS frame, directly followed by CONTINUATION frames if the block does not fit."""
         block = self.encoder.encode(fields)
         flags = FLAG_END_STREAM if is_end else 0
         kind = HEADERS
@@ -298,7 +299,7 @@ class Output:
             self._ended(stream)
 
     def _write_data(self, stream: Stream, data: bytes, flags: int) -> None:
-        # Two pieces: what is joined once when it is taken need not be joined here.
+        # Header and data stay separate, because `take_bytes` joins everything anyway.
         self._out.append(encode_frame_start(DATA, flags, len(data)) + stream.stream_id.to_bytes(4, "big"))
         self._out.append(data)
         self._wrote(len(data))
@@ -312,7 +313,7 @@ class Output:
             self._is_held = True
 
     def _ended(self, stream: Stream) -> None:
-        """Records that END_STREAM was sent. A server then asks a client that still sends to stop (RFC 9113 §8.1)."""
+        """Records that END_STREAM was sent. A server also resets an unfinished request (RFC 9113 §8.1)."""
         self._credit.earn()
         stream.has_sent_end = True
         if stream.is_request_ended:
@@ -321,7 +322,7 @@ class Output:
             self.reset(stream, NO_ERROR)
 
     def pump(self) -> None:
-        """One frame of each ready stream in turn, while there is a window and the socket takes it."""
+        """Sends pending data round-robin, one frame per stream, while the window and the socket allow it."""
         ready = self._ready
         while ready and self._send_window > 0 and not self._is_held:
             stream_id = next(iter(ready))
@@ -345,7 +346,7 @@ class Output:
                     self.drained.append(stream)
 
     def _write_last(self, stream: Stream, data: bytes) -> None:
-        """Nothing pends behind this data but, it may be, the end."""
+        """Sends the last pending data of a stream, followed by its trailers or END_STREAM if they are waiting."""
         self._write_data(stream, data, FLAG_END_STREAM if stream.will_end else 0)
         if stream.trailers is not None:
             self._write_block(stream, stream.trailers, True)
@@ -353,13 +354,13 @@ class Output:
             self._ended(stream)
 
     def take_has_answered(self) -> bool:
-        """Whether HEADERS or DATA were written since this was last asked."""
+        """Returns whether HEADERS or DATA have been sent since the previous call."""
         has_answered = self._has_answered
         self._has_answered = False
         return has_answered
 
     def take_drained(self) -> list[Stream]:
-        """Each of them once."""
+        """Removes and returns the streams that have stopped being throttled."""
         drained = self.drained
         self.drained = []
         return drained

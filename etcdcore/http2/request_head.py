@@ -1,4 +1,4 @@
-"""The head of a request: its fields, checked and sorted. Source: RFC 9113 §8.1, §8.3."""
+"""Validates the header fields of a request and builds its `RequestHead`. Source: RFC 9113 §8.1, §8.3."""
 
 from typing import Final, final
 
@@ -11,7 +11,7 @@ from etcdcore.http2.header_field import HeaderField
 @final
 @mypyc_attr(native_class=True)
 class RequestHead:
-    """A valid head. One is made for equal blocks of a connection, so it is never changed but for `plan`."""
+    """The validated headers of a request. Requests with equal header blocks share it, so only `plan` may be changed."""
 
     __slots__ = ("authority", "content_length", "headers", "method", "path", "plan", "scheme")
 
@@ -23,15 +23,15 @@ class RequestHead:
         self.authority: Final = authority
         self.path: Final = path
         self.headers: Final = headers
-        """Lower-case names; of a repeated one the first."""
+        """The regular fields by lower-case name. Of a repeated field, the first value is kept."""
         self.content_length: Final = content_length
-        """-1: not said."""
+        """The declared body length, or -1 if there is none."""
         self.plan: object | None = None
-        """What the layer above has worked out of this head alone, kept for the next equal one."""
+        """A cache slot for the listener: what it derived from these headers, reused for the next equal request."""
 
 
 def build_request_head(fields: list[HeaderField]) -> RequestHead:
-    """Raises StreamViolation for a malformed request."""
+    """Builds a request head from decoded fields. Raises StreamViolation if the request is malformed."""
     pseudo: dict[str, str] = {}
     headers: dict[str, str] = {}
     has_regular = False
@@ -59,7 +59,7 @@ def build_request_head(fields: list[HeaderField]) -> RequestHead:
 
 
 def check_trailers(fields: list[HeaderField]) -> None:
-    """Raises StreamViolation for fields that may not follow a body."""
+    """Raises StreamViolation if a field is not allowed in trailers."""
     for field in fields:
         if field.fault:
             raise StreamViolation(PROTOCOL_ERROR, field.fault)

@@ -1,7 +1,7 @@
-"""One request and its response: state, windows, and what waits to be sent.
+"""One HTTP/2 stream: its state, its flow-control windows and its unsent data.
 
-State moves (RFC 9113 §5.1, the part a server without push can see); `reserved` and `half-closed (local)` do not occur,
-since a server that has ended its response resets what is left of the request (§8.1):
+The table shows the transitions of RFC 9113 §5.1 that occur in a server without push. `half-closed (local)` does not
+occur, because the server resets an unfinished request when its response ends (§8.1).
 
     from                 input                        to
     OPEN                 client ends its request      HALF_CLOSED_REMOTE
@@ -26,8 +26,8 @@ from etcdcore.http2.codes import (
 from etcdcore.http2.header_encoder import ResponseFields
 
 STREAM_WINDOW: Final = 4 << 20
-"""What a client may send on a stream before we have taken any of it: the largest request and more, so that none waits
-for a window."""
+"""The initial receive window of a stream. It exceeds the largest request, so that no request waits for a window update.
+"""
 
 
 class StreamState(Enum):
@@ -44,7 +44,7 @@ _CLOSED: Final = StreamState.CLOSED
 @final
 @mypyc_attr(native_class=True)
 class Stream:
-    """Owned by its connection; the layer above reads it and sets `user`."""
+    """The state of one stream. The connection owns it; the listener only reads it and sets `user`."""
 
     __slots__ = (
         "body_bytes_left",
@@ -68,27 +68,27 @@ class Stream:
         self.stream_id: Final = stream_id
         self.state = _OPEN
         self.user: object | None = None
-        """The layer above's own record of this stream."""
+        """The listener's own object for this stream."""
         self.send_window = send_window
-        """Below zero after a client has made its initial window smaller."""
+        """May be negative after the peer has reduced its initial window size."""
         self.receive_window = STREAM_WINDOW
         self.unacknowledged_bytes = 0
-        """Taken by the layer above, not given back to the client's window yet."""
+        """The bytes that the listener has consumed and that no WINDOW_UPDATE has returned yet."""
         self.body_bytes_left = content_length
-        """What is left of the content-length; -1: none was said."""
+        """The part of the content-length that has not arrived yet, or -1 if none was declared."""
         self.has_sent_head = False
         self.has_sent_end = False
         self.pending: deque[bytes] | None = None
-        """Data that waits for a window or for the socket."""
+        """The data that waits for a window or for the socket."""
         self.pending_offset = 0
-        """So much of the first piece is sent already."""
+        """The number of bytes of `pending[0]` that have been sent."""
         self.pending_bytes = 0
         self.trailers: ResponseFields | None = None
-        """To be sent behind the pending data..."""
+        """The trailers to send after the pending data."""
         self.will_end = False
-        """...or, without trailers, the end is."""
+        """True if the stream ends without trailers after the pending data."""
         self.is_throttled = False
-        """The layer above has been told to hold back."""
+        """True while so much data is pending that the sender should pause."""
 
     @property
     def is_closed(self) -> bool:
@@ -99,7 +99,7 @@ class Stream:
         return self.state is not _OPEN
 
     def receive_data(self, frame_bytes: int, data_bytes: int, is_end: bool) -> None:
-        """A DATA frame, with and without its padding. Raises StreamViolation."""
+        """Accounts for a DATA frame, whose size is given with and without padding. Raises StreamViolation."""
         if self.state is not _OPEN:
             raise StreamViolation(STREAM_CLOSED, "DATA after the end of the request")
         self.receive_window -= frame_bytes
@@ -113,7 +113,7 @@ class Stream:
             self.end_request()
 
     def end_request(self) -> None:
-        """Raises StreamViolation."""
+        """Marks the request complete. Raises StreamViolation if it had ended or is shorter than its content-length."""
         if self.state is not _OPEN:
             raise StreamViolation(STREAM_CLOSED, "the request had ended")
         if self.body_bytes_left > 0:
@@ -126,7 +126,7 @@ class Stream:
         self.pending_bytes = 0
 
     def widen_send_window(self, increment: int) -> None:
-        """Raises StreamViolation past the largest window."""
+        """Applies a WINDOW_UPDATE. Raises StreamViolation on overflow."""
         self.send_window += increment
         if self.send_window > WINDOW_MAX:
             raise StreamViolation(FLOW_CONTROL_ERROR, "a stream's window past its largest")
@@ -138,7 +138,7 @@ class Stream:
         self.pending_bytes += len(data)
 
     def take_pending(self, count: int) -> bytes:
-        """The next `count` bytes, all of them pending."""
+        """Removes and returns the next `count` pending bytes, and deducts them from the send window."""
         pending = self.pending
         assert pending is not None and count <= self.pending_bytes
         pieces: list[bytes] = []

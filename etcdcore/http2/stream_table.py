@@ -1,7 +1,7 @@
-"""The streams of a connection: those that are open, and for a while those that were.
+"""Tracks the open and the recently closed streams of a connection.
 
-Frames of a stream that we have reset may be under way when the client learns of it, so they are let pass; on a stream
-that the client itself has ended they are violations.
+When we reset a stream, the client may still have frames for it in flight, so those are ignored. Frames on a stream that
+the client itself has ended are protocol violations.
 """
 
 from typing import Final, final
@@ -10,13 +10,14 @@ from etcdcore.http2.codes import PROTOCOL_ERROR, ConnectionViolation
 from etcdcore.http2.stream import Stream
 
 CLOSED_REMEMBERED_MIN: Final = 2048
-"""So many streams lately closed are remembered, and at most twice as many: then the older half is forgotten at once. A
-dictionary that forgets its oldest entry each time looks for it among hundreds that it has forgotten before."""
+"""At least this many recently closed streams are remembered, and at most twice as many. The older half is dropped at
+once, because removing the oldest entry of a dict one at a time scans hundreds of deleted slots each time.
+"""
 
 
 @final
 class StreamTable:
-    """`open`: by number. `last_id`: the highest number that the client has used."""
+    """The streams of one connection. `open` is keyed by stream id; `last_id` is the highest id the client has used."""
 
     __slots__ = ("_closed", "_closed_before", "last_id", "open")
 
@@ -24,21 +25,21 @@ class StreamTable:
         self.open: Final[dict[int, Stream]] = {}
         self.last_id = 0
         self._closed: dict[int, bool] = {}
-        """Streams closed last: whether we reset them."""
+        """Maps the ids of the most recently closed streams to whether we reset them."""
         self._closed_before: dict[int, bool] = {}
-        """Those closed before them."""
+        """The previous generation of `_closed`."""
 
     def add(self, stream: Stream) -> None:
         self.open[stream.stream_id] = stream
 
     def close(self, stream: Stream, was_reset: bool) -> None:
-        """`was_reset`: by us, so that the client may have more under way."""
+        """Closes a stream. `was_reset` is true if we reset it, so that the client may still have frames in flight."""
         stream.close()
         del self.open[stream.stream_id]
         self.remember(stream.stream_id, was_reset)
 
     def remember(self, stream_id: int, was_reset: bool) -> None:
-        """A stream that is closed, whether it was ever open or not."""
+        """Records a stream id as closed, even if the stream was never opened."""
         closed = self._closed
         closed[stream_id] = was_reset
         if len(closed) >= CLOSED_REMEMBERED_MIN:
@@ -46,15 +47,15 @@ class StreamTable:
             self._closed = {}
 
     def is_closed(self, stream_id: int) -> bool:
-        """Whether it is remembered as closed."""
+        """Returns whether the stream is among the recently closed ones."""
         return stream_id in self._closed or stream_id in self._closed_before
 
     def was_reset(self, stream_id: int) -> bool:
-        """Whether it is remembered as reset by us."""
+        """Returns whether the stream is among those that we recently reset."""
         return self._closed.get(stream_id, False) or self._closed_before.get(stream_id, False)
 
     def check_not_idle(self, stream_id: int) -> None:
-        """Raises ConnectionViolation for a number that the client has not used."""
+        """Raises ConnectionViolation for a stream id that the client has not used."""
         if stream_id == 0 or stream_id > self.last_id or stream_id & 1 == 0:
             raise ConnectionViolation(PROTOCOL_ERROR, "a frame on a stream that nobody opened")
 

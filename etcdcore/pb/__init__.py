@@ -1,6 +1,6 @@
-"""Generated classes of etcd's messages (`rpc_pb2`, `kv_pb2`, ...), from proto/etcd by `python -m etcdcore.pb.generate`.
+"""The protobuf classes of etcd's messages (`rpc_pb2`, `kv_pb2`, ...).
 
-They live in a descriptor pool of their own (`pool`), so that a process may also import another etcd client's classes,
-which claim the same full names in protobuf's default pool. For what runs for each request there are codecs by hand in
-`etcdcore.api`. Imports nothing of ours.
+`python -m etcdcore.pb.generate` generates them from proto/etcd. They use a private descriptor pool (`pool`), so that a
+process can also import another etcd client, whose classes register the same names in the default pool. The hot path
+uses the codecs of `etcdcore.api.codec` instead. Imports no other package of ours.
 """

@@ -1,4 +1,4 @@
-"""Every file of proto/etcd, in the private pool: for reflection, and for who looks messages up by name."""
+"""Loads every file of proto/etcd into the private pool, for gRPC reflection and for finding messages by name."""
 
 from typing import Final
 

@@ -1,7 +1,7 @@
-"""Makes the modules of this room from proto/etcd/*.proto: `python -m etcdcore.pb.generate`, in a checkout.
+"""Generates this package's modules from proto/etcd/*.proto. Run `python -m etcdcore.pb.generate` in a checkout.
 
-protoc writes the stubs (`.pyi`) and the descriptors; the modules are ours, because protoc's own put their classes into
-the default pool and refuse to run with a protobuf older than the one that made them.
+protoc produces the stubs (`.pyi`) and the descriptors. This script writes the modules itself, because protoc's modules
+use the default pool and refuse to run with a protobuf older than the one that generated them.
 """
 
 import subprocess
@@ -17,11 +17,11 @@ SCHEMAS: Final = REPOSITORY / "proto" / "etcd"
 _PB: Final = "etcdcore/pb"
 _LITERAL_BYTES: Final = 72
 _STUB_HEAD: Final = "# mypy: ignore-errors\n"
-"""protoc's stubs are not as strict as we are; this says so wherever they are read."""
+"""The first line of each stub. protoc's stubs do not pass `mypy --strict`."""
 
 
 def generate(output: Path) -> None:
-    """Writes the generated modules below `output`, as they lie below the repository."""
+    """Writes the generated modules and stubs to `output`/etcdcore/pb."""
     output.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as scratch:
         descriptors = Path(scratch) / "descriptors.binpb"

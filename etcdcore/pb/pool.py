@@ -1,4 +1,4 @@
-"""The private descriptor pool, and how the generated modules put their files and classes into it."""
+"""The private descriptor pool, and the function with which the generated modules register in it."""
 
 from typing import Any, Final
 
@@ -7,11 +7,11 @@ from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.internal import enum_type_wrapper
 
 POOL: Final = descriptor_pool.DescriptorPool()
-"""Every file of proto/etcd whose module was imported; `etcdcore.pb.files` imports all of them."""
+"""Holds the files of the generated modules imported so far. `etcdcore.pb.files` imports all of them."""
 
 
 def define(serialized: bytes, names: dict[str, Any]) -> FileDescriptor:
-    """Adds one file to the pool, and its messages and enums to `names`, which are a module's globals (hence Any)."""
+    """Adds a serialized file descriptor to the pool, and its messages and enums to `names`, a module's globals."""
     file = POOL.AddSerializedFile(serialized)
     for name, message in file.message_types_by_name.items():
         names[name] = message_factory.GetMessageClass(message)

@@ -1,15 +1,15 @@
-"""What a service sees of a call, and a carrier (gRPC server, gateway, in-process client) of a service.
+"""The interface between services and transports (the gRPC servers, the JSON gateway and the in-process channel).
 
-Messages are the protobuf bytes of one message, without gRPC's five-byte prefix: a service may decode them with the
-generated classes or by hand. Everything happens on one loop, by direct call: no task and no future for a unary call.
+A message is serialized protobuf without gRPC's five-byte prefix. A service may decode it with the generated classes or
+by hand. Transports and services call each other directly on one event loop; a unary call needs no task or future.
 
 Invariants:
-1. A call is finished exactly once: by `reply`, `finish` or `fail` of the service, or by its carrier (`is_done` is true
-   from then on, and the listener hears `call_cancelled` if it was the carrier). What a service says after that is lost
-   in silence, so that an answer may come after its client has gone.
-2. Nothing here blocks, and no service method may raise for what a client sent; what it raises all the same is a bug,
-   which the carrier logs and answers as INTERNAL.
-3. Messages of one call are handed to the service in order, and sent in order.
+1. A call ends exactly once, which sets `is_done`. Either the service calls `reply`, `finish` or `fail`, or the
+   transport cancels the call and calls the listener's `call_cancelled`. Anything sent afterwards is silently dropped,
+   so a service may safely answer a client that has gone.
+2. Nothing here blocks, and no client input may make a service raise. If one does raise, that is a bug: the transport
+   logs it and answers INTERNAL.
+3. The messages of one call are delivered in order, in both directions.
 """
 
 from abc import ABC, abstractmethod
@@ -25,86 +25,87 @@ from etcdcore.statistics import HANDLING_BOUNDS_S, Histogram
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class CallListener(ABC):
-    """The service's end of one call. Its methods are called by the carrier, and must not raise."""
+    """Receives the events of one call on behalf of a service. The transport calls its methods, which must not raise."""
 
     __slots__ = ()
 
     @abstractmethod
     def message_received(self, message: bytes) -> None:
-        """One more message of the client (streaming calls only)."""
+        """Handles the next request message of a streaming call."""
 
     @abstractmethod
     def input_ended(self) -> None:
-        """The client will send no more messages; it may still be listening."""
+        """Called when the client has finished sending. It may still be reading responses."""
 
     @abstractmethod
     def call_cancelled(self) -> None:
-        """The client or its connection is gone, or its deadline has passed: the call is done, nothing can be sent."""
+        """Called when the client has gone or the deadline has passed. Nothing more can be sent."""
 
     @abstractmethod
     def writable(self) -> None:
-        """`is_writable` was false and is true again."""
+        """Called when `Call.is_writable` becomes true again."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Call(ABC):
-    """One RPC in progress, as its service sees it. Made by a carrier."""
+    """One RPC in progress. The transport creates it, and the service responds through it."""
 
     __slots__ = ("common_name", "is_done", "is_writable", "listener", "metadata", "peer")
 
     def __init__(self, metadata: Mapping[str, str], peer: str, common_name: str = "") -> None:
         self.metadata: Final = metadata
-        """The request's headers, lower-case names; of a repeated one the first. `-bin` ones still in base64."""
+        """The request headers by lower-case name; the first value wins. Values of `-bin` headers are still in base64.
+        """
         self.peer: Final = peer
-        """Where it comes from, for logs: `host:port`, a path, or the carrier's own name."""
+        """The client's address for logs: `host:port`, a path, or the name of the transport."""
         self.common_name: Final = common_name
-        """The name in the client's verified certificate, else empty; always empty through the JSON gateway."""
+        """The common name of the client's verified certificate. Empty without one, and always through the gateway."""
         self.is_done = False
         self.is_writable = True
-        """False while the client does not read fast enough: a stream should hold back (`writable` tells when not)."""
+        """False while the client reads too slowly. A streaming service should then pause until `writable` is called."""
         self.listener: CallListener | None = None
-        """Set by the service, if it wants to hear more of the call."""
+        """The service sets this to receive the call's further events."""
 
     @abstractmethod
     def send(self, message: bytes) -> None:
-        """One response message of a streaming call."""
+        """Sends one response message of a streaming call."""
 
     @abstractmethod
     def reply(self, message: bytes) -> None:
-        """The only response message of a unary call, and its end: status OK."""
+        """Sends the response of a unary call and ends the call with status OK."""
 
     @abstractmethod
     def finish(self) -> None:
-        """The end of a streaming call: status OK."""
+        """Ends a streaming call with status OK."""
 
     @abstractmethod
     def fail(self, code: int, text: str) -> None:
-        """The end of any call, with a gRPC status number other than 0 and its message."""
+        """Ends the call with a non-zero gRPC status code and a message."""
 
     def reply_in_parts(self, parts: list[bytes]) -> None:
-        """As `reply`. A transport that can send the parts one by one avoids a copy of a large message."""
+        """Like `reply`, for a message given in parts. A transport may override it to avoid copying a large message."""
         self.reply(b"".join(parts))
 
     def unsent_bytes(self) -> int:
-        """The bytes that wait for the client on the call's connection, those of its other calls included."""
+        """Returns the size of the unsent responses of all calls on this call's connection."""
         return 0
 
     def is_backlogged(self) -> bool:
-        """Whether so many responses wait on the call's connection that no further one should be built."""
+        """Returns whether the connection has so many unsent responses that no further one should be built."""
         return False
 
     def connection_id(self) -> int:
-        """The same for all calls of one connection."""
+        """Returns a number that identifies the call's connection."""
         return id(self)
 
     def refuse(self, error: CoreError) -> None:
-        """`fail` with one of etcd's errors."""
+        """Ends the call with the status code and text of an etcd error."""
         self.fail(error.grpc_code, str(error))
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class UnaryMethod(ABC):
-    """One request, one response. `path` is `/package.Service/Method`."""
+    """A gRPC method with one request and one response. `path` is `/package.Service/Method`."""
 
     __slots__ = ("path",)
 
@@ -113,24 +114,24 @@ class UnaryMethod(ABC):
 
     @abstractmethod
     def call(self, request: bytes, call: Call) -> None:
-        """Answers by `call.reply` or `call.fail`, at once or later."""
+        """Handles a request. It must answer with `call.reply` or `call.fail`, at once or later."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class StreamMethod(ABC):
-    """Any number of requests and responses; a server-streaming method takes its only request as the first message."""
+    """A streaming gRPC method. A server-streaming method receives its single request as the first message."""
 
     __slots__ = ("path", "received_count", "sent_count")
 
     def __init__(self, path: str) -> None:
         self.path: Final = path
         self.received_count = 0
-        """Messages of all its calls, counted by the carriers."""
+        """The number of messages received by all calls of this method. The transports count them."""
         self.sent_count = 0
 
     @abstractmethod
     def open(self, call: Call) -> CallListener:
-        """A new call: the carrier sets what this returns as `call.listener` and hands it the messages."""
+        """Starts a call and returns its listener. The transport stores it in `call.listener`."""
 
 
 Method = UnaryMethod | StreamMethod
@@ -138,10 +139,10 @@ Method = UnaryMethod | StreamMethod
 
 @final
 class MethodTable:
-    """Every method a server offers, by path; and how calls of each have ended, for metrics.
+    """The gRPC methods of a server by path, with call statistics for the metrics.
 
-    Whoever asks for a kind of method takes it from `unary` or `streams`: compiled abstract classes share what
-    `isinstance` has remembered, so that plain Python is told that a method of one kind is of the other.
+    Code that needs one kind of method must use `unary` or `streams` instead of `isinstance`. Compiled abstract classes
+    share one `isinstance` cache, so in interpreted code the check can report the wrong kind.
     """
 
     __slots__ = (
@@ -162,17 +163,17 @@ class MethodTable:
         self.unary: Final[dict[str, UnaryMethod]] = {}
         self.streams: Final[dict[str, StreamMethod]] = {}
         self.started: Final[dict[str, int]] = {}
-        """Calls begun, by path. Counted by the carriers that speak gRPC."""
+        """The number of started calls by path. Only the gRPC transports count them."""
         self.handled: Final[dict[tuple[str, int], int]] = {}
-        """Calls ended, by path and gRPC status number."""
+        """The number of ended calls by path and gRPC status code."""
         self.handling_s: dict[str, Histogram] | None = None
-        """How long calls took, by path; None while nobody wants to know (`--metrics=basic`)."""
+        """Call durations by path, or None if they are not measured (`--metrics=basic`)."""
         self.received_bytes = 0
-        """Counts messages without gRPC's prefix; the carriers do it."""
+        """The total size of the received messages without gRPC's prefix. The transports count it."""
         self.sent_bytes = 0
 
     def note_handling(self, path: str, seconds: float) -> None:
-        """Called by carriers for each call that has ended, if `handling_s` is not None."""
+        """Records the duration of an ended call, if durations are measured."""
         if self.handling_s is not None:
             histogram = self.handling_s.get(path)
             if histogram is None:

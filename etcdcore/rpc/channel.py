@@ -1,44 +1,44 @@
-"""The way to a server: bytes of one message in, bytes of one message out."""
+"""The client's interface to a server: channels and streams that carry serialized messages."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 
 
 class Stream(ABC):
-    """A call with any number of messages both ways."""
+    """The client side of a streaming call."""
 
     @abstractmethod
     async def send(self, message: bytes) -> None:
-        """Waits while the server does not take more. Raises EtcdError."""
+        """Sends a message, waiting while the server accepts no more. Raises EtcdError."""
 
     @abstractmethod
     async def receive(self) -> bytes | None:
-        """The next message; None when the server has ended the call well. Raises EtcdError."""
+        """Returns the next message, or None if the server has ended the call with OK. Raises EtcdError."""
 
     @abstractmethod
     def end_input(self) -> None:
-        """No more messages will be sent."""
+        """Signals to the server that no more messages follow."""
 
     @abstractmethod
     def cancel(self) -> None:
-        """Ends the call; may be called again, and after its end."""
+        """Cancels the call. Does nothing if it has already ended."""
 
 
 class Channel(ABC):
-    """One server, or several that are one cluster."""
+    """A client's connection to one server, or to several members of one cluster."""
 
     @abstractmethod
     async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
-        """Raises EtcdError. Cancelling the caller cancels the call."""
+        """Makes a unary call and returns the response. Raises EtcdError. Cancelling the task cancels the call."""
 
     @abstractmethod
     def stream(self, path: str, metadata: Mapping[str, str]) -> Stream:
-        """A new call."""
+        """Opens a streaming call."""
 
     @abstractmethod
     def try_another(self) -> None:
-        """The next call should go to another server, if there are several."""
+        """Directs the next call to another server, if the channel has several."""
 
     @abstractmethod
     async def close(self) -> None:
-        """Calls in progress are cancelled. May be called again."""
+        """Closes the channel and cancels the calls in progress. May be called more than once."""

@@ -1,8 +1,9 @@
-"""grpcio's asyncio server as a carrier: the second server, for whoever trusts Google's HTTP/2 more than ours.
+"""Serves a `MethodTable` with grpcio's asyncio server, the alternative to our own (`--grpc-server=grpcio`).
 
-Messages stay bytes, since the handlers have no serializers. It needs a port of its own: grpcio can't hand over
-connections that speak HTTP/1.1. Its texts for a message past the limit and for bad compression are grpcio's own.
-grpcio has no types, so its contexts and handlers are `Any` here, and nowhere else.
+The handlers have no serializers, so messages stay bytes. This server needs a port of its own, because grpcio cannot
+hand over HTTP/1.1 connections. Oversized or badly compressed messages get grpcio's own error texts.
+
+grpcio has no type annotations, so its contexts and handlers are `Any` in this module.
 """
 
 import asyncio
@@ -24,12 +25,12 @@ from etcdcore.rpc.urls import parse_listen_url
 _log = get_logger()
 
 STREAM_QUEUE_BYTES_HIGH: Final = 64 * 1024
-"""Messages a stream holds for a client that doesn't read, past which its service is told to hold back."""
+"""A streaming call stops being writable when this much of its output is queued."""
 
 _STATUS: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}
 
 _OPTION_MAX: Final = 0x7FFFFFFF
-"""grpcio's options are int32."""
+"""The largest value of a grpcio option, which is an int32."""
 
 
 def _metadata_of(context: Any) -> dict[str, str]:
@@ -41,7 +42,7 @@ def _metadata_of(context: Any) -> dict[str, str]:
 
 
 def _peer_of(context: Any) -> str:
-    """`ipv4:127.0.0.1:80` without its kind."""
+    """Returns the client's address without grpcio's prefix, such as `ipv4:`."""
     peer: str = context.peer()
     return peer.partition(":")[2] or peer
 
@@ -67,7 +68,7 @@ class _GrpcioCall(Call):
 
 @final
 class _UnaryCall(_GrpcioCall):
-    """Its answer is the result of a future, which the handler's task awaits."""
+    """A unary call whose response completes a future, which grpcio's handler task awaits."""
 
     __slots__ = ("answer",)
 
@@ -89,7 +90,7 @@ class _UnaryCall(_GrpcioCall):
 
 @final
 class _StreamCall(_GrpcioCall):
-    """Its messages wait in a queue for the handler's task, which writes one after the other."""
+    """A streaming call whose responses are queued for grpcio's handler task to write."""
 
     __slots__ = ("_method", "_queue", "_queued_bytes", "_something", "_table")
 
@@ -124,7 +125,7 @@ class _StreamCall(_GrpcioCall):
         self._method.received_count += 1
 
     async def write_all(self, context: Any) -> None:
-        """Until the service has ended the call and all it said is written."""
+        """Writes queued messages until the service has ended the call and the queue is empty."""
         while True:
             while self._queue:
                 message = self._queue.popleft()
@@ -142,7 +143,7 @@ class _StreamCall(_GrpcioCall):
 
 @final
 class _TableHandler(grpc.GenericRpcHandler):  # type: ignore[misc]  # grpcio has no types
-    """Hands each call to its method; counts how calls began and ended."""
+    """Dispatches grpcio's calls to the methods of a `MethodTable`, and updates its statistics."""
 
     def __init__(self, table: MethodTable) -> None:
         self._table: Final = table
@@ -203,7 +204,7 @@ class _TableHandler(grpc.GenericRpcHandler):  # type: ignore[misc]  # grpcio has
         return grpc.stream_stream_rpc_method_handler(refuse)
 
     def _began(self, path: str) -> float:
-        """When, by the monotonic clock."""
+        """Counts a started call and returns the monotonic time."""
         self._table.started[path] = self._table.started.get(path, 0) + 1
         return monotonic()
 
@@ -225,7 +226,7 @@ class _TableHandler(grpc.GenericRpcHandler):  # type: ignore[misc]  # grpcio has
 
 
 def _failed(path: str, call: _GrpcioCall) -> None:
-    """A service raised, which is a bug of ours (calls, I2)."""
+    """Logs an exception raised by a service and ends the call with INTERNAL (`rpc.calls`, I2)."""
     _log.exception("call_failed", path=path)
     call.code, call.text = INTERNAL, "internal error"
     if not call.is_done:
@@ -246,7 +247,7 @@ async def _read_all(requests: AsyncIterator[bytes], call: _StreamCall, listener:
 
 @final
 class GrpcioServer:
-    """One grpcio server for all its addresses; started and stopped once."""
+    """A grpcio server that listens on several addresses. It can be started and stopped once."""
 
     def __init__(self, table: MethodTable, limits: RpcLimits) -> None:
         options = [
@@ -265,7 +266,7 @@ class GrpcioServer:
         )
 
     async def start(self, urls: Sequence[str], credentials: grpc.ServerCredentials | None = None) -> list[int]:
-        """Listens on every URL, with `credentials` on the https and unixs ones. Returns the port of each (unix: 1).
+        """Listens on every URL and returns the ports (1 for a unix socket). The secure URLs use `credentials`.
 
         Raises ListenUrlError and OSError.
         """
@@ -290,5 +291,5 @@ class GrpcioServer:
         return port
 
     async def stop(self, grace_s: float) -> None:
-        """Takes no more calls, lets those in progress end for `grace_s`, then cuts them."""
+        """Stops accepting calls, waits up to `grace_s` for those in progress, and then cancels them."""
         await self._server.stop(grace_s)

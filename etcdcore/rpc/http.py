@@ -1,6 +1,6 @@
-"""Plain HTTP on the client port: what is not gRPC is handed to one handler, over HTTP/1.1 and HTTP/2 alike.
+"""The interface for plain (non-gRPC) HTTP requests, independent of the HTTP version.
 
-The handler (`etcdcore.web`) knows neither; the listener adapts aiohttp's server for HTTP/1.1, our own for HTTP/2.
+`etcdcore.web` implements the handler. The listener calls it through aiohttp for HTTP/1.1 and through `h2` for HTTP/2.
 """
 
 from abc import ABC, abstractmethod
@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 class HttpRequest:
     method: str
     path: str
-    """Without the query, percent-decoded."""
+    """The percent-decoded path, without the query."""
     query: Mapping[str, list[str]]
     headers: Mapping[str, str]
-    """Lower-case names; of a repeated one the first."""
+    """The headers by lower-case name. Of a repeated header, the first value is kept."""
     body: AsyncIterator[bytes]
-    """Pieces as they come; the handler bounds what it keeps."""
+    """The body's chunks as they arrive. The handler must limit how much it buffers."""
     peer: str
     is_secure: bool
     common_name: str = ""
@@ -28,14 +28,14 @@ class HttpResponse:
     status: int
     headers: Mapping[str, str] = field(default_factory=dict)
     body: bytes | AsyncIterator[bytes] = b""
-    """Pieces are sent as they come; the iterator is closed when the client has gone."""
+    """The body. An iterator's chunks are sent as they are produced, and it is closed if the client disconnects."""
 
 
 class HttpHandler(ABC):
     @abstractmethod
     async def handle(self, request: HttpRequest) -> HttpResponse:
-        """Runs in a task of the connection, which is cancelled when the client goes. Raises nothing for bad input."""
+        """Returns the response to a request, and must not raise for bad input. Cancelled if the client disconnects."""
 
     def takes_websocket(self, request: HttpRequest) -> bool:
-        """Whether this request, which asks for a websocket, gets one; otherwise it is handled as it is."""
+        """Returns whether to accept this websocket upgrade. If not, it is handled as an ordinary request."""
         return False

@@ -1,4 +1,4 @@
-"""HTTP/1.1 on the client port: aiohttp's low-level server, turned into calls of the same handler as over HTTP/2."""
+"""Serves HTTP/1.1 requests to an `HttpHandler`, using aiohttp's low-level server."""
 
 import asyncio
 import logging
@@ -18,7 +18,7 @@ _log = get_logger()
 
 @final
 class _BugsOnly(logging.Filter):
-    """aiohttp tells of every malformed request at length: that is no news, and any client could fill the log."""
+    """Drops aiohttp's tracebacks for malformed requests, with which any client could fill the log."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         return not record.exc_info or not isinstance(record.exc_info[1], HttpProcessingError)
@@ -29,15 +29,15 @@ _library_log.addFilter(_BugsOnly())
 
 PIECE_BYTES_MAX: Final = 64 * 1024
 HALF_CLOSED_S_MAX: Final = 1.0
-"""For the answers to a client that says no more; it may as well be gone, which nobody can tell from here."""
+"""How long a half-closed connection stays open for its responses. It cannot be distinguished from a closed one."""
 HALF_CLOSED_QUIET_S: Final = 0.05
 
 
 @final
 class _Connection(web.RequestHandler):
-    """aiohttp's, but a client that has closed its side still gets its answers, as from Go's server.
+    """An aiohttp connection that still answers a client which has half-closed its socket, as Go's server does.
 
-    Over TLS it gets none: there asyncio closes both sides at once.
+    This does not work over TLS, where asyncio closes both directions at once.
     """
 
     __slots__ = ("active_count", "is_half_closed")
@@ -48,7 +48,7 @@ class _Connection(web.RequestHandler):
             loop=asyncio.get_running_loop(),
             access_log=cast(logging.Logger, None),
             logger=_library_log,
-            auto_decompress=False,  # Go's server takes bodies as they come, and so does ours over HTTP/2
+            auto_decompress=False,  # Like Go's server and our HTTP/2 server, do not decompress bodies.
         )
         self.active_count = 0
         self.is_half_closed = False
@@ -62,7 +62,7 @@ class _Connection(web.RequestHandler):
         return True
 
     def end_when_quiet(self) -> None:
-        """Requests that came together are begun one after the other, each at once when the one before is answered."""
+        """Closes the connection if it is idle after a short delay, within which a pipelined request would start."""
         asyncio.get_running_loop().call_later(HALF_CLOSED_QUIET_S, self._end_if_quiet)
 
     def _end_if_quiet(self) -> None:
@@ -76,7 +76,7 @@ class _Connection(web.RequestHandler):
 
 @final
 class Http1Server:
-    """Makes a protocol for each connection; `stop` ends them."""
+    """Creates an aiohttp protocol for each HTTP/1.1 connection, and closes them all in `stop`."""
 
     def __init__(self, handler: HttpHandler) -> None:
         self._handler: Final = handler
@@ -86,7 +86,7 @@ class Http1Server:
         return _Connection(self._server)
 
     async def stop(self, grace_s: float) -> None:
-        """Lets requests in progress end for so long."""
+        """Closes all connections, waiting up to `grace_s` for the requests in progress."""
         self._server.pre_shutdown()
         await self._server.shutdown(grace_s)
 
@@ -115,7 +115,7 @@ class Http1Server:
 
 
 async def _body_of(request: web.BaseRequest) -> AsyncIterator[bytes]:
-    """A client that asks first, as curl does from 1 MiB on, is told to go on when its body is wanted."""
+    """Yields the request body, first answering `Expect: 100-continue`, which curl sends from 1 MiB on."""
     if request.headers.get("Expect", "").lower() == "100-continue":
         writer = request.writer
         await writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")

@@ -1,11 +1,12 @@
-"""The client port: gRPC, HTTP/2 and HTTP/1.1 on one address, told apart by a connection's first bytes.
+"""Serves gRPC, HTTP/2 and HTTP/1.1 on one port. The first bytes of a connection determine its protocol.
 
 Invariants:
-1. A connection belongs to one protocol at a time: the sniffer, then for good what it handed it to.
-2. Who has not said which within SNIFF_TIMEOUT_S is cut; over HTTP/1.1 the first request's head is due by then as well.
-3. Tasks of plain requests live in the group that the listener was given.
-4. aiohttp takes a tenth of a second to load: the first connection that speaks HTTP/1.1 has it loaded, in a thread;
-   that connection and those behind it wait for it, and nobody else does.
+1. A connection starts with a `_Sniffer`, which hands it over once and permanently.
+2. A connection that has not identified its protocol within SNIFF_TIMEOUT_S is closed. For HTTP/1.1, the headers of the
+   first request must arrive within that time too.
+3. The tasks of plain HTTP requests belong to the listener's task group.
+4. aiohttp takes a tenth of a second to import, so the first HTTP/1.1 connection imports it in a thread. Only HTTP/1.1
+   connections wait for that.
 """
 
 import asyncio
@@ -38,10 +39,10 @@ _log = get_logger()
 
 SNIFF_TIMEOUT_S: Final = 20.0
 SNIFF_BYTES: Final = 3
-"""Enough to tell `PRI` of HTTP/2 from every method of HTTP/1.1."""
+"""Enough bytes to distinguish HTTP/2's `PRI` from every HTTP/1.1 method."""
 
 HTTP1_HEAD_BYTES_MAX: Final = 65_536
-"""A first request's head is read so far: a longer one is left to aiohttp to refuse."""
+"""The sniffer buffers at most this much of the first request's headers. aiohttp then refuses longer ones."""
 
 _HTTP1_MODULE: Final = "etcdcore.rpc.http1_server"
 HTTP1_STOP_S_MIN: Final = 0.1
@@ -50,53 +51,52 @@ SWEEP_INTERVAL_S_MAX: Final = 5.0
 SWEEP_INTERVAL_S_MIN: Final = 0.05
 
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
-"""What a server's TLS context has to offer."""
+"""The protocols that a server's TLS context must offer."""
 CERTIFICATE_REFUSED: Final = b"BAD CERTIFICATE\n"
-"""A member that has dialed sends this in place of an alert of TLS, if it does not allow the name in our certificate."""
+"""A dialing member sends this instead of a TLS alert if it does not allow the name in our certificate."""
 
 
 class Doorkeeper(HandshakeWitness):
-    """Looks at who comes in by TLS, after the handshake and before anything is read."""
+    """Decides whether to admit a TLS client, after the handshake and before any data is read."""
 
     @abstractmethod
     def refusal(self, ssl_object: ssl.SSLObject) -> str:
-        """Why this client may not come in; empty if he may."""
+        """Returns the reason to refuse this client, or an empty string to admit it."""
 
     @abstractmethod
     def server_name(self, ssl_object: ssl.SSLObject) -> str:
-        """The name that the client asked for; empty if it named none."""
+        """Returns the server name that the client requested (SNI), or an empty string."""
 
     @property
     @abstractmethod
     def endpoint(self) -> str:
-        """Whose door it is: client or peer."""
+        """The kind of port, for the log: `client` or `peer`."""
 
     def rejected(self, peer: str, server_name: str, reason: str) -> None:
-        """In etcd's words and fields: people look for them when a client cannot come in."""
+        """Logs a rejected connection with etcd's message and field names, which operators search for."""
         fields = {"remote-addr": peer, "server-name": server_name}
         _log.warning(f"rejected connection on {self.endpoint} endpoint", **fields, error=reason)
 
 
 class GuestProtocol(Protocol):
-    """One more protocol on the port of a listener, told from HTTP by how a connection begins."""
+    """A non-HTTP protocol that shares a listener's port and is recognized by its first bytes."""
 
     @property
     def preface(self) -> bytes:
-        """What a connection begins with; the first SNIFF_BYTES are those of no method of HTTP."""
+        """The bytes that start a connection. The first SNIFF_BYTES must differ from those of every HTTP method."""
 
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
-        """A connection that begins so, and what it has said so far, `preface` included, if that is whole already."""
+        """Takes over a connection. `data` is everything received so far, and may hold only part of the preface."""
 
     def turn_away(self, data: bytes) -> bytes:
-        """The only answer to a connection whose certificate the doorkeeper has refused, and which began with `data`."""
+        """Returns the reply to a connection that began with `data` and whose certificate was refused."""
 
 
 @final
 class Listener(H2Owner):
-    """Our own server of the client port. `table` may be filled up to `start`.
+    """Our own gRPC and HTTP server. Methods may be added to `table` until `start` is called.
 
-    `async with asyncio.TaskGroup() as group: listener = Listener(group, table, handler, limits)`, then `start` for each
-    URL, and `stop` once.
+    Create it with an open `asyncio.TaskGroup`, call `start` for each URL, and call `stop` once.
     """
 
     def __init__(
@@ -130,9 +130,10 @@ class Listener(H2Owner):
         reuse_port: bool = False,
         is_mixed: bool = False,
     ) -> int:
-        """Listens on one more URL (`http`, `https`, `unix`, `unixs`); the secure ones need `tls`, whose ALPN should be
-        ALPN_PROTOCOLS, and may have a doorkeeper. A mixed one is secure and takes plain connections too. Returns the
-        port, 0 for a unix socket. Raises ListenUrlError and OSError.
+        """Listens on one more URL and returns the port, or 0 for a unix socket.
+
+        The schemes `https` and `unixs` need `tls`, which should offer ALPN_PROTOCOLS. With `is_mixed`, a secure URL
+        also accepts plaintext connections. Raises ListenUrlError and OSError.
         """
         address = parse_listen_url(url)
         context = tls if address.is_secure else None
@@ -152,7 +153,7 @@ class Listener(H2Owner):
             self._servers.append(await loop.create_unix_server(new_sniffer, address.unix_path, backlog=BACKLOG))
             port = 0
         else:
-            # Without a host, one socket for both families, as Go listens.
+            # As in Go, an empty host means one dual-stack socket.
             listening = _open_socket(address.host, address.port, reuse_port)
             port = listening.getsockname()[1]
             self._servers.append(await loop.create_server(new_sniffer, sock=listening, backlog=BACKLOG))
@@ -163,7 +164,7 @@ class Listener(H2Owner):
         return port
 
     async def stop(self, grace_s: float) -> None:
-        """Takes no more connections and calls; what is in progress may end for `grace_s`, then it is cut."""
+        """Stops accepting connections and calls, waits up to `grace_s` for those in progress, and then aborts them."""
         deadline_s = asyncio.get_running_loop().time() + grace_s
         for server in self._servers:
             server.close()
@@ -192,7 +193,7 @@ class Listener(H2Owner):
 
     @property
     def connection_count(self) -> int:
-        """How many clients speak HTTP/2."""
+        """The number of open HTTP/2 connections."""
         return len(self._protocols)
 
     def _sweep(self) -> None:
@@ -202,7 +203,7 @@ class Listener(H2Owner):
         interval_s = max(SWEEP_INTERVAL_S_MIN, min(SWEEP_INTERVAL_S_MAX, shortest_s))
         self._sweep_timer = asyncio.get_running_loop().call_later(interval_s, self._sweep)
 
-    # What connections tell
+    # Callbacks of connections
 
     def sniffing_began(self, sniffer: "_Sniffer") -> None:
         self._sniffers.add(sniffer)
@@ -211,7 +212,7 @@ class Listener(H2Owner):
         self._sniffers.discard(sniffer)
 
     def take_over(self, transport: asyncio.Transport, data: bytes, is_http2: bool) -> None:
-        """A connection that is known now, and what it has said so far."""
+        """Hands a connection, with the bytes received so far, to the HTTP/2 or the HTTP/1.1 server."""
         if not is_http2:
             self._take_over_http1(_Waiting(transport, data))
             return
@@ -260,7 +261,7 @@ class Listener(H2Owner):
 
 @final
 class _Sniffer(asyncio.Protocol):
-    """A connection until its first bytes have told what it speaks."""
+    """Handles a new connection until its first bytes identify the protocol."""
 
     def __init__(self, listener: Listener, doorkeeper: Doorkeeper | None) -> None:
         self._listener: Final = listener
@@ -300,7 +301,7 @@ class _Sniffer(asyncio.Protocol):
             self._hand_over(guest)
             return
         is_http2 = self._data[:SNIFF_BYTES] == PREFACE[:SNIFF_BYTES]
-        # aiohttp has no time limit for a first request's head.
+        # Wait here for the first request's headers, because aiohttp has no timeout for them.
         if not is_http2 and b"\r\n\r\n" not in self._data and len(self._data) < HTTP1_HEAD_BYTES_MAX:
             return
         transport = self._transport
@@ -317,7 +318,7 @@ class _Sniffer(asyncio.Protocol):
         self.abort()
 
     def _turn_away(self, guest: GuestProtocol | None) -> None:
-        """The handshake is over, so no alert of TLS can say why any more."""
+        """Sends the refusal in the secondary protocol, because it is too late for a TLS alert."""
         data, self._data = self._data, b""
         if guest is not None and self._transport is not None and not self._transport.is_closing():
             self._transport.write(guest.turn_away(data))
@@ -346,7 +347,7 @@ class _Sniffer(asyncio.Protocol):
 
 @final
 class _Waiting(asyncio.Protocol):
-    """A connection that speaks HTTP/1.1, with what it has said, until there is a server for it."""
+    """Holds an HTTP/1.1 connection and its received bytes while aiohttp is being imported."""
 
     def __init__(self, transport: asyncio.Transport, data: bytes) -> None:
         self.transport: Final = transport
@@ -358,7 +359,7 @@ class _Waiting(asyncio.Protocol):
         self.transport.pause_reading()
 
     def data_received(self, data: bytes) -> None:
-        # What was on its way when reading was paused.
+        # This data was already in flight when reading was paused.
         self._data += data
 
     def eof_received(self) -> bool:
@@ -379,7 +380,7 @@ class _Waiting(asyncio.Protocol):
 
 
 def _open_socket_at(address: ListenAddress, reuse_port: bool) -> socket.socket:
-    """Raises OSError."""
+    """Returns a listening TCP or unix socket. Raises OSError."""
     if not address.unix_path:
         return _open_socket(address.host, address.port, reuse_port)
     remove_stale_socket(address.unix_path)
@@ -394,20 +395,20 @@ def _open_socket_at(address: ListenAddress, reuse_port: bool) -> socket.socket:
 
 
 def _open_socket(host: str, port: int, reuse_port: bool) -> socket.socket:
-    """Raises OSError. An empty host is every address of both families."""
+    """Returns a listening TCP socket. An empty host means all IPv4 and IPv6 addresses. Raises OSError."""
     if not host and socket.has_dualstack_ipv6():
         return socket.create_server(
             ("", port), family=socket.AF_INET6, backlog=BACKLOG, reuse_port=reuse_port, dualstack_ipv6=True
         )
     found = socket.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-    # As Go, IPv4 first of a name that has both.
+    # Like Go, prefer IPv4 if the name has addresses of both families.
     family, _, _, _, address = min(found, key=lambda one: one[0] != socket.AF_INET)
     bound = cast(tuple[str, int], address[:2])
     return socket.create_server(bound, family=family, backlog=BACKLOG, reuse_port=reuse_port)
 
 
 def remove_stale_socket(path: str) -> None:
-    """What a server that is gone left behind: a socket, never anything else."""
+    """Removes a unix socket file left by an earlier server. Any other kind of file stays."""
     try:
         if stat.S_ISSOCK(os.stat(path).st_mode):
             os.unlink(path)

@@ -1,4 +1,4 @@
-"""How any port of a server is opened: addresses shared by URLs, TLS with its certificates, who may come in."""
+"""Opens a server's ports from its configuration: groups URLs by address, loads certificates and checks TLS flags."""
 
 import asyncio
 import os
@@ -14,13 +14,13 @@ from etcdcore.rpc.limits import GRPC_OVERHEAD_BYTES, RpcLimits
 from etcdcore.rpc.listener import Doorkeeper, Listener
 
 if TYPE_CHECKING:
-    from etcdcore.tls.certificates import ServerTls  # cryptography takes long to load, and not every server needs it
+    from etcdcore.tls.certificates import ServerTls  # Importing cryptography is slow, and only TLS needs it.
 
 _log = get_logger()
 
 
 class StartError(Exception):
-    """The server cannot start; the text names the cause and the cure."""
+    """The server cannot start. The message gives the cause and the remedy."""
 
 
 @final
@@ -57,7 +57,7 @@ class NoPages(HttpHandler):
 
 @final
 class OpenPorts:
-    """The listeners of one server, or of its peers alone, until `stop`."""
+    """Starts the listeners of a server, or only those of its peer port, and stops them together."""
 
     def __init__(self, config: ServerConfig) -> None:
         self._config: Final = config
@@ -66,11 +66,14 @@ class OpenPorts:
     async def listen(
         self, listener: Listener, urls: Sequence[str], tls: "ServerTls | None", flag: str
     ) -> tuple[Url, ...]:
-        """The URLs with the ports that were found for port 0. Raises StartError; `stop` is due all the same."""
+        """Listens on `urls` and returns them with port 0 replaced by the actual port.
+
+        Raises StartError, after which the caller must still call `stop`.
+        """
         bound = []
         self._listeners.append(listener)
         for sharing in by_address(urls):
-            # The secure one of several, if there is one: it takes plain connections too.
+            # If several URLs share the address, listen on the secure one, which then accepts plaintext too.
             url = max(sharing, key=lambda one: one.is_secure)
             context = None if tls is None else tls.context
             endpoint = "peer" if flag == "listen-peer-urls" else "client"
@@ -86,14 +89,14 @@ class OpenPorts:
         return tuple(bound)
 
     async def stop(self, grace_s: float) -> None:
-        """No more connections and calls; what is in progress may end for so long."""
+        """Stops all listeners, giving the calls in progress up to `grace_s` to finish."""
         async with asyncio.TaskGroup() as group:
             for listener in self._listeners:
                 group.create_task(listener.stop(grace_s), name="stop listener")
 
 
 def by_address(urls: Sequence[str]) -> list[list[Url]]:
-    """URLs that share an address listen on one socket, where TLS is told from plain by the first byte, as in etcd."""
+    """Groups URLs by address. As in etcd, a group shares one socket, where the first byte identifies TLS."""
     sharing: dict[tuple[str, int, str], list[Url]] = {}
     for url in dict.fromkeys(map(parse_url, urls)):
         sharing.setdefault(address_of(url), []).append(url)
@@ -110,7 +113,7 @@ def _cannot_listen(url: Url, flag: str, error: OSError) -> str:
 
 
 def port_tls(config: ServerConfig, tls: TlsConfig, urls: Sequence[str], port: str = "client") -> "ServerTls | None":
-    """The certificates for the URLs of one port; None if none of them is secure."""
+    """Returns the TLS setup for the URLs of one port, or None if none of them is secure."""
     if not any(parse_url(url).is_secure for url in urls):
         if tls.is_set and urls:
             _log.warning("the URLs are not https, so the certificate is not used", urls=list(urls))
@@ -161,7 +164,7 @@ def check_enforceable(tls: TlsConfig, port: str) -> None:
 
 
 def _checking_flags(tls: TlsConfig, port: str) -> list[str]:
-    """The flags that are set and that restrict who may connect to the client port or the peer port."""
+    """Returns the given flags that restrict which clients or peers may connect."""
     prefix = "" if port == "client" else f"{port}-"
     given = {
         f"--{prefix}client-cert-auth": tls.client_cert_auth,
@@ -194,7 +197,7 @@ def limits_of(config: ServerConfig) -> RpcLimits:
 
 
 def peer_tls_of(config: ServerConfig) -> TlsConfig:
-    """That of the peer port, for calls to the others. Raises ConfigError."""
+    """Returns the TLS settings for dialing other members, which are those of the peer port. Raises ConfigError."""
     urls = config.listen_peer_urls
     is_secure = any(parse_url(url).is_secure for url in urls)
     return with_auto(config, config.peer_tls, urls, "peer") if is_secure else config.peer_tls

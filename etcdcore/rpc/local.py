@@ -1,7 +1,6 @@
-"""Calls to the services in this process, without gRPC: the same bytes, handed over directly.
+"""An in-process transport: passes serialized messages directly to the services, without gRPC.
 
-Invariant: what a slow reader of a stream has not taken yet is bounded: past MESSAGES_HIGH the service is told to hold
-back, as by a connection that is full.
+Streams have backpressure. When MESSAGES_HIGH responses are unread, the call stops being writable.
 """
 
 import asyncio
@@ -51,7 +50,7 @@ class _LocalUnary(Call):
 
 @final
 class _LocalStreamCall(Call):
-    """The service's end."""
+    """The service's side of an in-process streaming call."""
 
     __slots__ = ("arrived", "error", "received")
 
@@ -92,7 +91,7 @@ class _LocalStreamCall(Call):
 
 @final
 class LocalStream(Stream):
-    """The client's end."""
+    """The client's side of an in-process streaming call."""
 
     def __init__(self, method: StreamMethod, metadata: Mapping[str, str]) -> None:
         self._call: Final = _LocalStreamCall(metadata)
@@ -131,7 +130,7 @@ class LocalStream(Stream):
 
 @final
 class LocalChannel(Channel):
-    """A server in this process."""
+    """A channel to a server in the same process."""
 
     def __init__(self, table: MethodTable) -> None:
         self._table: Final = table
@@ -161,7 +160,7 @@ class LocalChannel(Channel):
         return LocalStream(method, metadata)
 
     def try_another(self) -> None:
-        """There is one."""
+        """Does nothing, because there is only one server."""
 
     async def close(self) -> None:
         self._is_closed = True

@@ -1,15 +1,15 @@
-"""Who is at the other end of a transport."""
+"""Reads the address and the certificate name of a connection's remote end."""
 
 import asyncio
 
 
 def peer_of(transport: asyncio.BaseTransport | None) -> str:
-    """`host:port`, or `unix` for who came by a path."""
+    """Returns the remote address as `host:port`, or `unix` for a unix socket."""
     return peer_of_address(None if transport is None else transport.get_extra_info("peername"))
 
 
 def peer_of_address(name: object) -> str:
-    """The same of a socket's address."""
+    """Formats a socket address as `host:port`, or `unix` for a unix socket."""
     if isinstance(name, tuple) and len(name) >= 2:
         host = f"[{name[0]}]" if ":" in str(name[0]) else name[0]
         return f"{host}:{name[1]}"
@@ -17,7 +17,7 @@ def peer_of_address(name: object) -> str:
 
 
 def common_name_of(transport: asyncio.BaseTransport | None) -> str:
-    """The name in the certificate that the client showed and our TLS context verified; empty without one."""
+    """Returns the common name of the client's verified certificate, or an empty string if there is none."""
     certificate = None if transport is None else transport.get_extra_info("peercert")
     if not certificate:
         return ""

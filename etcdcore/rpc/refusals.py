@@ -1,10 +1,10 @@
-"""The texts with which grpc-go turns calls away; clients show them, and some match on them."""
+"""grpc-go's error texts for unknown methods. Clients display them, and some match on them."""
 
 from etcdcore.rpc.calls import MethodTable
 
 
 def unknown_path_text(table: MethodTable, path: str) -> str:
-    """For a path without a method of ours: `/Service/Method`. Source: grpc-go server.go, handleStream."""
+    """Returns the error text for a path that names no known method. Source: grpc-go server.go, handleStream."""
     if not path.startswith("/") or "/" not in path[1:]:
         return f"malformed method name: {_quoted(path)}"
     service, _, method = path[1:].rpartition("/")

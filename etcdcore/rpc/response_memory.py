@@ -1,10 +1,10 @@
-"""Counts the memory of a server's responses, from when they are built until the socket takes them.
+"""Limits the memory of a server's responses, from when they are built until the socket accepts them.
 
-The server is full when all holders but the largest have `bytes_max` together. Then large responses wait, and only the
-largest holder may grow. So one client with one very large response delays no other, and one response can always be
-finished. A client that does not read would make the others wait for ever, so `relieve` disconnects it.
+The memory is full when all holders except the largest hold `bytes_max` together. Large responses then wait, and only
+the largest holder may grow. One very large response therefore delays no other, and one response can always be finished.
+A client that stops reading would block the others forever, so `relieve` disconnects it.
 
-A full server has a reserve of half as much again for watchers and for small responses, such as the pages of a list.
+Beyond `bytes_max` there is a reserve of half that size for watchers and small responses, such as the pages of a list.
 """
 
 from collections.abc import Callable
@@ -13,29 +13,29 @@ from typing import Final, final
 RESPONSE_BYTES_MAX: Final = 256 << 20
 """The default of `--max-response-bytes`."""
 SMALL_SHARE: Final = 32
-"""A response may use the reserve while it holds less than this part of `bytes_max`: 4 MiB by default."""
+"""A response may use the reserve while it holds less than `bytes_max / SMALL_SHARE`, which is 4 MiB by default."""
 STALL_S: Final = 10.0
 PROGRESS_BYTES_MIN: Final = 1 << 20
-"""A client has stalled if it takes less than this in STALL_S."""
+"""A client counts as stalled if it reads less than this within STALL_S."""
 
 
 @final
 class Holder:
-    """A connection with unsent responses, or a response that is being built."""
+    """The memory account of a connection with unsent responses, or of a response that is being built."""
 
     __slots__ = ("_memory", "disconnect", "held_bytes", "observed_s", "observed_sent_bytes", "sent_bytes")
 
     def __init__(self, memory: "ResponseMemory") -> None:
         self._memory: Final = memory
         self.disconnect: Callable[[], object] | None = None
-        """Set by a holder that waits for a client."""
+        """Disconnects the client. Set only on holders that wait for a client to read."""
         self.held_bytes = 0
         self.sent_bytes = 0
         self.observed_s = -1.0
         self.observed_sent_bytes = 0
 
     def hold(self, held_bytes: int, sent_bytes: int = 0) -> None:
-        """Records what is held now, and how much the client has taken in all."""
+        """Records the bytes held now and the total that the client has read."""
         memory = self._memory
         memory.held_bytes += held_bytes - self.held_bytes
         self.held_bytes = held_bytes
@@ -49,7 +49,7 @@ class Holder:
             self.observed_s = -1.0
 
     def excuse(self, seconds: float) -> None:
-        """This time does not count towards STALL_S."""
+        """Excludes `seconds` from the time that counts towards STALL_S."""
         if self.observed_s >= 0:
             self.observed_s += seconds
 
@@ -60,7 +60,7 @@ class Holder:
 
 @final
 class ResponseMemory:
-    """One for each server. `largest` may have shrunk since it was chosen; `relieve` chooses again."""
+    """The response memory of one server. `largest` may be out of date until `relieve` recomputes it."""
 
     __slots__ = ("bytes_max", "held_bytes", "holders", "largest")
 
@@ -86,8 +86,11 @@ class ResponseMemory:
         return holder.held_bytes < self.bytes_max // SMALL_SHARE and self.has_reserve
 
     def relieve(self, now_s: float) -> None:
-        """Disconnects the stalled client that holds the most. A caller that waits for memory calls this as long as it
-        waits, so clients that hold little stay connected if their memory is not needed."""
+        """Disconnects the stalled client that holds the most memory, if there is one.
+
+        Only callers that wait for memory call this, repeatedly. A stalled client stays connected while its memory is
+        not needed.
+        """
         stalled: Holder | None = None
         for holder in self.holders:
             if self.largest is None or holder.held_bytes > self.largest.held_bytes:

@@ -1,18 +1,18 @@
-"""A listening socket that takes connections with TLS, and plain ones too if it is told what to do with them.
+"""Accepts TLS connections on a listening socket, and optionally plaintext connections too.
 
-The loop's own servers say nothing of a handshake that fails; here each is awaited, so that the log can tell who was
-turned away and why, as etcd's does.
+asyncio's servers do not report failed handshakes. This module awaits each handshake, so that the log shows which client
+was rejected and why, as etcd's does.
 
-Where both kinds come in they are told apart by the first byte, as etcd's cmux does: a TLS client speaks first, and its
-first byte is 0x16; no byte of HTTP is. The byte is looked at and left in the socket, so that whoever gets the
-connection reads all of it.
+On a mixed port the first byte identifies TLS, as in etcd's cmux: a TLS client starts with 0x16, and no HTTP request
+does. The byte is only peeked at, so the protocol that takes over still receives it.
 
 Invariants:
-1. Who has said nothing yet costs a socket and a timer; buffers for TLS come with the first byte.
-2. A connection is through within `patience_s` for its first byte and as much again for its handshake, or it is cut.
-3. At most `waiting_max` are not through, with those that are told why they are refused. One more closes that which has
-   been silent for longest, else itself.
-4. At most HANDSHAKES_A_TURN begin in one turn of the loop, so a crowd that comes at once holds nobody else up.
+1. A connection that has sent nothing costs only a socket and a timer. TLS buffers are allocated at its first byte.
+2. A connection is closed if its first byte, or after that its handshake, takes longer than `patience_s`.
+3. At most `waiting_max` connections are pending, including those being sent a refusal. A further connection replaces
+   the one that has been silent longest, or is closed if none is silent.
+4. At most HANDSHAKES_PER_ITERATION handshakes start in one event-loop iteration, so a burst does not delay other
+   clients.
 """
 
 import asyncio
@@ -33,16 +33,16 @@ _log = get_logger()
 
 TLS_HANDSHAKE: Final = b"\x16"
 ACCEPTS_MAX: Final = 100
-"""Connections taken in one turn of the loop."""
+"""The number of connections accepted in one event-loop iteration."""
 HANDSHAKES_A_TURN: Final = 4
-"""The signature of one takes up to a millisecond with a key of RSA."""
+"""Small, because the RSA signature of one handshake takes up to a millisecond."""
 WAITING_MAX: Final = 4096
 GOODBYE_S: Final = 5.0
-"""How long the other side may take to say goodbye before its socket goes."""
+"""How long to wait for the peer's TLS shutdown before closing the socket."""
 LINGER_S: Final = 0.5
-"""How long the socket of a refused client stays, so that it can read why."""
+"""How long the socket of a refused client stays open, so that the client can read the TLS alert."""
 REST_S: Final = 1.0
-"""After the process ran out of files or memory, so long until connections are taken again."""
+"""How long to stop accepting after the process has run out of file descriptors or memory."""
 _TLS_TEXTS: Final = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "tls: client didn't provide a certificate",
     "HTTP_REQUEST": "tls: first record does not look like a TLS handshake",
@@ -50,33 +50,36 @@ _TLS_TEXTS: Final = {
     "UNSUPPORTED_PROTOCOL": "tls: client offered only unsupported versions",
     "TLSV1_ALERT_UNKNOWN_CA": "remote error: tls: unknown certificate authority",
 }
-"""Go's words for what OpenSSL calls so: people look for them in etcd's log."""
+"""Maps OpenSSL's error reasons to Go's messages, which operators know from etcd's log."""
 _NO_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 
 
 class HandshakeWitness(ABC):
-    """Hears of handshakes that fail."""
+    """Observes the TLS handshakes of a `SecurePort` and reports those that fail."""
 
     @abstractmethod
     def handshake_began(self) -> list[str]:
-        """In the task of one handshake: what comes back has the name that the client asks for, once it has."""
+        """Called in a handshake's task. Returns a list that later receives the requested server name (SNI)."""
 
     @abstractmethod
     def rejected(self, peer: str, server_name: str, reason: str) -> None:
-        """`peer` as in `peer_of`."""
+        """Reports a handshake that failed with a TLS error. `peer` is `host:port` or `unix`."""
 
     def broken_off(self, peer: str, reason: str) -> None:
-        """Who went away in between, as port scanners and probes of load balancers do, or was too slow."""
+        """Reports a client that timed out or disconnected during the handshake, as scanners and health probes do."""
         _log.debug("handshake_failed", peer=peer, reason=reason)
 
     def exceeded(self) -> None:
-        """There was one more than `waiting_max`, and one was closed."""
+        """Reports that a connection was closed because more than `waiting_max` were pending."""
         _log.debug("handshake_refused", reason="too many connections have not finished theirs")
 
 
 @final
 class SecurePort:
-    """From `start` to `close`. Tasks of the group do the handshakes. Without `new_plain`, TLS alone is spoken."""
+    """Accepts connections between `start` and `close`, and runs their TLS handshakes as tasks of `group`.
+
+    Plaintext connections are accepted only if `new_plain` is given.
+    """
 
     def __init__(
         self,
@@ -102,12 +105,12 @@ class SecurePort:
         self._due: Final[deque[tuple[socket.socket, object]]] = deque()
         self._handshakes: Final[set[asyncio.Task[None]]] = set()
         self._settled_count = 0
-        """Tasks of plain connections, and of handshakes that have failed, whose clients still have to read why."""
+        """The number of tasks that are not handshaking: they take over a plaintext connection or send a TLS alert."""
         self._is_closed = False
 
     @property
     def waiting_count(self) -> int:
-        """Those who have said nothing yet, and those whose handshake is not done."""
+        """The number of connections that have sent nothing yet or have not finished their handshake."""
         return self._open_count - self._settled_count
 
     @property
@@ -119,7 +122,7 @@ class SecurePort:
         self._loop.add_reader(self._listening, self._accept)
 
     def close(self) -> None:
-        """No more connections; those that are not known yet are cut."""
+        """Stops accepting, and closes the connections that have not been handed over yet."""
         self._is_closed = True
         self._loop.remove_reader(self._listening)
         self._listening.close()
@@ -152,7 +155,7 @@ class SecurePort:
             self._loop.add_reader(connection, self._first_byte_came, connection, address)
 
     def _make_room(self) -> bool:
-        """Whether a further connection may come in (I3): then the oldest of those without a word is gone."""
+        """Closes the connection that has been silent longest (I3). Returns False if there is none."""
         if self._witness is not None:
             self._witness.exceeded()
         for oldest in self._silent:
@@ -206,7 +209,7 @@ class SecurePort:
     async def _shake_hands(self, connection: socket.socket, address: object) -> None:
         names = [] if self._witness is None else self._witness.handshake_began()
         words = expect_last_words()
-        # The transport closes its socket with the handshake that fails.
+        # A failed handshake closes the transport's socket, so keep a duplicate for sending the alert.
         spare = connection.dup()
         try:
             await self._loop.connect_accepted_socket(
@@ -231,12 +234,15 @@ class SecurePort:
             spare.close()
 
     async def _say(self, connection: socket.socket, words: bytes) -> None:
-        """Why a client may not come in. It goes on sending until it has read that: what meets a closed socket would be
-        answered by a reset, over which the words are lost."""
+        """Sends a TLS alert and keeps the socket open briefly.
+
+        The client keeps sending until it reads the alert. A closed socket would answer with a TCP reset, which discards
+        the alert.
+        """
         self._settled_count += 1
         try:
             with contextlib.suppress(OSError):
-                connection.send(words)  # a few bytes, for which there is always room
+                connection.send(words)  # These few bytes always fit in the socket buffer.
                 connection.shutdown(socket.SHUT_WR)
                 await asyncio.sleep(LINGER_S)
         finally:
@@ -252,7 +258,7 @@ class SecurePort:
 
 
 def _reason(error: ssl.SSLError) -> str:
-    """In Go's words where we know them."""
+    """Describes a TLS error, with Go's message if we know it."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"tls: failed to verify certificate: {error.verify_message}"
     return _TLS_TEXTS.get(error.reason, str(error))

@@ -1,4 +1,4 @@
-"""What a call can end with, for its caller. etcd's own refusals are known by their text, as clientv3 does."""
+"""gRPC status errors as a client sees them. Like clientv3, it recognizes etcd's errors by their text."""
 
 from typing import Final
 
@@ -24,7 +24,7 @@ CODE_NAMES: Final = (
     "DataLoss",
     "Unauthenticated",
 )
-"""As Go prints them, by number."""
+"""Go's names of the gRPC status codes, indexed by code."""
 
 _WITHOUT_EFFECT: Final = frozenset(
     {
@@ -57,9 +57,11 @@ _WITHOUT_EFFECT: Final = frozenset(
         errors.LeaseTtlTooLarge.text,
     }
 )
-"""`NoSpace` is not among them: etcd's quota applier applies the request first and reports the error afterwards."""
+"""The errors which prove that a request had no effect. `NoSpace` is not among them, because etcd's quota applier
+applies the request first and reports the error afterwards.
+"""
 _TOO_LARGE_FOR_GRPC: Final = "grpc: received message larger than max"
-"""The server's gRPC library refuses the request before etcd sees it."""
+"""With this text the server's gRPC library refuses a request before etcd sees it."""
 
 
 def code_name(code: int) -> str:
@@ -67,30 +69,30 @@ def code_name(code: int) -> str:
 
 
 def status_text(code: int, text: str) -> str:
-    """As Go prints a status as an error: it is what a refused watcher is told as the reason."""
+    """Formats a status as Go does. A refused watch gets this text as its cancel reason."""
     return f"rpc error: code = {code_name(code)} desc = {text}"
 
 
 class EtcdError(Exception):
-    """The server, or the way to it, refused. `code` is the gRPC status number, `text` its message."""
+    """A call failed, at the server or in the transport. `code` is the gRPC status code and `text` its message."""
 
     def __init__(self, code: int, text: str, was_sent: bool = True) -> None:
         super().__init__(text)
         self.code: Final = code
         self.text: Final = text
         self.was_sent: Final = was_sent
-        """False when no server can have seen the request."""
+        """False if the request cannot have reached any server."""
 
     @property
     def may_have_applied(self) -> bool:
-        """Whether a write or lease call that ended so may have taken effect, or still may. True for unknown errors."""
+        """True if the failed write or lease call may have taken effect, or still may. True for unknown errors."""
         return self.was_sent and self.text not in _WITHOUT_EFFECT and not self.text.startswith(_TOO_LARGE_FOR_GRPC)
 
     def is_(self, kind: type[CoreError]) -> bool:
-        """Whether it is that one of etcd's errors, as in `error.is_(Compacted)` of `etcdcore.errors`."""
+        """Returns whether this is the given error of `etcdcore.errors`, as in `error.is_(RevisionCompacted)`."""
         return self.text == kind.text
 
 
 def cut_off(text: str) -> EtcdError:
-    """The connection or the server is gone."""
+    """Returns the UNAVAILABLE error for a call whose connection or server is gone."""
     return EtcdError(UNAVAILABLE, text)

@@ -1,16 +1,16 @@
-"""Where to listen, as etcd's flags say it: `http://host:port`, `https://…`, `unix://path`, `unixs://path`."""
+"""Parses listen URLs in etcd's formats: `http://host:port`, `https://host:port`, `unix://path`, `unixs://path`."""
 
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 
 class ListenUrlError(ValueError):
-    """A listen URL that names no address; the text says what was expected and what came."""
+    """A listen URL is malformed."""
 
 
 @dataclass(frozen=True, slots=True)
 class ListenAddress:
-    """Either a host (empty: every address) and a port (0: any free one), or the path of a unix socket."""
+    """A TCP address or the path of a unix socket. An empty host means all addresses, and port 0 any free port."""
 
     host: str
     port: int
@@ -19,7 +19,7 @@ class ListenAddress:
 
 
 def parse_listen_url(url: str) -> ListenAddress:
-    """Raises ListenUrlError. etcd reads `unix://host:port` as a path relative to where it was started, and so do we."""
+    """Parses a listen URL, or raises ListenUrlError. As in etcd, `unix://host:port` is a relative file path."""
     scheme, separator, rest = url.partition("://")
     if not separator or scheme not in {"http", "https", "unix", "unixs"}:
         raise ListenUrlError(f"a listen URL starts with http, https, unix or unixs and ://, got {url!r}")

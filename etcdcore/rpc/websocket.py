@@ -1,8 +1,9 @@
-"""A websocket as one request of the HTTP handler: frames are the pieces of its body, lines of the answer are frames.
+"""Presents a websocket to the HTTP handler as one streaming request.
 
-As github.com/tmc/grpc-websocket-proxy, which etcd has before its gateway: always a POST; a token may come as the
-subprotocol `Bearer, <token>` or as the cookie `token`, because browsers cannot set other headers. The answer's status
-is not told, and its end closes the socket, politely (there the connection is cut).
+Received frames become chunks of the request body, and each line of the response becomes a frame. This follows
+github.com/tmc/grpc-websocket-proxy, which etcd puts in front of its gateway. The request is always a POST. Browsers
+cannot set headers, so a token may come as the subprotocol `Bearer, <token>` or the cookie `token`. The response status
+is not sent. When the response ends we send a close frame, whereas etcd drops the connection.
 """
 
 import asyncio
@@ -15,9 +16,9 @@ from aiohttp import WSMsgType, web
 from etcdcore.rpc.http import HttpHandler, HttpRequest
 
 MESSAGE_BYTES_MAX: Final = 8 << 20
-"""One frame may be so long; what a message may be is for the handler to say, and it says less."""
+"""The largest websocket message. The handler applies its own, smaller limit to requests."""
 FRAMES_MAX: Final = 16
-"""Frames that wait for the handler to take them, before the socket is not read any more."""
+"""Reading from the socket pauses when this many frames wait for the handler."""
 CLOSE_TIMEOUT_S: Final = 1.0
 _BEARER: Final = "Bearer"
 
@@ -27,7 +28,7 @@ def is_upgrade(request: web.BaseRequest) -> bool:
 
 
 async def carry_websocket(request: web.BaseRequest, as_http: HttpRequest, handler: HttpHandler) -> web.StreamResponse:
-    """Until one of the two sides is done."""
+    """Serves a websocket until the client closes it or the handler's response ends."""
     is_bearer = request.headers.get("Sec-WebSocket-Protocol", "").startswith(_BEARER)
     socket = web.WebSocketResponse(
         protocols=(_BEARER,) if is_bearer else (), max_msg_size=MESSAGE_BYTES_MAX, timeout=CLOSE_TIMEOUT_S
@@ -50,7 +51,7 @@ async def carry_websocket(request: web.BaseRequest, as_http: HttpRequest, handle
 
 
 async def _read(socket: web.WebSocketResponse, frames: asyncio.Queue[bytes]) -> None:
-    """Returns when the client closes."""
+    """Queues the client's frames until it closes the websocket."""
     async for message in socket:
         if message.type is WSMsgType.TEXT:
             await frames.put(message.data.encode() + b"\n")
@@ -78,7 +79,7 @@ async def _answer(socket: web.WebSocketResponse, request: HttpRequest, handler: 
                 line.clear()
         await _send_lines(socket, b"".join(line))
     except ConnectionError:
-        return  # the client is gone, which `_read` hears of too
+        return  # The client is gone, which `_read` notices too.
     finally:
         close = getattr(body, "aclose", None)
         if close is not None:

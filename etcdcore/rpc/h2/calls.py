@@ -1,13 +1,12 @@
-"""A gRPC call on a stream of our own HTTP/2 connection, from the head of its request to its end.
+"""One gRPC call on a stream of our own HTTP/2 server.
 
-The connection's protocol tells a call what comes on its stream; all else about the call is its own: the messages that
-are not complete, its deadline, how long it took. Of the connection it knows the host, which bounds what all its calls
-keep and hold back.
+The connection's protocol forwards the stream's events to the call. The call owns its incomplete messages, its deadline
+and its timing. It sees the connection as a `CallHost`, which limits the memory of all calls together.
 
 Invariants:
-1. A call that is done has no timer, no reader and is not its stream's user any more, so nothing that refers to each
-   other outlives a call (a cycle a call would keep the garbage collector busy).
-2. What a call keeps of unfinished requests, its host has counted.
+1. A finished call has no timer and no reader, and its stream no longer refers to it. A reference cycle per call would
+   keep the garbage collector busy.
+2. The host has counted every request byte that a call buffers.
 """
 
 import asyncio
@@ -35,7 +34,7 @@ _log = get_logger()
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class CallHost(ConnectionListener):
-    """What the calls of one connection share."""
+    """The connection as its calls see it: shared settings, flushing and memory limits."""
 
     __slots__ = ("loop", "message_bytes_max", "slow_call_s", "table")
 
@@ -47,32 +46,32 @@ class CallHost(ConnectionListener):
 
     @abstractmethod
     def flush_soon(self) -> None:
-        """Something waits to be written."""
+        """Schedules a write of the queued output."""
 
     @abstractmethod
     def keep(self, count: int) -> None:
-        """So many more bytes of unfinished requests are kept; fewer, if below zero."""
+        """Adds `count`, which may be negative, to the connection's total of buffered request bytes."""
 
     @abstractmethod
     def keeps_too_much(self) -> bool:
-        """Whether a call that is not complete has to fail."""
+        """Returns whether the connection buffers too many request bytes, so that an incomplete call must fail."""
 
     @abstractmethod
     def unsent_bytes(self) -> int:
-        """The bytes of responses that wait for the client."""
+        """Returns the size of the connection's unsent responses."""
 
     @abstractmethod
     def is_backlogged(self) -> bool:
-        """Whether too many responses wait for the client."""
+        """Returns whether the connection has too many unsent responses to begin another call."""
 
     @abstractmethod
     def hold(self, call: "H2Call") -> bool:
-        """Whether the call has to wait for the backlog: then the host begins it later."""
+        """Queues the call and returns True if the connection is backlogged. The host then calls `begin` later."""
 
 
 @final
 class H2Call(Call):
-    """One RPC on one stream."""
+    """One gRPC call on one HTTP/2 stream."""
 
     __slots__ = (
         "_began_s",
@@ -105,25 +104,25 @@ class H2Call(Call):
         self._stream: Final = stream
         self._plan: Final = plan
         self._reader: MessageReader | None = None
-        """Only once a message did not come alone and whole in a DATA frame."""
+        """Created only when a DATA frame holds anything other than exactly one uncompressed message."""
         self._message: bytes | None = None
-        """A unary call's request, until it is handed to its method."""
+        """The request of a unary call, until it is passed to the method."""
         self._is_complete = False
-        """A unary call's request is."""
+        """True once the request of a unary call is complete."""
         self._began_s = 0.0
-        """When it was complete, by the monotonic clock."""
+        """The monotonic time at which the request became complete."""
         self._kept_bytes = 0
-        """Counts what reader and message keep (I2)."""
+        """The bytes buffered in `_reader` and `_message` (I2)."""
         self._untaken_bytes = 0
-        """Received while the client does not read: given back to its window when it does."""
+        """The bytes received while the stream is throttled. They return to the window when the client reads again."""
         self._timer: asyncio.TimerHandle | None = None
         self._started_s = 0.0
-        """By the loop's clock, if the table times its calls."""
+        """The loop time at which the call opened, if the table measures durations."""
 
-    # What comes on the stream
+    # Events of the stream
 
     def open(self) -> None:
-        """The head of the request is there."""
+        """Starts the call after its headers have arrived: sets the deadline and opens a streaming method."""
         plan = self._plan
         if plan.fault is not None:
             self.fail(plan.fault.code, plan.fault.text)
@@ -165,7 +164,7 @@ class H2Call(Call):
             self._connection.consume(stream, size)
 
     def _pieces_received(self, data: bytes) -> None:
-        """Anything but one whole message."""
+        """Handles a DATA frame that holds anything other than exactly one uncompressed message."""
         reader = self._reader
         if reader is None:
             reader = self._reader = MessageReader(self._host.message_bytes_max, self._plan.encoding)
@@ -196,7 +195,7 @@ class H2Call(Call):
             self._raised()
 
     def _request_received(self, message: bytes) -> None:
-        """The one message of a unary call, whose method is called when the client has said that it was the only one."""
+        """Stores the request of a unary call. The method is called only when the client has ended its stream."""
         if self._message is not None or self._is_complete:
             self._end(INTERNAL, "cardinality violation: a unary method has one request message")
             return
@@ -207,7 +206,7 @@ class H2Call(Call):
             self._keep(len(message))
 
     def input_ended(self) -> None:
-        """The client has sent all."""
+        """Handles the end of the client's stream."""
         if self.is_done:
             return
         if self._reader is not None and self._reader.kept_bytes:
@@ -234,7 +233,7 @@ class H2Call(Call):
             self._keep(len(self._message))
 
     def begin(self) -> None:
-        """Hands a unary call's request to its method."""
+        """Passes the request of a unary call to its method."""
         method = self._plan.unary_method
         message = self._message
         assert method is not None and message is not None
@@ -247,7 +246,7 @@ class H2Call(Call):
             self._raised()
 
     def drained(self) -> None:
-        """The client reads again."""
+        """Makes the call writable again after the client has read most of the pending data."""
         if self.is_done:
             return
         self.is_writable = True
@@ -261,7 +260,7 @@ class H2Call(Call):
                 self._raised()
 
     def cancel(self) -> None:
-        """The stream is gone: nothing can be sent."""
+        """Ends the call because its stream was reset or its connection closed."""
         if self.is_done:
             return
         self.is_done = True
@@ -269,7 +268,7 @@ class H2Call(Call):
         self._ended(CANCELED)
         self._tell_cancelled(listener)
 
-    # What the service says
+    # Responses of the service
 
     def send(self, message: bytes) -> None:
         if self.is_done:
@@ -340,18 +339,18 @@ class H2Call(Call):
             output.send_head(self._stream, ResponseFields(fields), True)
         self._ended(code)
 
-    # Endings
+    # Ending a call
 
     def _deadline_passed(self) -> None:
         self._end(DEADLINE_EXCEEDED, "context deadline exceeded")
 
     def _raised(self) -> None:
-        """The service raised, which is a bug of ours (calls, I2)."""
+        """Logs an exception raised by the service and ends the call with INTERNAL (`rpc.calls`, I2)."""
         _log.exception("call_failed", path=self._plan.path)
         self._end(INTERNAL, "internal error")
 
     def _end(self, code: int, text: str) -> None:
-        """Ends a call that its service has not ended."""
+        """Fails the call on the transport's initiative and notifies the service."""
         listener = self.listener
         if not self.is_done:
             self.fail(code, text)
@@ -365,7 +364,7 @@ class H2Call(Call):
                 _log.exception("call_failed", path=self._plan.path)
 
     def _ended(self, code: int) -> None:
-        """However it did: counts it, and lets go of everything (I1)."""
+        """Updates the statistics of an ended call and releases its resources (I1)."""
         host = self._host
         plan = self._plan
         if plan.fault is None:

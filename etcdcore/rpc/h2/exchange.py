@@ -1,4 +1,4 @@
-"""A plain HTTP request on a stream of our HTTP/2 connection: a task runs the handler and sends what it answers."""
+"""Serves a plain (non-gRPC) HTTP request on an HTTP/2 stream. A task runs the handler and sends its response."""
 
 import asyncio
 import contextlib
@@ -19,15 +19,16 @@ _log = get_logger()
 
 REQUEST_REST_S_MAX: Final = 0.5
 REQUEST_REST_BYTES_MAX: Final = 256 * 1024
-"""What is left of a request is let come for so long and so much before the response ends, for a client that still sends
-then is reset. That says NO_ERROR, yet curl takes it for a failure."""
+"""Before a response ends, the unread rest of the request is drained, up to this time and size. A client that is still
+sending then gets RST_STREAM with NO_ERROR, which curl reports as a failure.
+"""
 
 _FAILED: Final = HttpResponse(500, {"content-type": "text/plain"}, b"internal error\n")
 
 
 @final
 class RequestBody(AsyncIterator[bytes]):
-    """Pieces as they come; each is given back to the client's window when it is taken."""
+    """Iterates over the chunks of a request body, reopening the client's window as each one is taken."""
 
     def __init__(self, protocol: H2Protocol, stream: Stream) -> None:
         self._protocol: Final = protocol
@@ -60,7 +61,7 @@ class RequestBody(AsyncIterator[bytes]):
 
 @final
 class H2Exchange(PlainExchange):
-    """`serve` is its task's work; the protocol tells the rest."""
+    """One plain HTTP request and its response. A task runs `serve`; the protocol calls the other methods."""
 
     def __init__(self, protocol: H2Protocol, stream: Stream, head: RequestHead) -> None:
         self._protocol: Final = protocol
@@ -97,7 +98,7 @@ class H2Exchange(PlainExchange):
         )
 
     async def serve(self, handler: HttpHandler) -> None:
-        """Runs until the answer is sent, the client has gone or the server stops."""
+        """Runs the handler and sends its response. Cancelled if the client disconnects or the server stops."""
         output, stream = self._protocol.connection.output, self._stream
         try:
             await self._send(await handler.handle(self.request()))
@@ -112,7 +113,7 @@ class H2Exchange(PlainExchange):
                 await self._send(_FAILED)
 
     def ended(self, task: asyncio.Task[None]) -> None:
-        """Told by the task, also when it was cancelled before it began."""
+        """Releases the exchange. As the task's done callback, it also runs if the task never started."""
         self._protocol.exchange_ended(self._stream, self._body.kept_bytes)
 
     async def _send(self, response: HttpResponse) -> None:
@@ -140,7 +141,7 @@ class H2Exchange(PlainExchange):
             await self._send_pieces(body)
 
     async def _take_rest(self) -> None:
-        """Takes what is left of a request that is answered already."""
+        """Reads and discards the rest of a request that has already been answered."""
         self._protocol.flush_soon()
         count = 0
         with contextlib.suppress(TimeoutError):

@@ -1,4 +1,4 @@
-"""gRPC's own format inside HTTP/2: messages across DATA frames, timeouts, status texts.
+"""gRPC's wire format inside HTTP/2: length-prefixed messages, timeouts and status messages.
 
 message: is compressed u8 | length u32 BE | message. Source: grpc/doc/PROTOCOL-HTTP2.md.
 """
@@ -17,7 +17,7 @@ _UNIT_MS: Final[dict[str, float]] = {"H": 3_600_000.0, "M": 60_000.0, "S": 1000.
 
 
 def too_large_text(size: int, limit: int) -> str:
-    """As grpc-go says it."""
+    """Returns grpc-go's error text for an oversized message."""
     return f"grpc: received message larger than max ({size} vs. {limit})"
 
 
@@ -26,7 +26,7 @@ def encode_message(message: bytes) -> bytes:
 
 
 def decode_timeout_ms(text: str) -> float | None:
-    """None for what is no timeout: up to eight digits and a unit."""
+    """Parses a `grpc-timeout` value: up to eight digits and a unit. Returns None if it is malformed."""
     digits = text[:-1]
     unit_ms = _UNIT_MS.get(text[-1:])
     if unit_ms is None or not 0 < len(digits) <= _TIMEOUT_DIGITS_MAX or not (digits.isascii() and digits.isdigit()):
@@ -35,7 +35,7 @@ def decode_timeout_ms(text: str) -> float | None:
 
 
 def encode_status_text(text: str) -> bytes:
-    """Percent-encoded: all but printable ASCII, and the percent sign."""
+    """Percent-encodes a `grpc-message` value. Printable ASCII stays as it is, except for the percent sign."""
     raw = text.encode("utf-8", "replace")
     if text.isascii() and text.isprintable() and "%" not in text:
         return raw
@@ -45,7 +45,7 @@ def encode_status_text(text: str) -> bytes:
 @final
 @mypyc_attr(native_class=True)
 class MessageFault:
-    """Why a call ends before its service has seen the message."""
+    """The gRPC status of a request that the transport rejects before the service sees it."""
 
     __slots__ = ("code", "text")
 
@@ -57,14 +57,14 @@ class MessageFault:
 @final
 @mypyc_attr(native_class=True)
 class MessageReader:
-    """Messages of one call out of its DATA frames. Keeps at most one unfinished message."""
+    """Reassembles the messages of one call from its DATA frames. It buffers at most one incomplete message."""
 
     __slots__ = ("_buffer", "_encoding", "_limit", "fault")
 
     def __init__(self, limit: int, encoding: str) -> None:
         self._limit: Final = limit
         self._encoding: Final = encoding
-        """How messages are compressed that say they are: gzip, or empty."""
+        """The compression of messages that have the compressed flag: `gzip`, or empty for none."""
         self._buffer: Final = bytearray()
         self.fault: MessageFault | None = None
 
@@ -73,7 +73,7 @@ class MessageReader:
         return len(self._buffer)
 
     def receive(self, data: bytes) -> list[bytes]:
-        """The messages that these bytes complete. Ends at the first fault."""
+        """Returns the messages that `data` completes. Stops at the first error, which it stores in `fault`."""
         buffer = self._buffer
         buffer += data
         messages: list[bytes] = []
@@ -101,7 +101,7 @@ class MessageReader:
         return messages
 
     def _unpack(self, packed: bytes) -> bytes:
-        """Unpacks up to the limit: a small message may hold a thousand times as much."""
+        """Decompresses a message, but only up to the size limit, because gzip can expand a thousandfold."""
         unpacker = zlib.decompressobj(wbits=_GZIP_WINDOW_BITS)
         try:
             message = unpacker.decompress(packed, self._limit + 1)

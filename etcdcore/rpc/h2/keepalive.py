@@ -1,17 +1,17 @@
-"""Which pings of a client are too many. Source: grpc-go http2_server.go, handlePing; etcd --grpc-keepalive-min-time."""
+"""Detects clients that ping too often. Source: grpc-go http2_server.go, handlePing; etcd --grpc-keepalive-min-time."""
 
 from typing import Final, final
 
 PING_STRIKES_MAX: Final = 2
 IDLE_PING_INTERVAL_MS: Final = 7_200_000
-"""Between pings of a connection without calls."""
+"""The minimum interval between pings on a connection without calls."""
 
 TOO_MANY_PINGS: Final = "too_many_pings"
 
 
 @final
 class PingPolicy:
-    """One connection's. A response in between makes the next ping a good one: clients measure round trips by pings."""
+    """Counts the premature pings of one connection. A response resets the count, as clients ping to measure latency."""
 
     __slots__ = ("_interval_min_ms", "_last_ping_ms", "_strike_count", "has_responded")
 
@@ -22,7 +22,7 @@ class PingPolicy:
         self.has_responded = False
 
     def ping_received(self, now_ms: int, has_calls: bool) -> bool:
-        """False: the client is to be sent away."""
+        """Records a ping. Returns False if the client has pinged too often and must be disconnected."""
         elapsed_ms = now_ms - self._last_ping_ms
         self._last_ping_ms = now_ms
         if self.has_responded:

@@ -1,15 +1,15 @@
-"""One client connection that speaks HTTP/2: the socket on one side, methods and the plain HTTP handler on the other.
+"""The asyncio protocol of one HTTP/2 connection. It connects the socket to the gRPC methods and the HTTP handler.
 
-An asyncio Protocol without a task: at 25,000 calls a second a wake-up for each would cost more than the call. What one
-`data_received` causes leaves in one write; so does what later turns of the loop cause, each turn's together.
+It runs no task, because waking one for each call would cost more than the call itself. All output caused by one
+`data_received` is sent in one write, and so is all output of one later event-loop iteration.
 
 Invariants:
-1. A client that does not read is not read: while the socket is full nothing is received, and no new unary call is begun
-   while the connection is backlogged. The server's `ResponseMemory` counts what waits.
-2. Of unfinished requests at most KEPT_BYTES_MAX are kept.
-3. Every open stream's user hears of the connection's end, once.
-4. A ping is answered within PING_ACK_DELAY_S.
-5. Beyond its first step, the input of one read is long work: it waits for the slicer, in order, with reading paused.
+1. Reading pauses while the socket's write buffer is full, and no unary call begins while the connection is backlogged.
+   The server's `ResponseMemory` counts the unsent responses.
+2. At most KEPT_BYTES_MAX of incomplete or waiting requests are buffered.
+3. When the connection ends, the call or exchange of every open stream is cancelled once.
+4. A ping is acknowledged within PING_ACK_DELAY_S.
+5. A large read is processed in steps, in order. Steps after the first may wait for the slicer, with reading paused.
 """
 
 import asyncio
@@ -37,43 +37,45 @@ from etcdcore.slicing import current_slicer
 _log = get_logger()
 
 OUTPUT_BACKLOG_BYTES_HIGH: Final = 8 << 20
-"""Answers of one connection that wait for its windows, past which further requests wait before they are begun (I1)."""
+"""When a connection has more unsent responses than this, new unary calls wait (I1)."""
 
 OUTPUT_BACKLOG_BYTES_LOW: Final = 64 * 1024
-"""Takes the place of OUTPUT_BACKLOG_BYTES_HIGH while the server's memory for responses is full."""
+"""Replaces OUTPUT_BACKLOG_BYTES_HIGH while the server's response memory is full."""
 
 INPUT_STEP_BYTES: Final = 4096
-"""About sixty small calls (I5)."""
+"""The input processed in one step: about sixty small calls (I5)."""
 
 CALLS_PER_STEP: Final = 64
-"""So many held calls are begun, or streams of a lost connection ended, without asking the slicer."""
+"""The number of held calls begun, or of streams cancelled, before the slicer's time budget is checked."""
 
 KEPT_BYTES_MAX: Final = 64 << 20
-"""Bytes of unfinished and waiting requests of one connection; a request that goes past it fails (I2)."""
+"""The limit on buffered request bytes per connection. The request that exceeds it fails (I2)."""
 
 EXCHANGES_MAX: Final = 256
-"""Plain requests at once on one connection: each is a task."""
+"""The limit on concurrent plain HTTP requests per connection, each of which needs a task."""
 
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 
 FLUSH_ROUNDS_MAX: Final = 4
-"""Writes in a row for one connection before the others have their turn."""
+"""The number of consecutive socket writes after which a connection yields to the others."""
 
 UNFINISHED_MS_MAX: Final = 20_000
-"""For a greeting, a frame or a header block from its first byte to its last."""
+"""The time limit for receiving the preface, a frame or a header block, counted from its first byte."""
 
 PING_ACK_DELAY_S: Final = 0.01
-"""While calls are open, the answer to a ping waits so long for other output. Go's client pings behind every response,
-so a call that waits for the log or for a read index would cost both sides two writes instead of one."""
+"""While calls are open, a ping acknowledgement waits this long to share a write with other output. Go's client pings
+after every response, so a call that waits for the log or a read index would otherwise cost both sides two writes.
+"""
 
 LINGER_MS: Final = 1000
-"""Between our last byte and the end of the socket: closed at once, what the client still sends could take our reason
-for closing away before it is read."""
+"""The delay between our last write and closing the socket. After an immediate close, further client data would cause a
+TCP reset, which can discard our GOAWAY before the client reads it.
+"""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PlainExchange(ABC):
-    """A request on a stream that is not gRPC."""
+    """Receives the stream events of a plain (non-gRPC) HTTP request."""
 
     @abstractmethod
     def data_received(self, data: bytes) -> None: ...
@@ -90,7 +92,7 @@ class PlainExchange(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class H2Owner(ABC):
-    """The server of all connections."""
+    """The server that tracks the HTTP/2 connections and runs their plain HTTP requests."""
 
     @abstractmethod
     def connection_opened(self, protocol: "H2Protocol") -> None: ...
@@ -104,7 +106,7 @@ class H2Owner(ABC):
 
 @final
 class H2Protocol(CallHost):
-    """State of one connection. The loop takes it for an `asyncio.Protocol` by its methods."""
+    """One HTTP/2 connection. It has the methods of `asyncio.Protocol` without inheriting from it."""
 
     __slots__ = (
         "_closing_since_ms",
@@ -151,11 +153,11 @@ class H2Protocol(CallHost):
         self._kept_bytes = 0
         self._exchange_count = 0
         self._held: Final[deque[H2Call]] = deque()
-        """Unary calls that begin when the backlog of answers is down (I1)."""
+        """The unary calls that wait until the response backlog has shrunk (I1)."""
         self._is_begin_due = False
         self._holder: Final = Holder(table.memory)
         self._input = b""
-        """Received, and waiting for the slicer (I5)."""
+        """The received bytes that wait for the slicer (I5)."""
         self._last_received_ms = self._now_ms()
         self._ping_sent_ms = -1
         self._closing_since_ms = -1
@@ -163,7 +165,7 @@ class H2Protocol(CallHost):
     def _now_ms(self) -> int:
         return int(self.loop.time() * 1000)
 
-    # The socket
+    # Socket events
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -261,7 +263,7 @@ class H2Protocol(CallHost):
             self.loop.call_soon(self.flush)
 
     def flush(self) -> None:
-        """Writes what there is, as far as the socket takes it."""
+        """Writes queued output until the socket is full, then closes a finished connection or begins held calls."""
         self._is_flush_due = False
         transport = self._transport
         connection = self.connection
@@ -296,19 +298,19 @@ class H2Protocol(CallHost):
             return
         try:
             transport.write_eof()
-        except OSError:  # asyncio's own loop, of a client that is gone; uvloop's leaves it to connection_lost
+        except OSError:  # asyncio raises this if the client is gone; uvloop calls connection_lost instead.
             transport.abort()
             return
         self.loop.call_later(LINGER_MS / 1000, transport.close)
 
     def sweep(self) -> None:
-        """Now and then, by the owner's timer: cuts who stays silent inside a frame or to a ping, pings the idle."""
+        """Enforces the frame and ping timeouts and pings an idle client. The owner calls it periodically."""
         now_ms = self._now_ms()
         transport = self._transport
         if transport is None:
             return
         if self._held and not self._is_begin_due:
-            self._begin_held()  # The server may no longer be full.
+            self._begin_held()  # The response memory may no longer be full.
         since_ms = self.connection.unfinished_since_ms
         if self._closing_since_ms >= 0:
             if now_ms - self._closing_since_ms > 5 * LINGER_MS:
@@ -329,7 +331,7 @@ class H2Protocol(CallHost):
             self._transport.abort()
 
     def go_away(self) -> None:
-        """Takes no more calls; closes when the last one has ended."""
+        """Stops accepting calls, and closes the connection when the last one has ended."""
         self.connection.go_away()
         self.flush()
 
@@ -353,7 +355,7 @@ class H2Protocol(CallHost):
             self.stream_reset(stream, CANCELED)
             count += 1
 
-    # What the connection tells
+    # Callbacks of the HTTP/2 connection
 
     def request_received(self, stream: Stream, head: RequestHead) -> None:
         plan = head.plan
@@ -399,7 +401,7 @@ class H2Protocol(CallHost):
                 self.connection.output.reset(stream, ENHANCE_YOUR_CALM)
                 user.cancel()
         else:
-            # The response is made and waits for windows; nobody is interested in the rest of the request.
+            # The response is complete and only waits for flow control, so the rest of the request is discarded.
             self.connection.consume(stream, len(data))
 
     def request_ended(self, stream: Stream) -> None:
@@ -428,7 +430,7 @@ class H2Protocol(CallHost):
         if not self._pings.ping_received(self._last_received_ms, len(self.connection.streams) > 0):
             self.connection.break_off(ENHANCE_YOUR_CALM, TOO_MANY_PINGS)
 
-    # What calls and exchanges tell
+    # Callbacks of calls and exchanges
 
     def keep(self, count: int) -> None:
         self._kept_bytes += count
@@ -452,13 +454,13 @@ class H2Protocol(CallHost):
         return True
 
     def body_taken(self, stream: Stream, count: int) -> None:
-        """A plain request's handler has taken so much of its body."""
+        """Records that the handler of a plain request has read `count` bytes of its body."""
         self._kept_bytes -= count
         self.connection.consume(stream, count)
         self.flush_soon()
 
     def exchange_ended(self, stream: Stream, kept_bytes: int) -> None:
-        """`kept_bytes` of its body were never taken."""
+        """Releases a finished plain request. `kept_bytes` is the part of its body that was never read."""
         stream.user = None
         self._exchange_count -= 1
         self._kept_bytes -= kept_bytes

@@ -1,4 +1,4 @@
-"""What the head of a request asks for, worked out once for equal heads: `RequestHead.plan` keeps it."""
+"""Derives the gRPC method, deadline and encoding from a request's headers. `RequestHead.plan` caches the result."""
 
 from typing import Final, final
 
@@ -15,7 +15,7 @@ GRPC_TYPE: Final = "application/grpc"
 
 
 def grpc_head(content_type: str) -> ResponseFields:
-    """The head of an answer that messages follow."""
+    """Returns the headers that start a gRPC response."""
     return ResponseFields([(b":status", b"200"), (b"content-type", content_type.encode("latin-1"))], is_common=True)
 
 
@@ -27,7 +27,7 @@ TRAILERS_OK: Final = ResponseFields([(b"grpc-status", b"0")], is_common=True)
 @final
 @mypyc_attr(native_class=True)
 class RequestPlan:
-    """Either not gRPC at all, or a call of one method, or a refusal of it."""
+    """The routing decision for a request: plain HTTP, a call of a gRPC method, or a gRPC error (`fault`)."""
 
     __slots__ = ("encoding", "fault", "head", "is_grpc", "path", "stream_method", "timeout_ms", "unary_method")
 
@@ -48,13 +48,13 @@ class RequestPlan:
         self.unary_method: Final = unary_method
         self.stream_method: Final = stream_method
         self.timeout_ms: Final = timeout_ms
-        """Below zero: none."""
+        """Negative if the call has no deadline."""
         self.encoding: Final = encoding
         self.fault: Final = fault
 
 
 def plan_request(table: MethodTable, head: RequestHead) -> RequestPlan:
-    """gRPC is what says so by its content type, as etcd tells them apart on one port."""
+    """Decides how to handle a request. As in etcd, the content type distinguishes gRPC from plain HTTP."""
     content_type = head.headers.get("content-type", "")
     if not content_type.startswith(GRPC_TYPE):
         return RequestPlan(head.path, False, HEAD, None, None, -1.0, "", None)
@@ -87,5 +87,5 @@ def plan_request(table: MethodTable, head: RequestHead) -> RequestPlan:
 
 
 def _is_grpc_type(content_type: str) -> bool:
-    """`application/grpc`, alone or with a `+` and a subtype, or `;` and parameters."""
+    """Returns whether the `application/grpc` prefix is followed by nothing, by `+subtype` or by `;parameters`."""
     return len(content_type) == len(GRPC_TYPE) or content_type[len(GRPC_TYPE)] in "+;"
