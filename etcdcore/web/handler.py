@@ -18,9 +18,9 @@ from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.limits import GRPC_OVERHEAD_BYTES
 from etcdcore.transport.transport import PeerTransport
 from etcdcore.web import pages
-from etcdcore.web.gateway import Gateway
+from etcdcore.web.gateway.handler import Gateway
 from etcdcore.web.health import CHECKS, HealthPages
-from etcdcore.web.metrics import MetricsPage
+from etcdcore.web.metrics.page import MetricsPage
 from etcdcore.web.status import ServerStatus
 
 _GATEWAY_PREFIX: Final = "/v3/"

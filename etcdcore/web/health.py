@@ -11,7 +11,7 @@ from typing import Final, final
 
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.http import HttpRequest, HttpResponse
-from etcdcore.web.json_write import quote
+from etcdcore.web.gateway.json_write import quote
 from etcdcore.web.pages import TEXT, method_not_allowed, not_found, plain_error
 from etcdcore.web.status import ALARM_CORRUPT, ALARM_NOSPACE, ServerStatus
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.web.routes import ROUTES
+from etcdcore.web.gateway.routes import ROUTES
 from integration.etcd.web.http_client import HttpClient, b64
 from integration.peers.etcd import OurEtcd
 from tests.scale import scaled

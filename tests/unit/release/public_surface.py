@@ -13,7 +13,7 @@ import click
 from etcdcore.cli.subcommands import commands
 from etcdcore.config.flags import command_line, table
 from etcdcore.web.health import CHECKS
-from etcdcore.web.routes import ROUTES
+from etcdcore.web.gateway.routes import ROUTES
 from zkbridge.admin import metrics_page, probes
 from zkbridge.admin.commands import COMMANDS
 from zkbridge.cli import main

@@ -10,9 +10,9 @@ from etcdcore.errors import InvalidAuthToken, LeaseNotFound, NoLeader
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call, MethodTable
 from etcdcore.rpc.http import HttpResponse
-from etcdcore.web.gateway_call import QUEUED_BYTES_HIGH
+from etcdcore.web.gateway.call import QUEUED_BYTES_HIGH
 from etcdcore.web.handler import WebHandler
-from etcdcore.web.json_pieces import PIECE_BYTES
+from etcdcore.web.gateway.json_pieces import PIECE_BYTES
 from tests.unit.etcdcore.web.fakes import (
     Answering,
     Conversation,

@@ -2,7 +2,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from etcdcore.statistics import Histogram
-from etcdcore.web.metrics_text import MetricsText
+from etcdcore.prometheus import MetricsText
 
 
 def test_a_histogram_is_cumulative_and_ends_at_infinity() -> None:

@@ -8,7 +8,7 @@ proxy.
 from typing import Final
 
 from etcdcore.statistics import DISK_BOUNDS_S, Histogram, exponential_bounds
-from etcdcore.web.metrics_text import Labels, MetricsText
+from etcdcore.prometheus import Labels, MetricsText
 
 _HISTOGRAMS: Final = (
     (

@@ -1,8 +1,8 @@
 import json
 
 from etcdcore.pb import rpc_pb2
-from etcdcore.web.json_read import read_message
-from etcdcore.web.json_write import quote, write_message
+from etcdcore.web.gateway.json_read import read_message
+from etcdcore.web.gateway.json_write import quote, write_message
 
 
 def test_wide_integers_are_strings_bytes_base64_enums_names_and_zero_is_left_out() -> None:

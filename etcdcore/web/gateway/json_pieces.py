@@ -10,7 +10,7 @@ from typing import Final
 from google.protobuf.message import Message
 
 from etcdcore.varint import decode_varint
-from etcdcore.web.json_write import empty_message_of, write_field
+from etcdcore.web.gateway.json_write import empty_message_of, write_field
 
 PIECE_BYTES: Final = 32 * 1024
 """Of protobuf: a few milliseconds of work if the pairs are tiny."""

@@ -14,12 +14,12 @@ from etcdcore.member.member import Member
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpResponse
 from etcdcore.transport.transport import PeerTransport
-from etcdcore.web.constant_metrics import add_still_metrics
-from etcdcore.web.grpc_metrics import add_grpc_metrics, is_stream
+from etcdcore.web.metrics.constants import add_still_metrics
+from etcdcore.web.metrics.calls import add_grpc_metrics, is_stream
 from etcdcore.web.health import HealthCounts
-from etcdcore.web.metrics_text import CONTENT_TYPE, MetricsText
-from etcdcore.web.peer_metrics import add_peer_metrics
-from etcdcore.web.process_metrics import add_process_metrics, wall_s
+from etcdcore.prometheus import CONTENT_TYPE, MetricsText
+from etcdcore.web.metrics.peers import add_peer_metrics
+from etcdcore.process_metrics import add_process_metrics, wall_s
 from etcdcore.web.status import ServerStatus
 
 _BETA_GATES: Final = frozenset({"TxnModeWriteWithSharedBuffer"})

@@ -12,7 +12,7 @@ from etcdcore.pb.files import FILES
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.status import CODE_NAMES, code_name
 from etcdcore.statistics import HANDLING_BOUNDS_S, Histogram
-from etcdcore.web.metrics_text import Labels, MetricsText
+from etcdcore.prometheus import Labels, MetricsText
 
 
 def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:

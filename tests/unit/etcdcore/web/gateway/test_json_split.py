@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from etcdcore.web.json_split import JsonSplitter
+from etcdcore.web.gateway.json_split import JsonSplitter
 
 
 def test_objects_are_cut_with_or_without_space_between_them() -> None:

@@ -27,12 +27,12 @@ from etcdcore.rpc.calls import CallListener, MethodTable, StreamMethod, UnaryMet
 from etcdcore.rpc.http import HttpRequest, HttpResponse
 from etcdcore.rpc.refusals import unknown_path_text
 from etcdcore.rpc.response_memory import Holder, ResponseMemory
-from etcdcore.web.gateway_call import GatewayCall
-from etcdcore.web.json_body import JsonBody, holder_of_task, is_small, write_small
-from etcdcore.web.json_read import JsonError, read_message
-from etcdcore.web.json_split import JsonSplitter
-from etcdcore.web.json_write import quote
-from etcdcore.web.routes import ROUTES, Route
+from etcdcore.web.gateway.call import GatewayCall
+from etcdcore.web.gateway.json_body import JsonBody, holder_of_task, is_small, write_small
+from etcdcore.web.gateway.json_read import JsonError, read_message
+from etcdcore.web.gateway.json_split import JsonSplitter
+from etcdcore.web.gateway.json_write import quote
+from etcdcore.web.gateway.routes import ROUTES, Route
 
 _log = get_logger()
 

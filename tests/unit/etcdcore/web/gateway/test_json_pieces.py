@@ -5,8 +5,8 @@ import json
 import pytest
 
 from etcdcore.pb import kv_pb2, rpc_pb2
-from etcdcore.web.json_pieces import PIECE_BYTES, write_pieces
-from etcdcore.web.json_write import write_message
+from etcdcore.web.gateway.json_pieces import PIECE_BYTES, write_pieces
+from etcdcore.web.gateway.json_write import write_message
 
 HEADER = rpc_pb2.ResponseHeader(revision=5)
 PAIRS = [

@@ -8,8 +8,8 @@ from google.protobuf.message import Message
 
 from etcdcore.rpc.response_memory import Holder, ResponseMemory
 from etcdcore.slicing import current_slicer
-from etcdcore.web.json_pieces import PIECE_BYTES, write_pieces
-from etcdcore.web.json_write import write_message
+from etcdcore.web.gateway.json_pieces import PIECE_BYTES, write_pieces
+from etcdcore.web.gateway.json_write import write_message
 
 
 def is_small(response: bytes) -> bool:

@@ -7,7 +7,7 @@ object is not checked here but for its brackets and strings.
 import re
 from typing import Final, final
 
-from etcdcore.web.json_read import JsonError
+from etcdcore.web.gateway.json_read import JsonError
 
 _SPACE: Final = b" \t\r\n"
 _OUTSIDE: Final = re.compile(rb'["{}\[\]]')

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from etcdcore.pb import rpc_pb2
-from etcdcore.web.json_read import DEPTH_MAX, JsonError, read_message
+from etcdcore.web.gateway.json_read import DEPTH_MAX, JsonError, read_message
 
 
 def read_range(data: str) -> rpc_pb2.RangeRequest:

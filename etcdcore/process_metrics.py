@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from etcdcore.web.metrics_text import MetricsText
+from etcdcore.prometheus import MetricsText
 
 _NO_LIMIT: Final = (1 << 64) - 1
 """As Prometheus' collector shows it."""

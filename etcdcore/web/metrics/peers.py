@@ -7,7 +7,7 @@ from typing import Final
 
 from etcdcore.member.member import Member
 from etcdcore.transport.transport import PeerTransport
-from etcdcore.web.metrics_text import MetricsText
+from etcdcore.prometheus import MetricsText
 
 _COUNTERS: Final = (
     ("peer_sent_bytes_total", "To", "Bytes written to each peer, snapshots included.", "sent_bytes"),

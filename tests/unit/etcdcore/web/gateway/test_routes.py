@@ -1,5 +1,5 @@
 from etcdcore.pb import rpc_pb2, v3election_pb2, v3lock_pb2
-from etcdcore.web.routes import ROUTES
+from etcdcore.web.gateway.routes import ROUTES
 
 
 def test_every_method_of_the_schemas_has_a_route_with_its_messages_and_streams() -> None:

@@ -4,8 +4,8 @@ import time
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
 
-from etcdcore.web.metrics_text import MetricsText
-from etcdcore.web.process_metrics import add_process_metrics
+from etcdcore.prometheus import MetricsText
+from etcdcore.process_metrics import add_process_metrics
 
 
 def test_they_are_what_the_kernel_says_of_this_process() -> None:
