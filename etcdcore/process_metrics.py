@@ -1,78 +1,78 @@
-"""What the kernel knows of this process, under the names of Prometheus' own process collector and of etcd."""
+"""Reads this process's resource use from the kernel, under the names of Prometheus' process collectors."""
 
 import os
 import resource
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from etcdcore.prometheus import MetricsText
+from etcdcore.prometheus import Family, counter, gauge
 
-_NO_LIMIT: Final = (1 << 64) - 1
-"""As Prometheus' collector shows it."""
-_STATUS_FIELDS: Final = {
-    "VmRSS": ("process_resident_memory_bytes", "Bytes of RAM that this process occupies (VmRSS)."),
-    "VmSize": ("process_virtual_memory_bytes", "Bytes of address space that this process has mapped (VmSize)."),
-}
+_PROC: Final = Path("/proc/self")
+_NO_LIMIT: Final = float((1 << 64) - 1)
+"""The value that Prometheus' Go collector reports for an unlimited resource."""
 
 
-def add_process_metrics(metrics: MetricsText) -> None:
+def process_families() -> Iterator[Family]:
+    """Yields the metrics that both zkbridge and etcdcore export: CPU time, descriptors, memory and start time."""
     usage = resource.getrusage(resource.RUSAGE_SELF)
-    metrics.counter(
+    yield counter(
         "process_cpu_seconds_total",
         "CPU seconds that this process has used, in user and kernel mode.",
-        usage.ru_utime + usage.ru_stime,
+        round(usage.ru_utime + usage.ru_stime, 6),
     )
-    limit = float(resource.getrlimit(resource.RLIMIT_NOFILE)[0])
-    metrics.gauge("process_max_fds", "Soft limit on this process's file descriptors (RLIMIT_NOFILE).", limit)
-    metrics.gauge("os_fd_limit", "Same value as process_max_fds.", limit)
-    memory = resource.getrlimit(resource.RLIMIT_AS)[0]
-    metrics.gauge(
-        "process_virtual_memory_max_bytes",
-        "Soft limit on this process's address space (RLIMIT_AS).",
-        float(_NO_LIMIT if memory == resource.RLIM_INFINITY else memory),
-    )
-    proc = Path("/proc/self")
-    if not proc.is_dir():
-        # Elsewhere than on Linux the peak is the nearest thing that there is.
-        metrics.gauge(
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    yield gauge("process_max_fds", "Soft limit on this process's file descriptors (RLIMIT_NOFILE).", limit)
+    if not _PROC.is_dir():
+        # Without /proc, the peak is the closest figure available.
+        yield gauge(
             "process_resident_memory_bytes", "Peak bytes of RAM that this process has occupied.", usage.ru_maxrss * 1024
         )
         return
-    open_count = len(os.listdir(proc / "fd"))
-    metrics.gauge("process_open_fds", "File descriptors that this process holds.", open_count)
-    metrics.gauge("os_fd_used", "Same value as process_open_fds.", open_count)
-    for line in (proc / "status").read_text().splitlines():
-        field, _, value = line.partition(":")
-        if field in _STATUS_FIELDS:
-            name, about = _STATUS_FIELDS[field]
-            metrics.gauge(name, about, int(value.split()[0]) * 1024)
-    _add_network(metrics, proc)
-    metrics.gauge("process_start_time_seconds", "Unix time at which this process started.", _started_s(proc))
+    yield gauge("process_open_fds", "File descriptors that this process holds.", len(os.listdir(_PROC / "fd")))
+    mapped, resident = (int(pages) * resource.getpagesize() for pages in (_PROC / "statm").read_text().split()[:2])
+    yield gauge("process_virtual_memory_bytes", "Bytes of address space that this process has mapped.", mapped)
+    yield gauge("process_resident_memory_bytes", "Bytes of RAM that this process occupies.", resident)
+    yield gauge("process_start_time_seconds", "Unix time at which this process started.", _start_time_s())
 
 
-def _add_network(metrics: MetricsText, proc: Path) -> None:
-    """The figures of the process's network namespace, hence of all who share it, as Prometheus' own collector does."""
-    lines = (proc / "net" / "netstat").read_text().splitlines()
-    heads = next((number for number, line in enumerate(lines) if line.startswith("IpExt:")), None)
-    if heads is None:
+def etcd_process_families() -> Iterator[Family]:
+    """Yields `process_families` and the further process metrics that etcd exports."""
+    aliases = {"process_max_fds": "os_fd_limit", "process_open_fds": "os_fd_used"}
+    for family in process_families():
+        yield family
+        if family.name in aliases:
+            ((_, _, value),) = family.samples
+            yield gauge(aliases[family.name], f"Same value as {family.name}.", value)
+    limit = resource.getrlimit(resource.RLIMIT_AS)[0]
+    yield gauge(
+        "process_virtual_memory_max_bytes",
+        "Soft limit on this process's address space (RLIMIT_AS).",
+        _NO_LIMIT if limit == resource.RLIM_INFINITY else limit,
+    )
+    if _PROC.is_dir():
+        yield from _network_families()
+
+
+def _network_families() -> Iterator[Family]:
+    """Yields the traffic of the whole network namespace, as Prometheus' Go collector does."""
+    lines = (_PROC / "net" / "netstat").read_text().splitlines()
+    header = next((number for number, line in enumerate(lines) if line.startswith("IpExt:")), None)
+    if header is None:
         return
-    values = dict(zip(lines[heads].split(), lines[heads + 1].split(), strict=False))
-    for field, name, way in (("InOctets", "receive", "received"), ("OutOctets", "transmit", "sent")):
-        metrics.counter(
+    values = dict(zip(lines[header].split(), lines[header + 1].split(), strict=False))
+    for field, name, direction in (("InOctets", "receive", "received"), ("OutOctets", "transmit", "sent")):
+        yield counter(
             f"process_network_{name}_bytes_total",
-            f"IP bytes {way} in this process's network namespace, by all processes in it.",
-            float(values.get(field, 0)),
+            f"IP bytes {direction} in this process's network namespace, by all processes in it.",
+            int(values.get(field, 0)),
         )
 
 
-def wall_s(loop_s: float, loop_now_s: float) -> float:
-    """Seconds since 1970 of a moment of the loop's clock, for people; 0 stays 0."""
-    return time.time() - loop_now_s + loop_s if loop_s else 0.0
-
-
-def _started_s(proc: Path) -> float:
-    """The kernel counts ticks since the machine began; the name before them may hold spaces and brackets."""
-    fields = (proc / "stat").read_text().rpartition(")")[2].split()
+def _start_time_s() -> float:
+    """Returns the Unix time at which this process started."""
+    # The command name may contain spaces and brackets. Field 19 after it is the start, in clock ticks since boot.
+    fields = (_PROC / "stat").read_text().rpartition(")")[2].split()
     since_boot_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")
-    return time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + since_boot_s
+    return round(time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + since_boot_s, 2)

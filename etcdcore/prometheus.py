@@ -1,74 +1,122 @@
-"""The Prometheus text format, version 0.0.4, written from plain numbers.
+"""Writes Prometheus' text format, version 0.0.4, for every metrics page of etcdcore and zkbridge.
 
-By hand and not by a library: etcd has counters without `_total` and gauges with it, which client libraries refuse to
-name so, and nothing here may cost anything until somebody asks.
+The servers count in plain integers. A scrape builds a `Family` for each metric and passes them to `render`.
+
+The `prometheus-client` library cannot write these pages. It appends `_total` to the name of every counter, but
+ZooKeeper and etcd have counters without that suffix, such as `commit_count` and `etcd_server_health_success`. With it,
+these would be renamed or lose their type, and dashboards depend on both.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
+from math import isinf, isnan
 from typing import Final, final
 
 from etcdcore.statistics import Histogram
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
-Labels = Mapping[str, str]
-NO_LABELS: Final[Labels] = {}
+Labels = dict[str, str]
+Value = int | float
+
 _EXPONENT_FROM: Final = 1_000_000.0
+"""Go prints a float of this size or more with an exponent."""
 
 
 @final
-class MetricsText:
-    """Add families, each once, then take the `text`. A family may have no samples: then only its type is told."""
+class Family:
+    """One metric and its samples. `kind` is its Prometheus type, such as "gauge" or "summary"."""
 
-    def __init__(self) -> None:
-        self._lines: Final[list[str]] = []
+    __slots__ = ("help_text", "kind", "name", "samples")
 
-    @property
-    def text(self) -> str:
-        return "".join(self._lines)
+    def __init__(self, name: str, kind: str, help_text: str) -> None:
+        self.name: Final = name
+        self.kind: Final = kind
+        self.help_text: Final = help_text
+        self.samples: Final[list[tuple[str, Labels, Value]]] = []
+        """The full name, the labels and the value of each sample."""
 
-    def gauge(self, name: str, about: str, value: float) -> None:
-        self.family(name, "gauge", about, ((NO_LABELS, value),))
-
-    def counter(self, name: str, about: str, value: float) -> None:
-        self.family(name, "counter", about, ((NO_LABELS, value),))
-
-    def family(self, name: str, kind: str, about: str, samples: Iterable[tuple[Labels, float]]) -> None:
-        self._head(name, kind, about)
-        for labels, value in samples:
-            self._sample(name, labels, value)
-
-    def histogram(self, name: str, about: str, samples: Iterable[tuple[Labels, Histogram]]) -> None:
-        self._head(name, "histogram", about)
-        for labels, histogram in samples:
-            total = 0
-            for bound, count in zip((*histogram.bounds, float("inf")), histogram.counts, strict=True):
-                total += count
-                self._sample(f"{name}_bucket", {**labels, "le": _bound(bound)}, total)
-            self._sample(f"{name}_sum", labels, histogram.sum)
-            self._sample(f"{name}_count", labels, total)
-
-    def _head(self, name: str, kind: str, about: str) -> None:
-        self._lines.append(f"# HELP {name} {about}\n# TYPE {name} {kind}\n")
-
-    def _sample(self, name: str, labels: Labels, value: float) -> None:
-        shown = ",".join(f'{label}="{_escape(text)}"' for label, text in labels.items())
-        self._lines.append(f"{name}{{{shown}}} {_number(value)}\n" if shown else f"{name} {_number(value)}\n")
+    def add(self, labels: Labels, value: Value, suffix: str = "") -> None:
+        """Adds a sample whose name is the family's name plus `suffix`, such as "_sum"."""
+        self.samples.append((self.name + suffix, labels, value))
 
 
-def _bound(value: float) -> str:
-    """As Go prints it, since it is part of what a sample is called: from a million on with an exponent."""
-    if value < _EXPONENT_FROM or value == float("inf"):
-        return _number(value)
-    digits, _, exponent = f"{value:.16e}".partition("e")
-    return f"{digits.rstrip('0').rstrip('.')}e+{int(exponent):02d}"
+def gauge(name: str, help_text: str, value: Value) -> Family:
+    """Returns a gauge with one sample and no labels."""
+    return labelled(name, "gauge", help_text, [({}, value)])
 
 
-def _number(value: float) -> str:
-    if value == float("inf"):
-        return "+Inf"
-    return str(int(value)) if value == int(value) else repr(value)
+def counter(name: str, help_text: str, value: Value) -> Family:
+    """Returns a counter with one sample and no labels."""
+    return labelled(name, "counter", help_text, [({}, value)])
+
+
+def labelled(name: str, kind: str, help_text: str, samples: Iterable[tuple[Labels, Value]]) -> Family:
+    """Returns a gauge or a counter with one sample for each set of labels."""
+    family = Family(name, kind, help_text)
+    for labels, value in samples:
+        family.add(labels, value)
+    return family
+
+
+def histogram(name: str, help_text: str, samples: Iterable[tuple[Labels, Histogram]]) -> Family:
+    """Returns a histogram with cumulative buckets, a sum and a count for each set of labels."""
+    family = Family(name, "histogram", help_text)
+    for labels, observed in samples:
+        bounds = observed.bounds
+        total = 0
+        for index, count in enumerate(observed.counts):
+            total += count
+            bound = _bound_text(bounds[index]) if index < len(bounds) else "+Inf"
+            family.add({**labels, "le": bound}, total, "_bucket")
+        family.add(labels, observed.sum, "_sum")
+        family.add(labels, total, "_count")
+    return family
+
+
+def render(families: Iterable[Family], names: frozenset[str] | None = None) -> str:
+    """Returns the text of a page. A family without samples still gets its HELP and TYPE lines.
+
+    If `names` is not empty, the page has only the samples with these names, and only their families.
+    """
+    lines: list[str] = []
+    for family in families:
+        samples = family.samples
+        if names:
+            samples = [sample for sample in samples if sample[0] in names]
+            if not samples:
+                continue
+        lines.append(f"# HELP {family.name} {family.help_text}\n# TYPE {family.name} {family.kind}\n")
+        for name, labels, value in samples:
+            lines.append(f"{name}{_labels_text(labels)} {_value_text(value)}\n")
+    return "".join(lines)
+
+
+def _labels_text(labels: Labels) -> str:
+    if not labels:
+        return ""
+    return "{" + ",".join([f'{label}="{_escape(text)}"' for label, text in labels.items()]) + "}"
 
 
 def _escape(text: str) -> str:
     return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
+
+
+def _value_text(value: Value) -> str:
+    """Formats a value. Whole numbers have no decimal point."""
+    return str(int(value)) if isinstance(value, int) else _float_text(value)
+
+
+def _float_text(value: float) -> str:
+    if isnan(value):
+        return "NaN"
+    if isinf(value):
+        return "+Inf" if value > 0 else "-Inf"
+    return str(int(value)) if value == int(value) else repr(value)
+
+
+def _bound_text(bound: float) -> str:
+    """Formats a bucket's bound as Go does. The text is a label value, so it is part of the series' identity."""
+    if bound < _EXPONENT_FROM:
+        return _float_text(bound)
+    digits, _, exponent = f"{bound:.16e}".partition("e")
+    return f"{digits.rstrip('0').rstrip('.')}e+{int(exponent):02d}"

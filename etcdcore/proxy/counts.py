@@ -2,6 +2,8 @@
 
 from typing import final
 
+from etcdcore.prometheus import Family, counter, gauge
+
 
 @final
 class ProxyCounts:
@@ -30,29 +32,28 @@ class ProxyCounts:
         self.renewals_merged = 0
         """Renewals of leases that were answered by one for somebody else."""
 
-    def metrics(self) -> str:
-        """Prometheus' text format."""
-        lines: list[str] = []
-        for name, kind, value, text in (
-            (
+    def families(self) -> list[Family]:
+        """Returns the metrics. Those named `etcd_*` have etcd's types, which is why some gauges end in `_total`."""
+        return [
+            gauge(
                 "etcd_grpc_proxy_watchers_coalescing_total",
-                "gauge",
+                "Client watchers that share an upstream watch with an earlier watcher.",
                 max(self.client_watchers - self.upstream_watches, 0),
-                "Watchers of clients that share a watch with another.",
             ),
-            ("etcd_grpc_proxy_events_coalescing_total", "counter", self.events_merged, "Events told more than once."),
-            ("etcd_grpc_proxy_cache_keys_total", "gauge", self.cache_keys, "Answers in the cache."),
-            ("etcd_grpc_proxy_cache_hits_total", "gauge", self.cache_hits, "Reads answered from the cache."),
-            ("etcd_grpc_proxy_cache_misses_total", "gauge", self.cache_misses, "Reads that had to ask."),
-            ("etcdcore_proxy_client_watchers", "gauge", self.client_watchers, "Watchers of clients."),
-            ("etcdcore_proxy_upstream_watches", "gauge", self.upstream_watches, "Watches of the cluster."),
-            ("etcdcore_proxy_lease_renewals_total", "counter", self.renewals, "Renewals that clients asked for."),
-            (
+            counter(
+                "etcd_grpc_proxy_events_coalescing_total",
+                "Events that further watchers received from a shared upstream watch.",
+                self.events_merged,
+            ),
+            gauge("etcd_grpc_proxy_cache_keys_total", "Range responses in the cache.", self.cache_keys),
+            gauge("etcd_grpc_proxy_cache_hits_total", "Reads answered from the cache.", self.cache_hits),
+            gauge("etcd_grpc_proxy_cache_misses_total", "Reads that were not in the cache.", self.cache_misses),
+            gauge("etcdcore_proxy_client_watchers", "Watchers that clients have open.", self.client_watchers),
+            gauge("etcdcore_proxy_upstream_watches", "Watches open on the cluster.", self.upstream_watches),
+            counter("etcdcore_proxy_lease_renewals_total", "Lease renewals that clients requested.", self.renewals),
+            counter(
                 "etcdcore_proxy_lease_renewals_merged_total",
-                "counter",
+                "Lease renewals answered from another client's upstream renewal.",
                 self.renewals_merged,
-                "Renewals answered by one for another client.",
             ),
-        ):
-            lines += [f"# HELP {name} {text}", f"# TYPE {name} {kind}", f"{name} {value}"]
-        return "\n".join(lines) + "\n"
+        ]

@@ -18,6 +18,7 @@ from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
 from etcdcore.api.lease.service import KEEP_ALIVE, REVOKE, TIME_TO_LIVE
 from etcdcore.api.watch import WATCH
 from etcdcore.pb import rpc_pb2
+from etcdcore.prometheus import CONTENT_TYPE, render
 from etcdcore.proxy.counts import ProxyCounts
 from etcdcore.proxy.kv import Forward, ProxyKv
 from etcdcore.proxy.lease import ProxyLease
@@ -142,7 +143,7 @@ class ProxyPages(HttpHandler):
         if request.method != "GET":
             return HttpResponse(405, {"Allow": "GET", "Content-Type": "text/plain"}, b"Method Not Allowed\n")
         if page == "/metrics":
-            return HttpResponse(200, {"Content-Type": "text/plain; version=0.0.4"}, self._counts.metrics().encode())
+            return HttpResponse(200, {"Content-Type": CONTENT_TYPE}, render(self._counts.families()).encode())
         return await self._health()
 
     async def _health(self) -> HttpResponse:

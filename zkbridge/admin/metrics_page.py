@@ -6,14 +6,14 @@ Differs: whole numbers are written without a point; HELP explains the name inste
 from collections.abc import Iterator
 from typing import Final, final
 
+from etcdcore.prometheus import CONTENT_TYPE, render
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, not_found, unserved_method
 from zkbridge.admin.status import AdminStatus
 from zkbridge.protocol.four_letter import gauges_of
-from zkbridge.protocol.monitor import Metric, prometheus_page
+from zkbridge.protocol.monitor import Metric
 
-CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 PATH: Final = "/metrics"
-METRICS_A_PIECE: Final = 20
+METRICS_PER_PIECE: Final = 20
 
 
 @final
@@ -36,10 +36,6 @@ class MetricsPages(Pages):
     def _pieces(self, names: frozenset[str]) -> Iterator[bytes]:
         summary = self._facts.summary()
         metrics: list[Metric] = [*gauges_of(summary), *summary.metrics]
-        yield from _pages(metrics, names)
-        yield from _pages(self._facts.own_metrics(self._with_process), names)
-
-
-def _pages(metrics: list[Metric], names: frozenset[str]) -> Iterator[bytes]:
-    for first in range(0, len(metrics), METRICS_A_PIECE):
-        yield prometheus_page(metrics[first : first + METRICS_A_PIECE], names).encode()
+        for first in range(0, len(metrics), METRICS_PER_PIECE):
+            yield render([metric.family() for metric in metrics[first : first + METRICS_PER_PIECE]], names).encode()
+        yield render(self._facts.own_metrics(self._with_process), names).encode()

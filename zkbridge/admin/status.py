@@ -2,8 +2,8 @@
 
 from abc import abstractmethod
 
+from etcdcore.prometheus import Family
 from zkbridge.protocol.four_letter import FourLetterStatus
-from zkbridge.protocol.monitor import Metric
 from zkbridge.protocol.quorum import QuorumStatus
 from zkbridge.tree.acl import Acl
 
@@ -17,7 +17,7 @@ class AdminStatus(FourLetterStatus):
         """Empty while clients are served."""
 
     @abstractmethod
-    def own_metrics(self, with_process: bool) -> list[Metric]:
+    def own_metrics(self, with_process: bool) -> list[Family]:
         """What ZooKeeper has no name for: of the bridge, of the store, and, if asked for, of the process."""
 
     @abstractmethod

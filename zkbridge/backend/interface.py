@@ -13,6 +13,7 @@ from typing import Final, final
 
 from mypy_extensions import mypyc_attr
 
+from etcdcore.prometheus import Family
 from zkbridge.summary import Summary
 
 REFUSED_NO_SPACE: Final = "no space is left on the disk of the data directory"
@@ -72,7 +73,7 @@ class StoreStatistics:
 
     `checkpoint_revision` is that of the last checkpoint, `checkpoint_age_s` seconds ago; -1 if there was none yet.
     `slow_sync_count`: syncs of the log that took more than a second.
-    `families` are (name, kind, about, [(labels or more of the name, value)]) under etcd's own names.
+    `families` are the store's metrics, under etcd's names.
     """
 
     __slots__ = (
@@ -95,7 +96,7 @@ class StoreStatistics:
         open_ms: int,
         replayed_count: int,
         slow_sync_count: int,
-        families: list[tuple[str, str, str, list[tuple[str, str]]]],
+        families: list[Family],
     ) -> None:
         self.sync_ms: Final = sync_ms
         self.checkpoint_ms: Final = checkpoint_ms

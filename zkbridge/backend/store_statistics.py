@@ -1,4 +1,4 @@
-"""From a store's histograms to what the bridge shows of them: summaries since the last `srst`, and families of metrics.
+"""Converts a store's histograms to the summaries that `mntr` reports, counted since the last `srst`.
 
 Worked example, bounds (0.001, 0.002), counts [3, 1, 0]: of four times three were below a millisecond and one between
 one and two; spread over 4 values in milliseconds they are 0, 0, 0 and 1, of which a percentile can be taken.
@@ -11,9 +11,6 @@ from zkbridge.summary import Summary
 
 SPREAD_VALUES: Final = 400
 """How many values stand for a histogram when its percentiles are taken: enough for one in a hundred."""
-
-Family = tuple[str, str, str, list[tuple[str, str]]]
-"""Name, kind, what it is, [(labels or more of the name, value as text)]."""
 
 
 @final
@@ -58,24 +55,3 @@ def spread_ms(bounds_s: Sequence[float], counts: list[int], highest_s: float) ->
             values.append(int((lower + (upper - lower) * (step + 0.5) / share) * 1000))
         lower = upper
     return values
-
-
-def number(name: str, kind: str, about: str, value: float) -> Family:
-    return name, kind, about, [("", text_of(value))]
-
-
-def histogram(name: str, about: str, bounds: Sequence[float], counts: list[int], total: float) -> Family:
-    samples: list[tuple[str, str]] = []
-    so_far = 0
-    for place, count in enumerate(counts):
-        so_far += count
-        bound = text_of(bounds[place]) if place < len(bounds) else "+Inf"
-        samples.append((f'_bucket{{le="{bound}"}}', str(so_far)))
-    samples.append(("_sum", text_of(total)))
-    samples.append(("_count", str(so_far)))
-    return name, "histogram", about, samples
-
-
-def text_of(value: float) -> str:
-    """A whole number without a point."""
-    return str(int(value)) if value == int(value) else repr(value)

@@ -1,4 +1,4 @@
-"""What a server measures, ready to be shown: as lines of `mntr` or as a page for Prometheus.
+"""What a server measures, ready to be since_reset: as lines of `mntr` or as a page for Prometheus.
 
 Names and kinds are ZooKeeper's (ServerMetrics). A counter has two values: mntr and the AdminServer show what came
 since the last `srst`, Prometheus what came since the start, since a counter that goes back is one that began anew.
@@ -12,11 +12,12 @@ since the last `srst`, Prometheus what came since the start, since a counter tha
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from math import nan
 from typing import Final, final
 
 from mypy_extensions import mypyc_attr
 
+from etcdcore.prometheus import Family, Labels
 from zkbridge.summary import Summary
 
 Value = int | float
@@ -24,107 +25,103 @@ Value = int | float
 GAUGE: Final = "gauge"
 COUNTER: Final = "counter"
 
-_MNTR_SHARES: Final[list[float]] = [0.5, 0.95, 0.99, 0.999]
+_MNTR_QUANTILES: Final[list[float]] = [0.5, 0.95, 0.99, 0.999]
 _MNTR_NAMES: Final[list[str]] = ["p50", "p95", "p99", "p999"]
-_DETAILED_SHARES: Final[list[float]] = [0.5, 0.9, 0.99]
+_DETAILED_QUANTILES: Final[list[float]] = [0.5, 0.9, 0.99]
 _MEDIAN: Final[list[float]] = [0.5]
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Metric(ABC):
-    """One name that is measured. `about` is the line that explains it to Prometheus."""
+    """One name that is measured. `help_text` is the line that explains it to Prometheus."""
 
-    def __init__(self, name: str, about: str) -> None:
+    def __init__(self, name: str, help_text: str) -> None:
         self.name: Final = name
-        self.about: Final = about
+        self.help_text: Final = help_text
 
     @abstractmethod
     def monitor_values(self) -> list[tuple[str, Value]]:
         """What mntr prints, without `zk_`."""
 
     @abstractmethod
-    def prometheus_lines(self) -> list[str]:
-        """The samples, without line ends, behind the lines for HELP and TYPE."""
-
-    @abstractmethod
-    def kind(self) -> str:
-        """Prometheus' word."""
+    def family(self) -> Family:
+        """Returns the metric as Prometheus gets it."""
 
 
 @final
 class Number(Metric):
-    """A gauge or a counter; `shown` is the value since `srst`, `lifetime` the one since the start."""
+    """A gauge or a counter; `since_reset` is the value since `srst`, `lifetime` the one since the start."""
 
-    def __init__(self, name: str, kind: str, shown: Value, lifetime: Value, about: str) -> None:
-        super().__init__(name, about)
+    def __init__(self, name: str, kind: str, since_reset: Value, lifetime: Value, help_text: str) -> None:
+        super().__init__(name, help_text)
         self._kind: Final = kind
-        self._shown: Final = shown
+        self._since_reset: Final = since_reset
         self._lifetime: Final = lifetime
 
     def monitor_values(self) -> list[tuple[str, Value]]:
-        return [(self.name, self._shown)]
+        return [(self.name, self._since_reset)]
 
-    def prometheus_lines(self) -> list[str]:
-        return [f"{self.name} {self._lifetime}"]
+    def family(self) -> Family:
+        family = Family(self.name, self._kind, self.help_text)
+        family.add({}, self._lifetime)
+        return family
 
-    def kind(self) -> str:
-        return self._kind
 
-
-def gauge(name: str, value: Value, about: str) -> Number:
-    return Number(name, GAUGE, value, value, about)
+def gauge(name: str, value: Value, help_text: str) -> Number:
+    return Number(name, GAUGE, value, value, help_text)
 
 
 @final
 class NumberSet(Metric):
     """A gauge or counter for each key, which is a label for Prometheus and part of the name in mntr."""
 
-    def __init__(self, name: str, kind: str, shown: dict[str, int], lifetime: dict[str, int], about: str) -> None:
-        super().__init__(name, about)
+    def __init__(
+        self, name: str, kind: str, since_reset: dict[str, int], lifetime: dict[str, int], help_text: str
+    ) -> None:
+        super().__init__(name, help_text)
         self._kind: Final = kind
-        self._shown: Final = shown
+        self._since_reset: Final = since_reset
         self._lifetime: Final = lifetime
 
     def monitor_values(self) -> list[tuple[str, Value]]:
-        return [(f"{key}_{self.name}", value) for key, value in self._shown.items()]
+        return [(f"{key}_{self.name}", value) for key, value in self._since_reset.items()]
 
-    def prometheus_lines(self) -> list[str]:
-        return [f'{self.name}{{key="{escape_label(key)}"}} {value}' for key, value in self._lifetime.items()]
-
-    def kind(self) -> str:
-        return self._kind
+    def family(self) -> Family:
+        family = Family(self.name, self._kind, self.help_text)
+        for key, value in self._lifetime.items():
+            family.add({"key": key}, value)
+        return family
 
 
 @final
 class SummaryMetric(Metric):
     """A quantity; mntr shows percentiles of one that `is_detailed`."""
 
-    def __init__(self, name: str, summary: Summary, is_detailed: bool, about: str) -> None:
-        super().__init__(name, about)
+    def __init__(self, name: str, summary: Summary, is_detailed: bool, help_text: str) -> None:
+        super().__init__(name, help_text)
         self._summary: Final = summary
         self._is_detailed: Final = is_detailed
 
     def monitor_values(self) -> list[tuple[str, Value]]:
         values = _monitor_values(self.name, self._summary)
         if self._is_detailed:
-            found = self._summary.quantiles(_MNTR_SHARES)
-            for place in range(len(found)):
-                values.append((f"{_MNTR_NAMES[place]}_{self.name}", found[place]))
+            found = self._summary.quantiles(_MNTR_QUANTILES)
+            for index in range(len(found)):
+                values.append((f"{_MNTR_NAMES[index]}_{self.name}", found[index]))
         return values
 
-    def prometheus_lines(self) -> list[str]:
-        return _prometheus_lines(self.name, self._summary, _DETAILED_SHARES if self._is_detailed else _MEDIAN, "")
-
-    def kind(self) -> str:
-        return "summary"
+    def family(self) -> Family:
+        family = Family(self.name, "summary", self.help_text)
+        _add_summary(family, {}, self._summary, _DETAILED_QUANTILES if self._is_detailed else _MEDIAN)
+        return family
 
 
 @final
 class SummarySet(Metric):
     """One quantity for each key, which is a label for Prometheus and part of the name in mntr."""
 
-    def __init__(self, name: str, summaries: dict[str, Summary], about: str) -> None:
-        super().__init__(name, about)
+    def __init__(self, name: str, summaries: dict[str, Summary], help_text: str) -> None:
+        super().__init__(name, help_text)
         self._summaries: Final = summaries
 
     def monitor_values(self) -> list[tuple[str, Value]]:
@@ -133,33 +130,11 @@ class SummarySet(Metric):
             values += _monitor_values(f"{key}_{self.name}", summary)
         return values
 
-    def prometheus_lines(self) -> list[str]:
-        lines: list[str] = []
+    def family(self) -> Family:
+        family = Family(self.name, "summary", self.help_text)
         for key, summary in self._summaries.items():
-            lines += _prometheus_lines(self.name, summary, _MEDIAN, f'key="{escape_label(key)}"')
-        return lines
-
-    def kind(self) -> str:
-        return "summary"
-
-
-@final
-class Samples(Metric):
-    """Metrics of our own, for Prometheus only. Each sample: (labels or more of the name, value as text)."""
-
-    def __init__(self, name: str, kind: str, samples: Sequence[tuple[str, str]], about: str) -> None:
-        super().__init__(name, about)
-        self._kind: Final = kind
-        self._samples: Final = samples
-
-    def monitor_values(self) -> list[tuple[str, Value]]:
-        return []
-
-    def prometheus_lines(self) -> list[str]:
-        return [f"{self.name}{suffix} {value}" for suffix, value in self._samples]
-
-    def kind(self) -> str:
-        return self._kind
+            _add_summary(family, {"key": key}, summary, _MEDIAN)
+        return family
 
 
 def _monitor_values(name: str, summary: Summary) -> list[tuple[str, Value]]:
@@ -172,40 +147,15 @@ def _monitor_values(name: str, summary: Summary) -> list[tuple[str, Value]]:
     return values
 
 
-def _prometheus_lines(name: str, summary: Summary, shares: list[float], label: str) -> list[str]:
-    before = f"{label}," if label else ""
-    around = f"{{{label}}}" if label else ""
-    lines: list[str] = []
+def _add_summary(family: Family, labels: Labels, summary: Summary, quantiles: list[float]) -> None:
     is_empty = not summary.recent
-    found = summary.quantiles(shares)
-    for place in range(len(shares)):
-        # Nothing was measured: 0 would be a lie, and alerts on a fast answer would like it.
-        shown = "NaN" if is_empty else str(found[place])
-        lines.append(f'{name}{{{before}quantile="{shares[place]}"}} {shown}')
-    lines.append(f"{name}_count{around} {summary.count}")
-    lines.append(f"{name}_sum{around} {summary.total}")
-    return lines
-
-
-def escape_label(text: str) -> str:
-    """Source: Prometheus' text format 0.0.4."""
-    return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
-
-
-def prometheus_page(metrics: Sequence[Metric], names: frozenset[str]) -> str:
-    """The whole page; with `names`, only the samples that are called so (`/metrics?name[]=...`)."""
-    parts: list[str] = []
-    for metric in metrics:
-        lines = metric.prometheus_lines()
-        if names:
-            lines = [line for line in lines if _sample_name(line) in names]
-            if not lines:
-                continue
-        parts.append(f"# HELP {metric.name} {metric.about}\n# TYPE {metric.name} {metric.kind()}\n")
-        for line in lines:
-            parts.append(line + "\n")
-    return "".join(parts)
-
-
-def _sample_name(line: str) -> str:
-    return line.partition(" ")[0].partition("{")[0]
+    values = summary.quantiles(quantiles)
+    for index in range(len(quantiles)):
+        quantile_labels = {**labels, "quantile": str(quantiles[index])}
+        if is_empty:
+            # A 0 would read as a very low latency.
+            family.add(quantile_labels, nan)
+        else:
+            family.add(quantile_labels, values[index])
+    family.add(labels, summary.count, "_count")
+    family.add(labels, summary.total, "_sum")

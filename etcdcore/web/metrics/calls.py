@@ -4,30 +4,31 @@ Messages of unary calls are not counted one by one: each call that began brought
 one, with a refusal too, as that middleware counts.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 from google.protobuf.descriptor import MethodDescriptor
 
 from etcdcore.pb.files import FILES
+from etcdcore.prometheus import Family, Labels, Value, counter, histogram, labelled
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.status import CODE_NAMES, code_name
 from etcdcore.statistics import HANDLING_BOUNDS_S, Histogram
-from etcdcore.prometheus import Labels, MetricsText
 
 
-def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:
-    metrics.counter(
+def grpc_families(table: MethodTable) -> Iterator[Family]:
+    yield counter(
         "etcd_network_client_grpc_received_bytes_total",
         "Bytes of gRPC messages that clients sent to this member.",
         table.received_bytes,
     )
-    metrics.counter(
+    yield counter(
         "etcd_network_client_grpc_sent_bytes_total",
         "Bytes of gRPC messages that this member sent to clients.",
         table.sent_bytes,
     )
     paths = sorted(table.methods)
-    metrics.family(
+    yield labelled(
         "grpc_server_started_total",
         "counter",
         "Calls that began, by method.",
@@ -36,12 +37,12 @@ def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:
     if table.handling_s is not None:
         # A method that was never called has no histogram yet, and shows an empty one.
         unused = Histogram(HANDLING_BOUNDS_S)
-        metrics.histogram(
+        yield histogram(
             "grpc_server_handling_seconds",
             "Seconds from the start of a call to its end, by method.",
             [(_labels(path), table.handling_s.get(path, unused)) for path in paths],
         )
-    metrics.family(
+    yield labelled(
         "grpc_server_handled_total",
         "counter",
         "Calls that ended, by method and status code.",
@@ -50,8 +51,8 @@ def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:
     ended: dict[str, int] = {}
     for (path, _), count in table.handled.items():
         ended[path] = ended.get(path, 0) + count
-    received: list[tuple[Labels, float]] = []
-    sent: list[tuple[Labels, float]] = []
+    received: list[tuple[Labels, Value]] = []
+    sent: list[tuple[Labels, Value]] = []
     for path in paths:
         stream = table.streams.get(path)
         counted = (table.started.get(path, 0), ended.get(path, 0))
@@ -59,13 +60,13 @@ def add_grpc_metrics(metrics: MetricsText, table: MethodTable) -> None:
             counted = (stream.received_count, stream.sent_count)
         received.append((_labels(path), counted[0]))
         sent.append((_labels(path), counted[1]))
-    metrics.family(
+    yield labelled(
         "grpc_server_msg_received_total",
         "counter",
         "Request messages, by method. A unary call counts as one.",
         received,
     )
-    metrics.family(
+    yield labelled(
         "grpc_server_msg_sent_total",
         "counter",
         "Response messages, by method. A unary call counts as one, even if it failed.",
@@ -78,9 +79,9 @@ def is_stream(path: str) -> bool:
     return _KINDS.get(path, "unary") != "unary"
 
 
-def _handled(table: MethodTable, paths: list[str]) -> list[tuple[Labels, float]]:
+def _handled(table: MethodTable, paths: list[str]) -> list[tuple[Labels, Value]]:
     """Every method with every code, from the start: a rate over what never happened is 0, not absent."""
-    samples: list[tuple[Labels, float]] = []
+    samples: list[tuple[Labels, Value]] = []
     known = frozenset(range(len(CODE_NAMES)))
     for path in paths:
         labels = _labels(path)

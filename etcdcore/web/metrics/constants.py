@@ -5,10 +5,11 @@ holds nothing back for the index alone; a snapshot from another member is no fil
 proxy.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
+from etcdcore.prometheus import Family, Labels, histogram, labelled
 from etcdcore.statistics import DISK_BOUNDS_S, Histogram, exponential_bounds
-from etcdcore.prometheus import Labels, MetricsText
 
 _HISTOGRAMS: Final = (
     (
@@ -59,8 +60,8 @@ _NUMBERS: Final[tuple[tuple[str, str, str, tuple[Labels, ...]], ...]] = (
 )
 
 
-def add_still_metrics(metrics: MetricsText) -> None:
-    for name, about, bounds in _HISTOGRAMS:
-        metrics.histogram(name, about, [({}, Histogram(bounds))])
-    for name, kind, about, labels in _NUMBERS:
-        metrics.family(name, kind, about, [(one, 0) for one in labels])
+def constant_families() -> Iterator[Family]:
+    for name, help_text, bounds in _HISTOGRAMS:
+        yield histogram(name, help_text, [({}, Histogram(bounds))])
+    for name, kind, help_text, labels in _NUMBERS:
+        yield labelled(name, kind, help_text, [(one, 0) for one in labels])

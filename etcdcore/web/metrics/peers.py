@@ -3,11 +3,12 @@
 Source: etcd server/etcdserver/api/rafthttp/metrics.go. Bytes are those of our own protocol between members.
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 from etcdcore.member.member import Member
+from etcdcore.prometheus import Family, histogram, labelled
 from etcdcore.transport.transport import PeerTransport
-from etcdcore.prometheus import MetricsText
 
 _COUNTERS: Final = (
     ("peer_sent_bytes_total", "To", "Bytes written to each peer, snapshots included.", "sent_bytes"),
@@ -38,28 +39,28 @@ _SHOWN_AT_ONCE: Final = ("sent_bytes", "received_bytes")
 """A peer has a line for each other figure once there is something to count, as in etcd."""
 
 
-def add_peer_metrics(metrics: MetricsText, member: Member, transport: PeerTransport | None) -> None:
+def peer_families(member: Member, transport: PeerTransport | None) -> Iterator[Family]:
     """Without a transport the families are named and have no samples."""
     own_id = f"{member.member_id:x}"
     members = member.admin_state.members
     known = dict.fromkeys(sorted(members.members), 1) | dict.fromkeys(sorted(members.removed), 0)
-    metrics.family(
+    yield labelled(
         "etcd_network_known_peers",
         "gauge",
         "1 for each current member, 0 for each removed one.",
         [({"Local": own_id, "Remote": f"{member_id:x}"}, is_known) for member_id, is_known in known.items()],
     )
     counts = {} if transport is None else transport.counts()
-    for name, label, about, field in _COUNTERS:
+    for name, label, help_text, field in _COUNTERS:
         values = [(f"{member_id:x}", int(getattr(counted, field))) for member_id, counted in counts.items()]
         samples = [({label: shown}, value) for shown, value in values if value or field in _SHOWN_AT_ONCE]
-        metrics.family(f"etcd_network_{name}", "counter", about, samples)
+        yield labelled(f"etcd_network_{name}", "counter", help_text, samples)
     times = [({"To": f"{member_id:x}"}, counted.round_trip_s) for member_id, counted in counts.items()]
-    metrics.histogram(
+    yield histogram(
         "etcd_network_peer_round_trip_time_seconds", "Seconds from a ping to a peer until its reply.", times
     )
     active = () if transport is None else transport.active()
-    for name, kind, about, numbers in (
+    for name, kind, help_text, numbers in (
         (
             "active_peers",
             "gauge",
@@ -74,4 +75,4 @@ def add_peer_metrics(metrics: MetricsText, member: Member, transport: PeerTransp
         ),
     ):
         samples = [({"Local": own_id, "Remote": f"{member_id:x}"}, number) for member_id, number in numbers.items()]
-        metrics.family(f"etcd_network_{name}", kind, about, samples)
+        yield labelled(f"etcd_network_{name}", kind, help_text, samples)

@@ -4,16 +4,14 @@ import time
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
 
-from etcdcore.prometheus import MetricsText
-from etcdcore.process_metrics import add_process_metrics
+from etcdcore.process_metrics import etcd_process_families
+from etcdcore.prometheus import render
 
 
-def test_they_are_what_the_kernel_says_of_this_process() -> None:
-    metrics = MetricsText()
-    add_process_metrics(metrics)
+def test_process_metrics_match_what_the_kernel_reports() -> None:
     values = {
         sample.name: sample.value
-        for family in text_string_to_metric_families(metrics.text)
+        for family in text_string_to_metric_families(render(etcd_process_families()))
         for sample in family.samples
     }
     process = psutil.Process(os.getpid())

@@ -12,8 +12,8 @@ import click
 
 from etcdcore.cli.subcommands import commands
 from etcdcore.config.flags import command_line, table
-from etcdcore.web.health import CHECKS
 from etcdcore.web.gateway.routes import ROUTES
+from etcdcore.web.health import CHECKS
 from zkbridge.admin import metrics_page, probes
 from zkbridge.admin.commands import COMMANDS
 from zkbridge.cli import main

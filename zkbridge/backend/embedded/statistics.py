@@ -4,8 +4,9 @@ import asyncio
 from typing import Final, final
 
 from etcdcore import Member
+from etcdcore.prometheus import Family, counter, gauge, histogram
 from zkbridge.backend.interface import StoreStatistics
-from zkbridge.backend.store_statistics import Family, TimesSinceReset, histogram, number
+from zkbridge.backend.store_statistics import TimesSinceReset
 
 SLOW_SYNC_S: Final = 1.0
 """As ZooKeeper's `fsync.warningthresholdms`; the class that counts begins at 1.024 s."""
@@ -93,32 +94,24 @@ def _families(member: Member) -> list[Family]:
     allocated, used = store.engine.size()
     sync, commit, done = log.write_s, counts.commit_s, member.store_counts
     return [
-        number("etcd_server_has_leader", "gauge", "Whether the store has a leader.", int(member.has_leader)),
-        number("etcd_server_proposals_pending", "gauge", "Commands proposed and not applied.", member.pending_count),
-        number("etcd_server_proposals_failed_total", "counter", "Commands that failed.", counts.proposals_failed),
-        number("etcd_server_proposals_applied_total", "gauge", "Log entries applied.", member.applied_index),
-        number("etcd_server_slow_apply_total", "counter", "Log entries slow to apply.", counts.slow_apply_count),
-        histogram(
-            "etcd_disk_wal_fsync_duration_seconds",
-            "Writing and syncing one group of the log.",
-            sync.bounds,
-            sync.counts,
-            sync.sum,
-        ),
-        number("etcd_disk_wal_write_bytes_total", "counter", "Bytes written to the log.", log.byte_count),
+        gauge("etcd_server_has_leader", "Whether the store has a leader.", int(member.has_leader)),
+        gauge("etcd_server_proposals_pending", "Commands proposed and not applied.", member.pending_count),
+        counter("etcd_server_proposals_failed_total", "Commands that failed.", counts.proposals_failed),
+        gauge("etcd_server_proposals_applied_total", "Log entries applied.", member.applied_index),
+        counter("etcd_server_slow_apply_total", "Log entries slow to apply.", counts.slow_apply_count),
+        histogram("etcd_disk_wal_fsync_duration_seconds", "Writing and syncing one group of the log.", [({}, sync)]),
+        counter("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", log.byte_count),
         histogram(
             "etcd_disk_backend_commit_duration_seconds",
             "Committing the engine's batch, without a sync.",
-            commit.bounds,
-            commit.counts,
-            commit.sum,
+            [({}, commit)],
         ),
-        number("etcd_mvcc_db_total_size_in_bytes", "gauge", "Size of the engine's file.", allocated),
-        number("etcd_mvcc_db_total_size_in_use_in_bytes", "gauge", "Of the engine's file, what is in use.", used),
-        number("etcd_mvcc_put_total", "counter", "Puts.", done.put_count),
-        number("etcd_mvcc_delete_total", "counter", "Deletes.", done.delete_count),
-        number("etcd_mvcc_txn_total", "counter", "Transactions of several operations.", done.txn_count),
-        number("etcd_debugging_mvcc_current_revision", "gauge", "The store's revision.", store.current_revision),
-        number("etcd_debugging_lease_granted_total", "counter", "Leases granted.", done.lease_granted_count),
-        number("etcd_debugging_lease_revoked_total", "counter", "Leases revoked.", done.lease_revoked_count),
+        gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the engine's file.", allocated),
+        gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Of the engine's file, what is in use.", used),
+        counter("etcd_mvcc_put_total", "Puts.", done.put_count),
+        counter("etcd_mvcc_delete_total", "Deletes.", done.delete_count),
+        counter("etcd_mvcc_txn_total", "Transactions of several operations.", done.txn_count),
+        gauge("etcd_debugging_mvcc_current_revision", "The store's revision.", store.current_revision),
+        counter("etcd_debugging_lease_granted_total", "Leases granted.", done.lease_granted_count),
+        counter("etcd_debugging_lease_revoked_total", "Leases revoked.", done.lease_revoked_count),
     ]

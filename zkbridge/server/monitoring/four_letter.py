@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
+from etcdcore.prometheus import Family
 from zkbridge.admin.status import AdminStatus
 from zkbridge.backend.interface import Backend
 from zkbridge.commit.committer import Committer
@@ -20,7 +21,6 @@ from zkbridge.protocol.four_letter import (
     ServerSummary,
     answer_four_letter_word,
 )
-from zkbridge.protocol.monitor import Metric
 from zkbridge.protocol.quorum import QuorumStatus
 from zkbridge.server.availability import Availability
 from zkbridge.server.clock import monotonic_ms, wall_ms
@@ -136,7 +136,7 @@ class LiveStatus(AdminStatus):
             is_read_only=self.is_read_only(),
         )
 
-    def own_metrics(self, with_process: bool) -> list[Metric]:
+    def own_metrics(self, with_process: bool) -> list[Family]:
         metrics = self._meters.own_metrics()
         return metrics + process_metrics() if with_process else metrics
 

@@ -7,12 +7,10 @@ they are, never sees one go back.
 from __future__ import annotations
 
 import gc
-import os
-import resource
-import time
-from pathlib import Path
 from typing import Final, final
 
+from etcdcore import prometheus
+from etcdcore.process_metrics import process_families
 from zkbridge import __version__
 from zkbridge.backend.interface import Backend
 from zkbridge.build import is_compiled
@@ -24,12 +22,10 @@ from zkbridge.protocol.monitor import (
     Metric,
     Number,
     NumberSet,
-    Samples,
     SummaryMetric,
     SummarySet,
     gauge,
 )
-from zkbridge.server.clock import wall_ms
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.frontend.dispatcher import Dispatcher
 from zkbridge.server.sessions.expirer import SessionExpirer
@@ -224,70 +220,50 @@ class Meters:
         ]
         return metrics
 
-    def own_metrics(self) -> list[Metric]:
+    def own_metrics(self) -> list[prometheus.Family]:
         """The bridge's, and those of the store under etcd's names."""
         committer, connections = self._committer, self._connections
         clients = connections.clients
         build = "compiled" if is_compiled() else "plain"
-        versions = f'{{version="{__version__}",zookeeper_version="{ZOOKEEPER_VERSION}",build="{build}"}}'
-        metrics: list[Metric] = [
-            Samples("zkbridge_build_info", GAUGE, [(versions, "1")], "Which build runs; the value is 1."),
-            gauge(
+        versions = {"version": __version__, "zookeeper_version": ZOOKEEPER_VERSION, "build": build}
+        metrics: list[prometheus.Family] = [
+            prometheus.labelled(
+                "zkbridge_build_info", GAUGE, "Always 1; the labels describe the build.", [(versions, 1)]
+            ),
+            prometheus.gauge(
                 "zkbridge_takes_writes",
-                int(self._dispatcher.refusal_reason is None),
                 "1 while writes are taken, 0 while they are refused, say because the disk is full.",
+                int(self._dispatcher.refusal_reason is None),
             ),
-            gauge("zkbridge_writes_in_flight", committer.in_flight_count, "Writes that the store has not decided."),
-            gauge("zkbridge_zxid", self._replica.zxid, "The last change: the store's revision."),
-            gauge("zkbridge_sessions_ephemeral_owners", len(self._replica.ephemerals), "Sessions with ephemerals."),
-            gauge("zkbridge_containers", len(self._replica.containers), "Container znodes."),
-            gauge("zkbridge_ttl_znodes", len(self._replica.ttl_znodes), "Znodes with a time to live."),
-            gauge(
+            prometheus.gauge(
+                "zkbridge_writes_in_flight", "Writes that the store has not decided.", committer.in_flight_count
+            ),
+            prometheus.gauge("zkbridge_zxid", "The last change: the store's revision.", self._replica.zxid),
+            prometheus.gauge(
+                "zkbridge_sessions_ephemeral_owners", "Sessions with ephemerals.", len(self._replica.ephemerals)
+            ),
+            prometheus.gauge("zkbridge_containers", "Container znodes.", len(self._replica.containers)),
+            prometheus.gauge("zkbridge_ttl_znodes", "Znodes with a time to live.", len(self._replica.ttl_znodes)),
+            prometheus.gauge(
                 "zkbridge_connections_not_read",
-                sum(1 for client in clients if not client.is_reading),
                 "Connections that are not read, since their answers or the store are behind.",
+                sum(1 for client in clients if not client.is_reading),
             ),
-            gauge(
+            prometheus.gauge(
                 "zkbridge_held_request_bytes",
-                sum(client.pipeline.held_bytes for client in clients),
                 "Bytes of requests that wait to be answered.",
+                sum(client.pipeline.held_bytes for client in clients),
             ),
         ]
         facts = self._backend.facts()
         if facts is not None:
-            metrics += [Samples(name, kind, samples, about) for name, kind, about, samples in facts.families]
+            metrics += facts.families
         return metrics
 
 
-def process_metrics() -> list[Metric]:
-    """What the kernel knows of this process and Python of its garbage, under the names of Prometheus' own clients."""
-    usage = resource.getrusage(resource.RUSAGE_SELF)
-    cpu_s = round(usage.ru_utime + usage.ru_stime, 6)
-    metrics: list[Metric] = [
-        Number("process_cpu_seconds_total", COUNTER, cpu_s, cpu_s, "User and system processor time in seconds."),
-        gauge("process_max_fds", resource.getrlimit(resource.RLIMIT_NOFILE)[0], "The limit of open files."),
-    ]
-    proc = Path("/proc/self")
-    if proc.is_dir():
-        pages = [int(field) for field in (proc / "statm").read_text().split()[:2]]
-        page_bytes = os.sysconf("SC_PAGE_SIZE")
-        metrics += [
-            gauge("process_open_fds", len(os.listdir(proc / "fd")), "Open files."),
-            gauge("process_virtual_memory_bytes", pages[0] * page_bytes, "Virtual memory in bytes."),
-            gauge("process_resident_memory_bytes", pages[1] * page_bytes, "Resident memory in bytes."),
-            gauge("process_start_time_seconds", _started_s(proc), "Start of the process, Unix time in seconds."),
-        ]
-    collections = [
-        (f'{{generation="{number}"}}', str(stats["collections"])) for number, stats in enumerate(gc.get_stats())
-    ]
-    metrics.append(
-        Samples("python_gc_collections_total", COUNTER, collections, "Times that a generation was collected.")
-    )
-    return metrics
-
-
-def _started_s(proc: Path) -> float:
-    """The kernel counts ticks since the machine began; the name before them may hold spaces and brackets."""
-    fields = (proc / "stat").read_text().rpartition(")")[2].split()
-    since_boot_s = int(fields[19]) / os.sysconf("SC_CLK_TCK")
-    return round(wall_ms() / 1000 - time.clock_gettime(time.CLOCK_BOOTTIME) + since_boot_s, 2)
+def process_metrics() -> list[prometheus.Family]:
+    """Returns the process's resource use and garbage collections, under the names that Prometheus' clients use."""
+    collections = prometheus.Family("python_gc_collections_total", COUNTER, "Times that a generation was collected.")
+    for generation, statistics in enumerate(gc.get_stats()):
+        collections.add({"generation": str(generation)}, statistics["collections"])
+    return [*process_families(), collections]

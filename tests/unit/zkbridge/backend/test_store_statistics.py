@@ -1,4 +1,4 @@
-from zkbridge.backend.store_statistics import SPREAD_VALUES, TimesSinceReset, histogram, number, spread_ms
+from zkbridge.backend.store_statistics import SPREAD_VALUES, TimesSinceReset, spread_ms
 
 BOUNDS_S = (0.001, 0.002, 0.004)
 
@@ -27,13 +27,3 @@ def test_after_a_reset_only_what_came_since_counts() -> None:
     summary = times.summary_ms(BOUNDS_S, [4, 2, 1, 0], 0.0082, 0.0015, 0.0015)
     assert (summary.count_since_reset, summary.total_since_reset, set(summary.recent)) == (2, 3, {1})
     assert (summary.count, summary.total) == (7, 8), "for Prometheus nothing goes back"
-
-
-def test_families_are_numbers_as_text() -> None:
-    assert number("n", "gauge", "N.", 3.0) == ("n", "gauge", "N.", [("", "3")])
-    assert histogram("h", "H.", (0.5,), [1, 2], 2.25) == (
-        "h",
-        "histogram",
-        "H.",
-        [('_bucket{le="0.5"}', "1"), ('_bucket{le="+Inf"}', "3"), ("_sum", "2.25"), ("_count", "3")],
-    )

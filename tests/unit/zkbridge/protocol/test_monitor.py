@@ -1,6 +1,7 @@
 """What is measured, as mntr and as Prometheus are told it. Source: ZooKeeper PrometheusMetricsProvider."""
 
-from zkbridge.protocol.monitor import COUNTER, Number, Samples, SummaryMetric, SummarySet, gauge, prometheus_page
+from etcdcore.prometheus import render
+from zkbridge.protocol.monitor import COUNTER, Metric, Number, SummaryMetric, SummarySet, gauge
 from zkbridge.summary import Summary
 
 
@@ -11,12 +12,14 @@ def summary_of(*values: int) -> Summary:
     return summary
 
 
+def sample_lines(metric: Metric) -> list[str]:
+    return render([metric.family()]).splitlines()[2:]
+
+
 def test_a_counter_shows_prometheus_what_srst_does_not_touch() -> None:
     counter = Number("commit_count", COUNTER, 2, 7, "Writes.")
     assert counter.monitor_values() == [("commit_count", 2)]
-    assert prometheus_page([counter], frozenset()) == (
-        "# HELP commit_count Writes.\n# TYPE commit_count counter\ncommit_count 7\n"
-    )
+    assert render([counter.family()]) == ("# HELP commit_count Writes.\n# TYPE commit_count counter\ncommit_count 7\n")
 
 
 def test_a_summary_has_five_fields_and_percentiles_if_it_is_detailed() -> None:
@@ -39,7 +42,7 @@ def test_a_summary_has_five_fields_and_percentiles_if_it_is_detailed() -> None:
 
 
 def test_a_summary_for_prometheus_has_quantiles_count_and_sum() -> None:
-    assert SummaryMetric("t", summary_of(1, 2, 3), True, "").prometheus_lines() == [
+    assert sample_lines(SummaryMetric("t", summary_of(1, 2, 3), True, "")) == [
         't{quantile="0.5"} 2',
         't{quantile="0.9"} 3',
         't{quantile="0.99"} 3',
@@ -49,14 +52,14 @@ def test_a_summary_for_prometheus_has_quantiles_count_and_sum() -> None:
 
 
 def test_a_quantile_of_nothing_is_not_a_number() -> None:
-    lines = SummaryMetric("t", Summary(), False, "").prometheus_lines()
+    lines = sample_lines(SummaryMetric("t", Summary(), False, ""))
     assert lines == ['t{quantile="0.5"} NaN', "t_count 0", "t_sum 0"]
 
 
 def test_a_set_has_the_key_in_mntrs_name_and_in_prometheus_label() -> None:
     metric = SummarySet("read_per_namespace", {'a"b': summary_of(5)}, "")
     assert next(name for name, _ in metric.monitor_values()) == 'avg_a"b_read_per_namespace'
-    assert metric.prometheus_lines() == [
+    assert sample_lines(metric) == [
         'read_per_namespace{key="a\\"b",quantile="0.5"} 5',
         'read_per_namespace_count{key="a\\"b"} 1',
         'read_per_namespace_sum{key="a\\"b"} 5',
@@ -65,10 +68,7 @@ def test_a_set_has_the_key_in_mntrs_name_and_in_prometheus_label() -> None:
 
 def test_a_page_can_be_asked_for_some_samples_only() -> None:
     metrics = [gauge("uptime", 5, "Up."), SummaryMetric("t", summary_of(1), False, "Times.")]
-    assert prometheus_page(metrics, frozenset({"t_sum"})) == "# HELP t Times.\n# TYPE t summary\nt_sum 1\n"
-
-
-def test_samples_of_our_own_are_for_prometheus_only() -> None:
-    build = Samples("zkbridge_build_info", "gauge", [('{build="plain"}', "1")], "Which build.")
-    assert build.monitor_values() == []
-    assert build.prometheus_lines() == ['zkbridge_build_info{build="plain"} 1']
+    assert (
+        render([metric.family() for metric in metrics], frozenset({"t_sum"}))
+        == "# HELP t Times.\n# TYPE t summary\nt_sum 1\n"
+    )

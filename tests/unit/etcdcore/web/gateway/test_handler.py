@@ -11,8 +11,8 @@ from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call, MethodTable
 from etcdcore.rpc.http import HttpResponse
 from etcdcore.web.gateway.call import QUEUED_BYTES_HIGH
-from etcdcore.web.handler import WebHandler
 from etcdcore.web.gateway.json_pieces import PIECE_BYTES
+from etcdcore.web.handler import WebHandler
 from tests.unit.etcdcore.web.fakes import (
     Answering,
     Conversation,
