@@ -24,7 +24,7 @@ from integration.peers.requirements import NO_PEERS_VARIABLE, is_ci
 from tests import scale
 from tests.tiers import TIERS, Part
 from zkbridge.packaging import run_environment
-from zkbridge.packaging.wheels import Form
+from zkbridge.packaging.wheels import TOOLS, Form
 
 ROOT = Path(__file__).parents[1]
 COMPILED_VENV = ROOT / "build" / "test-venv"
@@ -57,6 +57,10 @@ def prepare_compiled_venv() -> None:
     # A .pth entry comes after site-packages on the path: tests are imported from the tree, the product from the wheel.
     packages = Path(sysconfig.get_path("purelib", "venv", vars={"base": COMPILED_VENV}))
     (packages / "zkbridge-tests.pth").write_text(f"{ROOT}\n")
+    # Some tests import the build tools, which the wheel does not contain.
+    tools = packages / TOOLS.relative_to(ROOT)
+    tools.unlink(missing_ok=True)
+    tools.symlink_to(TOOLS)
 
 
 def prepare(parts: Sequence[Part]) -> None:

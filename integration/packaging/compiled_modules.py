@@ -1,51 +1,64 @@
-"""Which modules the hook compiles, and what their sources must not hold.
+"""Lists the modules that mypyc compiles, and finds code that would fail only in the compiled build.
 
-mypyc tells whether a `Final` has been set by a value that its type can't have; no float is such a value. So a fixed
-tuple that holds nothing but floats reads as unset although it is set: `NameError: value for final name was not set`, in
-the compiled build only. `Final[tuple[float, ...]]` is an object, and well.
-
-A compiled class has to say that plain Python may inherit from it (`allow_interpreted_subclasses`), and so have its own
-compiled bases. Without it the compiler refuses the one, and a server ends at its start with the other.
-
-Compiled abstract classes have one memory of `isinstance` for all of them, since ABCMeta does not make them. Compiled
-code asks the type itself, but plain Python is told what was remembered of another class. So it must not ask.
+docs/build.md explains the three mistakes that are found here: a `Final` tuple of floats, a plain subclass of a compiled
+class, and `isinstance` with a compiled abstract class in a plain module.
 """
 
 from __future__ import annotations
 
 import ast
 import tomllib
+from collections.abc import Sequence
+
+from hatch_mypyc.plugin import MypycBuildHook
 
 from zkbridge.packaging.wheels import PACKAGES, ROOT
 
 
 def hook_patterns(key: str) -> list[str]:
-    """What pyproject.toml tells the compiling hook to include or exclude."""
+    """Returns the `include` or `exclude` patterns of the mypyc hook in pyproject.toml."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     patterns: list[str] = project["tool"]["hatch"]["build"]["targets"]["wheel"]["hooks"]["mypyc"][key]
-    return [pattern.lstrip("/") for pattern in patterns]
+    return patterns
+
+
+def source_files() -> list[str]:
+    """Returns the paths of all modules of both packages, relative to the repository."""
+    return sorted(str(path.relative_to(ROOT)) for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
+
+
+def select(files: Sequence[str], include: Sequence[str], exclude: Sequence[str] = ()) -> list[str]:
+    """Returns the files that hatch-mypyc would compile with these patterns. Uses the hook's own matching."""
+    hook = MypycBuildHook(str(ROOT), {"include": list(include), "exclude": list(exclude)}, None, None, "", "wheel")
+    return list(filter(hook.include_path, files))
 
 
 def compiled_by_configuration() -> set[str]:
-    """The modules that pyproject.toml tells the hook to compile."""
-    names: set[str] = set()
-    for pattern in hook_patterns("include"):
-        found = [path.relative_to(ROOT) for path in ROOT.glob(pattern)]
-        assert found, f"{pattern} names nothing"
-        names |= {".".join(path.with_suffix("").parts) for path in found}
-    excluded = {pattern.removesuffix(".py").replace("/", ".") for pattern in hook_patterns("exclude")}
-    return {name for name in names if name not in excluded and not name.endswith(".__init__")}
+    """Returns the names of the modules that the compiled wheel compiles."""
+    files = select(source_files(), hook_patterns("include"), hook_patterns("exclude"))
+    return {file.removesuffix(".py").replace("/", ".") for file in files}
+
+
+def compiled_packages(include: Sequence[str]) -> list[str]:
+    """Returns the folders that a pattern with a wildcard names, each with a trailing slash."""
+    return [pattern.partition("*")[0].lstrip("/") for pattern in include if "*" in pattern]
+
+
+def find_overlooked(files: Sequence[str], include: Sequence[str], exclude: Sequence[str]) -> list[str]:
+    """Returns the files below a compiled package that match neither list of patterns."""
+    packages = tuple(compiled_packages(include))
+    listed = set(select(files, [*include, *exclude]))
+    return [file for file in files if file.startswith(packages) and file not in listed]
 
 
 def unit_suites() -> list[str]:
-    """The unit suites of the rooms that are compiled."""
-    rooms = [pattern.removesuffix("/*.py") for pattern in hook_patterns("include") if pattern.endswith("/*.py")]
-    suites = [f"tests/unit/{room}" for room in rooms]
-    return [suite for suite in suites if any((ROOT / suite).glob("test_*.py"))]
+    """Returns the folders with the unit tests of the compiled packages."""
+    suites = [f"tests/unit/{package}" for package in compiled_packages(hook_patterns("include"))]
+    return [suite for suite in suites if any((ROOT / suite).rglob("test_*.py"))]
 
 
 def find_unsafe_constants(source: str) -> list[str]:
-    """`line: name` of each `Final` of a module or class that may be a fixed tuple of nothing but floats."""
+    """Returns `line: name` for each `Final` of a module or class that may be a fixed-length tuple of only floats."""
     tree = ast.parse(source)
     fixed = {
         node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and _is_fixed_tuple(node.returns)
@@ -80,33 +93,32 @@ def _is_fixed_tuple(annotation: ast.expr | None) -> bool:
 
 
 def _may_be_floats(value: ast.expr) -> bool:
-    """Whether no part of it is seen to be something else: one whole number or text in a tuple is enough to be safe."""
+    """Returns whether the value may consist of floats only. One integer or string makes a tuple safe."""
     if isinstance(value, ast.Tuple):
         return bool(value.elts) and all(_may_be_floats(part) for part in value.elts)
     if isinstance(value, ast.UnaryOp):
         return _may_be_floats(value.operand)
     if isinstance(value, ast.Constant):
         return isinstance(value.value, float)
-    # A name or a sum of something: its type is not seen here, so it has to be written down.
+    # The type of a name or an expression is unknown here, so the constant needs an annotation.
     return not isinstance(value, (ast.JoinedStr, ast.List, ast.Dict, ast.Set, ast.Lambda))
 
 
 def _trees() -> dict[str, ast.Module]:
-    """The sources of both packages by the names of their modules."""
-    return {
-        ".".join(path.relative_to(ROOT).with_suffix("").parts): ast.parse(path.read_text())
-        for package in PACKAGES
-        for path in (ROOT / package).rglob("*.py")
-    }
+    """Returns the syntax tree of every module of both packages, by module name."""
+    return {file.removesuffix(".py").replace("/", "."): ast.parse((ROOT / file).read_text()) for file in source_files()}
 
 
 def find_closed_bases() -> list[str]:
-    """`module: class < base` where plain Python inherits, directly or through `class`, from a compiled closed base."""
+    """Returns `module: class < base` for each compiled base that lacks a needed `allow_interpreted_subclasses`.
+
+    A base needs it if its subclass is plain Python, or itself allows plain subclasses.
+    """
     compiled = compiled_by_configuration()
     trees = _trees()
     found: list[str] = []
     for name, tree in sorted(trees.items()):
-        places = {
+        imports = {
             alias.asname or alias.name: (node.module or "", alias.name)
             for node in ast.walk(tree)
             if isinstance(node, ast.ImportFrom)
@@ -116,7 +128,7 @@ def find_closed_bases() -> list[str]:
             if not isinstance(node, ast.ClassDef) or (name in compiled and not _is_open(node)):
                 continue
             for base in node.bases:
-                module, base_name = places.get(ast.unparse(base), (name, ast.unparse(base)))
+                module, base_name = imports.get(ast.unparse(base), (name, ast.unparse(base)))
                 if module in compiled and _is_closed(base_name, trees[module]):
                     found.append(f"{name}: {node.name} < {base_name}")
     return found
@@ -127,7 +139,7 @@ def _is_open(node: ast.ClassDef) -> bool:
 
 
 def _is_closed(name: str, tree: ast.Module) -> bool:
-    """Exceptions are plain classes in compiled modules, too."""
+    """Returns whether the class forbids plain subclasses. Exceptions allow them even in compiled modules."""
     classes = {node.name: node for node in ast.walk(tree) if isinstance(node, ast.ClassDef)}
     if name not in classes or _is_open(classes[name]):
         return False
@@ -135,8 +147,8 @@ def _is_closed(name: str, tree: ast.Module) -> bool:
     return not any(base.endswith(("Exception", "Error")) for base in bases)
 
 
-def find_unsafe_questions() -> list[str]:
-    """`module:line: class` of each isinstance of a compiled abstract class in a module that stays plain."""
+def find_unsafe_type_checks() -> list[str]:
+    """Returns `module:line: class` for each `isinstance` or `issubclass` of a compiled ABC in a plain module."""
     compiled = compiled_by_configuration()
     trees = _trees()
     bases: dict[str, list[str]] = {}
@@ -144,20 +156,20 @@ def find_unsafe_questions() -> list[str]:
         for node in ast.walk(tree):
             if isinstance(node, ast.ClassDef) and (name in compiled or node.name not in bases):
                 bases[node.name] = [ast.unparse(base) for base in node.bases]
-    of_compiled = {
+    compiled_abcs = {
         node.name
         for name in compiled
         for node in ast.walk(trees[name])
         if isinstance(node, ast.ClassDef) and _is_abstract(node.name, bases)
     }
     return [
-        f"{name}:{node.lineno}: {asked.id}"
+        f"{name}:{node.lineno}: {tested.id}"
         for name, tree in sorted(trees.items())
         if name not in compiled
         for node in ast.walk(tree)
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ("isinstance", "issubclass")
-        for asked in ast.walk(node.args[1])
-        if isinstance(asked, ast.Name) and asked.id in of_compiled
+        for tested in ast.walk(node.args[1])
+        if isinstance(tested, ast.Name) and tested.id in compiled_abcs
     ]
 
 

@@ -128,6 +128,7 @@ class FlagGroup:
     words: Callable[[Places], list[str]]
     asks_certificate: bool = False
     is_self_signed: bool = False
+    peer_scheme: str = "http"
 
 
 def _measured(places: Places) -> list[str]:
@@ -201,13 +202,23 @@ def _secure(places: Places) -> list[str]:
     ]
 
 
+def _peer_hostname(places: Places) -> list[str]:
+    """This flag needs a CA, and excludes the `--peer-cert-allowed-cn` of the group `secure`."""
+    return [
+        f"--peer-cert-file={places.server.cert_file}",
+        f"--peer-key-file={places.server.key_file}",
+        f"--peer-trusted-ca-file={places.authority.ca_file}",
+        "--peer-client-cert-auth",
+        "--peer-cert-allowed-hostname=localhost",
+    ]
+
+
 def _self_signed(places: Places) -> list[str]:
     public, private = places.key_pair()
     return [
         "--auto-tls",
         "--peer-auto-tls",
         "--self-signed-cert-validity=2",
-        "--peer-cert-allowed-hostname=localhost",
         f"--auth-token=jwt,sign-method=RS256,pub-key={public},priv-key={private},ttl=1m",
         "--auto-compaction-mode=periodic",
         "--auto-compaction-retention=1s",
@@ -223,6 +234,7 @@ GROUPS: Final = (
     FlagGroup("measured", _measured),
     FlagGroup("bounded", _bounded),
     FlagGroup("secure", _secure, asks_certificate=True),
+    FlagGroup("peer-hostname", _peer_hostname, peer_scheme="https"),
     FlagGroup("self-signed", _self_signed, is_self_signed=True),
     FlagGroup("grpcio", _grpcio),
 )
@@ -238,7 +250,7 @@ def serve_once(group: FlagGroup, folder: Path) -> None:
         pair = (places.client.cert_file, places.client.key_file)
         certificates = Certificates(*map(Path, files), *map(Path, pair))
     kind = SelfSigned if group.is_self_signed else OurEtcd
-    with kind(folder / "server", words, certificates=certificates) as server:
+    with kind(folder / "server", words, certificates=certificates, peer_scheme=group.peer_scheme) as server:
         with server.channel() as channel:
             put, get = channel.unary_unary(PUT_PATH), channel.unary_unary(RANGE_PATH)
             for _ in range(5):

@@ -1,14 +1,43 @@
-"""What would break in the compiled build alone is found in the sources, without compiling."""
+"""Checks the list of compiled modules, and finds code that would fail only when compiled. Compiles nothing."""
 
 import pytest
 
 from integration.packaging.compiled_modules import (
     compiled_by_configuration,
     find_closed_bases,
+    find_overlooked,
     find_unsafe_constants,
-    find_unsafe_questions,
+    find_unsafe_type_checks,
+    hook_patterns,
+    select,
+    source_files,
 )
 from zkbridge.packaging.wheels import ROOT
+
+# hatch-mypyc uses a pattern class that pathspec has deprecated.
+pytestmark = pytest.mark.filterwarnings("ignore:GitWildMatchPattern:DeprecationWarning")
+
+
+def test_every_include_pattern_selects_a_module() -> None:
+    files, exclude = source_files(), hook_patterns("exclude")
+    assert [pattern for pattern in hook_patterns("include") if not select(files, [pattern], exclude)] == []
+
+
+def test_every_exclude_pattern_removes_an_included_module() -> None:
+    included = select(source_files(), hook_patterns("include"))
+    assert [pattern for pattern in hook_patterns("exclude") if not select(included, [pattern])] == []
+
+
+def test_every_module_below_a_compiled_package_is_compiled_or_excluded() -> None:
+    overlooked = find_overlooked(source_files(), hook_patterns("include"), hook_patterns("exclude"))
+    assert overlooked == [], "write the package's pattern as /package/**/*.py"
+
+
+def test_a_pattern_that_misses_a_subfolder_is_detected() -> None:
+    files = ["a/one.py", "a/b/two.py", "c/three.py"]
+    assert find_overlooked(files, ["/a/*.py"], []) == ["a/b/two.py"]
+    assert find_overlooked(files, ["/a/*.py"], ["/a/b/"]) == []
+    assert select(files, ["/a/**/*.py"]) == ["a/one.py", "a/b/two.py"]
 
 
 def test_no_compiled_module_has_a_constant_that_reads_as_unset() -> None:
@@ -34,7 +63,7 @@ def test_no_compiled_module_has_a_constant_that_reads_as_unset() -> None:
     ],
 )
 def test_fixed_tuples_of_floats_are_found(source: str) -> None:
-    """Each was compiled and read as unset (mypyc 2.4.1), but for the names, whose types are not in the source."""
+    """mypyc 2.4.1 reads each of these as unset. `(B, C)` is reported because its types are unknown."""
     assert len(find_unsafe_constants(source)) == 1
 
 
@@ -51,17 +80,17 @@ def test_fixed_tuples_of_floats_are_found(source: str) -> None:
         "A: Final = ()",
     ],
 )
-def test_what_compiles_well_is_let_through(source: str) -> None:
+def test_safe_constants_are_accepted(source: str) -> None:
     assert find_unsafe_constants(source) == []
 
 
-ASKED_ALONE = "zkbridge.server.monitoring.four_letter:"
-"""All watchers of znodes are clients, and nobody else asks of what class they are: nothing wrong can be remembered."""
+HARMLESS_CHECK = "zkbridge.server.monitoring.four_letter:"
+"""Every watcher is a client connection and no other module checks its class, so the cached result is always right."""
 
 
-def test_plain_modules_do_not_ask_for_compiled_abstract_classes() -> None:
-    """A gateway that asked whether a method was a stream was then told that it was not unary either."""
-    assert [found for found in find_unsafe_questions() if not found.startswith(ASKED_ALONE)] == []
+def test_plain_modules_do_not_use_isinstance_with_compiled_abstract_classes() -> None:
+    """These classes share one cache: after "is this method a stream?" is false, "is it unary?" is false too."""
+    assert [found for found in find_unsafe_type_checks() if not found.startswith(HARMLESS_CHECK)] == []
 
 
 def test_plain_python_inherits_only_from_compiled_classes_that_allow_it() -> None:

@@ -1,21 +1,16 @@
 """pip replaces 0.1.0 and every earlier commit, from each kind of source. Only plain wheels are built here."""
 
 import shutil
-import subprocess
 
 import pytest
 from packaging.version import Version
 
 from integration.packaging.installed import Environment
-from zkbridge.packaging.version import ARCHIVE_FILE, VERSION_VARIABLE, build_version
+from tests.git import git
+from zkbridge.packaging.version import VERSION_VARIABLE, build_version
 from zkbridge.packaging.wheels import PACKAGES, PROJECT_FILES, ROOT
 
 pytestmark = pytest.mark.timeout(900)
-
-
-def git(root, *arguments):
-    settings = ["-c", "user.name=Test", "-c", "user.email=test@example.net", "-c", "commit.gpgSign=false"]
-    subprocess.run(["git", *settings, *arguments], cwd=root, check=True, capture_output=True)
 
 
 def commit(root):
@@ -31,12 +26,11 @@ def assert_installed(environment, version):
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory):
-    """The present sources in a repository of their own, without tags."""
+    """A new git repository with the current sources and no tags."""
     root = tmp_path_factory.mktemp("repository")
     for package in PACKAGES:
         shutil.copytree(ROOT / package, root / package, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in (*PROJECT_FILES, ARCHIVE_FILE):
-        (root / name).parent.mkdir(parents=True, exist_ok=True)
+    for name in PROJECT_FILES:
         shutil.copy(ROOT / name, root / name)
     git(root, "init")
     git(root, "add", ".")

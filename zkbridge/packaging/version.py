@@ -18,7 +18,7 @@ import time
 from email.parser import HeaderParser
 from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).resolve().parents[2]
 VERSION_VARIABLE = "ZKBRIDGE_BUILD_VERSION"
 """If set, a build gets exactly this version."""
 COMPILE_VARIABLE = "HATCH_BUILD_HOOK_ENABLE_MYPYC"

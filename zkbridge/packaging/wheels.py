@@ -26,15 +26,14 @@ from zkbridge.packaging import prerequisites
 from zkbridge.packaging.failures import find_reason, last_lines
 from zkbridge.packaging.parallel_compiler import PROGRESS_VARIABLE
 from zkbridge.packaging.stamp import stamp_wheel, wheel_version
-from zkbridge.packaging.version import COMPILE_VARIABLE, VERSION_VARIABLE, build_version
+from zkbridge.packaging.version import COMPILE_VARIABLE, ROOT, VERSION_VARIABLE, build_version
 
-ROOT = Path(__file__).parents[2]
 PACKAGES = ("etcdcore", "zkbridge")
 COMPILE_FILES = tuple(
     f"zkbridge/packaging/{name}" for name in ("compile_hook.py", "parallel_compiler.py", "stamp.py", "trashcan.h")
 )
 PROJECT_FILES = ("pyproject.toml", "README.md", "LICENSE", "zkbridge/packaging/version.py", *COMPILE_FILES)
-TOOLS = Path(__file__).parent
+TOOLS = ROOT / "zkbridge" / "packaging"
 WHEELS = ROOT / "build" / "wheels"
 
 
@@ -70,7 +69,7 @@ def _sources() -> list[Path]:
 def digest() -> str:
     """A name for the present sources, as this interpreter would build them."""
     state = hashlib.sha256(f"{sys.version} {sysconfig.get_platform()}".encode())
-    for path in [*_sources(), ROOT / "pyproject.toml", *(ROOT / name for name in COMPILE_FILES), Path(__file__)]:
+    for path in [*_sources(), ROOT / "pyproject.toml", *(ROOT / name for name in COMPILE_FILES), TOOLS / "wheels.py"]:
         state.update(f"{path.relative_to(ROOT)}\0{path.stat().st_size}\0".encode())
         state.update(path.read_bytes())
     return state.hexdigest()[:16]

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from packaging.version import Version
 
+from tests.git import git
 from zkbridge.packaging.version import (
     ARCHIVE_FILE,
     COMPILE_VARIABLE,
@@ -35,9 +36,7 @@ class Repository:
         self.git("init", "--initial-branch=main")
 
     def git(self, *arguments, date=NOON):
-        identity = ["-c", "user.name=Test", "-c", "user.email=test@example.net"]
-        environment = {**os.environ, "GIT_COMMITTER_DATE": date}
-        subprocess.run(["git", *identity, *arguments], cwd=self.root, env=environment, check=True, capture_output=True)
+        git(self.root, *arguments, date=date)
 
     def declare(self, release):
         (self.root / RELEASE_FILE).write_text(f'__version__ = "{release}"\n')
