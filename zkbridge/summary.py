@@ -2,7 +2,7 @@
 
 The last values are kept for percentiles, and are what is recent: with 4096 of them, those of a busy second.
 
-Worked example, 2 values kept: note(5), note(2), note(9), reset(), note(4)
+Worked example, 2 values kept: observe(5), observe(2), observe(9), reset(), observe(4)
     after the third   count 3  total 16  lowest 2  highest 9   recent [9, 2]
     after reset       count 3  total 16  lowest 0  highest 0   recent []     count_since_reset 0
     at the end        count 4  total 20  lowest 4  highest 4   recent [4]    count_since_reset 1, total_since_reset 4
@@ -62,13 +62,13 @@ class Summary:
         self.highest = 0
         """Since the last reset; 0 before anything is noted."""
 
-    def note(self, value: int) -> None:
+    def observe(self, value: int) -> None:
         if value == self._run_value:
             self._run_length += 1
         else:
             self._begin_run(value, 1)
 
-    def note_many(self, value: int, count: int) -> None:
+    def observe_many(self, value: int, count: int) -> None:
         """So many at once that are all alike."""
         if count > 0:
             if value == self._run_value:
@@ -98,7 +98,7 @@ class Summary:
         self._run_value = value
         self._run_length = length
 
-    def show(self, count: int, total: int, lowest: int, highest: int, recent: list[int]) -> None:
+    def replace(self, count: int, total: int, lowest: int, highest: int, recent: list[int]) -> None:
         """Takes over what was counted elsewhere, in place of all that was noted."""
         self._count = count
         self._total = total

@@ -32,7 +32,7 @@ class TimesSinceReset:
         before = self._counts_before
         since = [count - before[place] if before else count for place, count in enumerate(counts)]
         recent = spread_ms(bounds_s, since, highest_s)
-        summary.show(sum(counts), int(sum_s * 1000), int(lowest_s * 1000), int(highest_s * 1000), recent)
+        summary.replace(sum(counts), int(sum_s * 1000), int(lowest_s * 1000), int(highest_s * 1000), recent)
         return summary
 
     def reset(self, counts: list[int]) -> None:

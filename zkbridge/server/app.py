@@ -270,7 +270,7 @@ class Bridge:
         self._is_loaded = True
         if found.foreign_count:
             _log.warning("foreign_keys_left_alone", count=found.foreign_count, key=repr(found.foreign_key))
-        self.statistics.load_ms.note(monotonic_ms() - began_ms)
+        self.statistics.load_ms.observe(monotonic_ms() - began_ms)
         self.keeper.restored()
         self.feed.loaded(found.fence_value)
         self._format.loaded(found.has_format)

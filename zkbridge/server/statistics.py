@@ -73,11 +73,11 @@ class Namespaces:
     def note(self, path: str, size: int) -> None:
         """The root itself has no name, and is not counted."""
         if path == self._last_path:
-            self._last.note(size + len(path))
+            self._last.observe(size + len(path))
             return
         if path.startswith(self._last_prefix):
             self._last_path = path
-            self._last.note(size + len(path))
+            self._last.observe(size + len(path))
             return
         end = path.find("/", 1)
         name = path[1:] if end < 0 else path[1:end]
@@ -86,7 +86,7 @@ class Namespaces:
             if not name:
                 return
             summary = self._add(name)
-        summary.note(size + len(path))
+        summary.observe(size + len(path))
         self._last_path = path
         self._last_prefix = path + "/" if end < 0 else path[: end + 1]
         self._last = summary

@@ -228,14 +228,14 @@ class WatchTable:
                 path = change.path
                 recipients = self._take_data_watchers(path)
                 if recipients is not None:
-                    self.changed.note(len(recipients))
+                    self.changed.observe(len(recipients))
                     acl = self._acl_of(path, changes, replica)
                     self.event_bytes += _notify(recipients, encode_event(NODE_DATA_CHANGED, path, zxid), acl)
             elif isinstance(change, ZnodeCreated):
                 path = change.path
                 recipients = self._take_data_watchers(path)
                 if recipients is not None:
-                    self.created.note(len(recipients))
+                    self.created.observe(len(recipients))
                     self.event_bytes += _notify(recipients, encode_event(NODE_CREATED, path, zxid), change.acl)
                 self._fire_parent(change.parent, changes, replica, zxid)
             elif isinstance(change, ZnodeDeleted):
@@ -273,7 +273,7 @@ class WatchTable:
             else:
                 recipients.update(children)
         if recipients is not None:
-            self.deleted.note(len(recipients))
+            self.deleted.observe(len(recipients))
             self.event_bytes += _notify(recipients, encode_event(NODE_DELETED, path, zxid), change.acl)
 
     def _fire_parent(self, parent: str, changes: Sequence[Change], replica: Replica, zxid: int) -> None:
@@ -286,7 +286,7 @@ class WatchTable:
             if persistent is not None:
                 recipients = _union(recipients, persistent)
         if recipients is not None:
-            self.children_changed.note(len(recipients))
+            self.children_changed.observe(len(recipients))
             acl = self._acl_of(parent, changes, replica)
             self.event_bytes += _notify(recipients, encode_event(NODE_CHILDREN_CHANGED, parent, zxid), acl)
 

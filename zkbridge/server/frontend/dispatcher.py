@@ -183,7 +183,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             ):
                 latency_ms = monotonic_ms() - now_ms
             client.counts.note_latency(latency_ms)
-            self._read_latency_ms.note_many(latency_ms, read_count)
+            self._read_latency_ms.observe_many(latency_ms, read_count)
         if is_heard and now_ms >= session.fresh_until_ms:
             self._keeper.touch(session, now_ms)
 
@@ -361,7 +361,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             return 0
         latency_ms = monotonic_ms() - pending.received_ms
         client.counts.note_latency(latency_ms)
-        self._read_latency_ms.note(latency_ms)
+        self._read_latency_ms.observe(latency_ms)
         if isinstance(answer, int):
             client.send(encode_error(pending.xid, self._replica.zxid, answer))
             return 0
@@ -394,7 +394,7 @@ class Dispatcher(PipelineOwner, WriterTask):
     def _answer_refused(self, client: Connection, pending: Pending) -> None:
         latency_ms = monotonic_ms() - pending.received_ms
         client.counts.note_latency(latency_ms)
-        self._update_latency_ms.note(latency_ms)
+        self._update_latency_ms.observe(latency_ms)
         if pending.code == UNIMPLEMENTED and pending.opcode not in PLANNERS:
             client.send(encode_error(pending.xid, _UNKNOWN_OPCODE_ZXID, UNIMPLEMENTED))
             client.close_refused()
@@ -413,9 +413,9 @@ class Dispatcher(PipelineOwner, WriterTask):
         latency_ms = monotonic_ms() - pending.received_ms
         client.counts.note_applied(self._replica.zxid, latency_ms)
         if pending.kind == BARRIER:
-            self._read_latency_ms.note(latency_ms)  # as in ZooKeeper: a sync changes nothing
+            self._read_latency_ms.observe(latency_ms)  # as in ZooKeeper: a sync changes nothing
         else:
-            self._update_latency_ms.note(latency_ms)
+            self._update_latency_ms.observe(latency_ms)
         if pending.opcode == opcodes.CLOSE_SESSION:
             client.close()
 

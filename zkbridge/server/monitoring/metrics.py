@@ -108,9 +108,9 @@ class Meters:
         """Once: how the start went."""
         facts = self._backend.facts()
         if facts is not None and not self._opened.count:
-            self._opened.note(facts.open_ms)
-            self._replayed.note(facts.replayed_count)
-            self._initialized.note(facts.open_ms + self._statistics.load_ms.highest)
+            self._opened.observe(facts.open_ms)
+            self._replayed.observe(facts.replayed_count)
+            self._initialized.observe(facts.open_ms + self._statistics.load_ms.highest)
 
     def _counters(self) -> list[tuple[str, int, str]]:
         """Name, count since the start, what it is."""

@@ -19,4 +19,4 @@ async def note_pauses(pauses_ms: Summary) -> None:
     while True:
         began_ms = monotonic_ms()
         await asyncio.sleep(SLEEP_MS / 1000)
-        pauses_ms.note(max(monotonic_ms() - began_ms - SLEEP_MS, 0))
+        pauses_ms.observe(max(monotonic_ms() - began_ms - SLEEP_MS, 0))

@@ -23,7 +23,7 @@ KNOWN_MOMENT_MS = 1_795_376_381_000  # Sun Nov 22 19:39:41 UTC 2026
 
 SYNC_TIMES = Summary()
 for time_ms in (0, 0, 0, 1):
-    SYNC_TIMES.note(time_ms)
+    SYNC_TIMES.observe(time_ms)
 
 
 class FixedFacts(FourLetterStatus):

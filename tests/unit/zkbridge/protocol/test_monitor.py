@@ -8,7 +8,7 @@ from zkbridge.summary import Summary
 def summary_of(*values: int) -> Summary:
     summary = Summary()
     for value in values:
-        summary.note(value)
+        summary.observe(value)
     return summary
 
 
