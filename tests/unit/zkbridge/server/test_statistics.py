@@ -47,9 +47,9 @@ def test_response_sizes_are_minus_one_before_there_is_one() -> None:
 def test_latencies_are_of_reads_and_writes_together() -> None:
     statistics = ServerStatistics(0)
     assert (statistics.latency_min_ms, statistics.latency_average_ms, statistics.latency_max_ms) == (0, 0.0, 0)
-    statistics.update_latency_ms.note(8)
+    statistics.update_latency_ms.observe(8)
     assert statistics.latency_min_ms == 8
-    statistics.read_latency_ms.note_many(2, 3)
+    statistics.read_latency_ms.observe_many(2, 3)
     assert (statistics.latency_min_ms, statistics.latency_average_ms, statistics.latency_max_ms) == (2, 3.5, 8)
     statistics.reset(0)
     assert (statistics.latency_min_ms, statistics.latency_average_ms, statistics.latency_max_ms) == (0, 0.0, 0)
