@@ -1,8 +1,9 @@
-"""Every service of the API over one member, as one table of methods, and what they do by time.
+"""Builds the method table with all services of one member, and runs their background tasks.
 
-A service is added in `build_services`: hot ones as methods of their own (`kv`, `watch`, `lease`), cold ones as async
-functions by `unary`, `stream` and `server_stream`. Life: build, hand `table` to the carriers, `serve` in a task of the
-owner's group beside the member's own; cancelling it ends what is in progress.
+Add a new service in `build_services`. Hot services (`kv`, `watch`, `lease`) define their own method classes. The others
+register async functions with `unary`, `stream` or `server_stream`.
+
+The owner calls `build_services`, passes `table` to the transports, and runs `serve` in a task beside the member's own.
 """
 
 import asyncio
@@ -48,18 +49,18 @@ from etcdcore.rpc.local import LocalChannel
 _log = get_logger()
 
 CLOCK_PAUSE_S: Final = 0.05
-"""How often streams that wait for a leader, or for a lease to be revoked, are looked at."""
+"""How often to check for timed-out writes, a missing leader and blocked keepalive streams."""
 
 
 VERSION_PAUSE_S: Final = 4.0
-"""How often the leader decides on the cluster's version, as etcd's does."""
+"""How often the leader updates the cluster version. The interval is etcd's."""
 PUBLISH_PAUSE_S: Final = 0.5
-"""Between two attempts of a new member to publish its name and URLs."""
+"""The delay between a member's attempts to publish its name and URLs."""
 
 
 @final
 class Services:
-    """What a service is built from, and the table that it is put into."""
+    """The method table of one member, and the objects that its services share."""
 
     def __init__(self, member: Member, settings: ApiSettings) -> None:
         self.member: Final = member
@@ -68,7 +69,7 @@ class Services:
         self.table.memory.bytes_max = settings.response_bytes_max // 2
         self.responses: Final = ResponseQueue(self.table.memory)
         self.etcd_methods: Final = MethodTable()
-        """The methods that ask who is calling. They enter `table` behind the wait for tokens."""
+        """The methods that authenticate their caller. They are added to `table` wrapped by `TokenWait`."""
         self.gate: Final = Gate(member, settings)
         self.headers: Final = Headers(member)
         self.tasks: Final = CallTasks()
@@ -91,7 +92,7 @@ class Services:
         self.etcd_methods.add(TaskServerStreamMethod(path, self.tasks, handler))
 
     async def serve(self) -> None:
-        """Long-lived: cancel it to end all that the services have under way."""
+        """Runs the background tasks. Cancelling it ends all calls in progress."""
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self.tasks.serve(), name="api_tasks")
@@ -104,8 +105,7 @@ class Services:
             self.responses.close()
 
     async def _serve_versions(self) -> None:
-        """Tells the cluster who this member is, once it can, again and again until that is known; and then now and
-        then which version the cluster is of."""
+        """Publishes this member's name and URLs, retrying until it succeeds, then keeps the cluster version updated."""
         admin = self.member.admin
         is_published = False
         while True:
@@ -119,7 +119,7 @@ class Services:
             except ServerStopped:
                 return
             except CoreError:
-                _log.debug("version_not_published")  # no leader, say: it is tried again
+                _log.debug("version_not_published")  # Retried below; there may be no leader yet.
             await asyncio.sleep(VERSION_PAUSE_S if is_published else PUBLISH_PAUSE_S)
 
     async def _serve_clock(self) -> None:
@@ -133,7 +133,7 @@ class Services:
 
 
 def build_services(member: Member, settings: ApiSettings | None = None) -> Services:
-    """All services of a member that is open; it need not be serving yet."""
+    """Builds all services for an opened member, which need not be serving yet."""
     services = Services(member, ApiSettings() if settings is None else settings)
     add_kv(services.etcd_methods, services.kv)
     add_lease(services.etcd_methods, services.leases)

@@ -1,4 +1,4 @@
-"""What the services are told at their start: frozen, valid once built."""
+"""The settings of the etcd API services."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -7,31 +7,35 @@ from etcdcore.config.settings import ConfigError
 from etcdcore.rpc.response_memory import RESPONSE_BYTES_MAX
 
 OVERHEAD_BYTES: Final = 512 * 1024
-"""What a gRPC message may be larger than a request: a response of a watch that asked for fragments is cut there."""
+"""How far a gRPC message may exceed the request size limit. Watch responses are fragmented at the sum of the two."""
 PROGRESS_INTERVAL_MIN_S: Final = 0.1
 LEASE_TTL_MIN_S: Final = 1
 
 
 @dataclass(frozen=True, slots=True)
 class ApiSettings:
-    """etcd's names are in the comments of `etcdcore.config.flags`; its defaults are these. Raises ConfigError."""
+    """Immutable API settings with etcd's defaults; `etcdcore.config.flags` has the flags. Raises ConfigError if
+    invalid.
+    """
 
     request_bytes_max: int = 1_572_864
     transaction_operations_max: int = 128
     progress_interval_s: float = 600.0
-    """Watches that asked for progress get it so often; a tenth of it is added at random."""
+    """The interval of watch progress notifications. Up to a tenth of it is added as jitter."""
     lease_ttl_min_s: int = 2
-    """One and a half election timeouts in whole seconds, rounded up: below it a lease could not outlive an election."""
+    """One and a half election timeouts, rounded up to seconds. A shorter lease could not outlive an election."""
     election_timeout_s: float = 1.0
     request_timeout_s: float = 7.0
-    """Five seconds for the disk, and two election timeouts."""
+    """The time after which a write fails as timed out. As in etcd: five seconds for the disk plus two election
+    timeouts.
+    """
 
     stop_on_defrag: bool = False
-    """Health checks are told that the member does not serve while it defragments (gate StopGRPCServiceOnDefrag)."""
+    """If true, gRPC health reports NOT_SERVING during defragmentation (feature gate StopGRPCServiceOnDefrag)."""
     client_cert_auth: bool = False
-    """The name in a client's certificate is its user, if it sends no token."""
+    """If true, the common name of the client certificate is the user of a call that has no token."""
     response_bytes_max: int = RESPONSE_BYTES_MAX
-    """etcd has no such limit."""
+    """The size limit of one response (`--max-response-bytes`). etcd has no such limit."""
 
     def __post_init__(self) -> None:
         if self.request_bytes_max < 0 or self.transaction_operations_max < 0:

@@ -1,13 +1,13 @@
-"""The Watch service: streams of watchers on the member's hub, and who drives that hub.
+"""The Watch service, which connects gRPC streams to the member's watch hub (`etcdcore.mvcc.watchers`).
 
-A revision is applied -> the hub puts responses into the outboxes of its streams -> each stream sends
-what its call takes. A call that takes no more leaves its responses in the outbox; when that is full, its watchers
-fall back to history, which `serve_catch_up` reads for them once the client reads again.
+When a revision is applied, the hub puts responses into the outbox of each affected stream, and the stream sends them
+while its call is writable. If an outbox fills up, the stream's watchers become unsynced. `serve_catch_up` serves them
+from the history once the client reads again.
 
 Invariants:
-1. While no stream is open the member does not know of this service: watches cost a write nothing then.
-2. At most WATCHERS_MAX watchers in all, and what waits for one client is bounded (mvcc.watch_stream, I2).
-3. The client's closing of its side leaves the stream open: a gateway's client says all it has to say at once.
+1. The service subscribes to the member only while a stream is open, so writes pay nothing for watches otherwise.
+2. There are at most WATCHERS_MAX watchers, and the unsent data of each stream is bounded (mvcc.watch_stream, I2).
+3. A stream stays open after the client has finished sending, because gateway clients send all their requests at once.
 """
 
 import asyncio
@@ -36,19 +36,22 @@ from etcdcore.types import KeyEvent
 
 WATCH: Final = "/etcdserverpb.Watch/Watch"
 WATCHERS_MAX: Final = 4 << 20
-"""In all, at about 400 bytes each."""
+"""The limit on watchers per member. A watcher takes about 400 bytes."""
 RESPONSES_WAITING_MAX: Final = 65_536
-"""A client that asks on without reading so many answers is sent away."""
+"""A stream is refused if its client sends another request while this many responses are unread."""
 CATCH_UP_PAUSE_S: Final = 0.1
-"""How often watchers that are behind are looked at, besides whenever one is created or its client reads again: when the
-store had to be built anew, they all are."""
+"""How often to check for unsynced watchers, in addition to explicit wake-ups. Rebuilding the store makes all watchers
+unsynced.
+"""
 PROGRESS_STEPS: Final = 20
-"""A stream's progress is at most this part of the interval late."""
+"""The number of checks per progress interval. A notification is late by at most the time between two checks."""
 PROGRESS_PAUSE_MAX_S: Final = 1.0
 FORGOTTEN_WATCHERS_PER_STEP: Final = 64
-"""Of a closed stream. The first step is taken at once."""
+"""The number of watchers of a closed stream that one step removes. The first step runs at once."""
 FORMER_VALUES_SHARE: Final = 4
-"""A watch response is copied several times on its way, so its previous values get this part of a response's limit."""
+"""The previous values in a watch response are limited to `response_bytes_max` divided by this, because the response is
+copied several times.
+"""
 
 _NOPUT: Final = 0
 _NODELETE: Final = 1
@@ -56,7 +59,7 @@ _NODELETE: Final = 1
 
 @final
 class _Outlet(WatchOutlet):
-    """The hub's way to a stream."""
+    """Forwards the hub's callbacks for one stream to its `WatchSession`."""
 
     __slots__ = ("_session",)
 
@@ -72,7 +75,7 @@ class _Outlet(WatchOutlet):
 
 @final
 class WatchSession(CallListener):
-    """One client's stream."""
+    """One Watch call: handles its create, cancel and progress requests, and sends its responses."""
 
     __slots__ = ("_call", "_service", "next_progress_s", "stream")
 
@@ -136,14 +139,14 @@ class WatchSession(CallListener):
             service.wake()
 
     def responses_ready(self) -> None:
-        """Something is in the outbox; it is sent by the next flush."""
+        """Schedules this stream for the service's next `flush`."""
         self._service.ready.append(self)
 
     def has_capacity(self) -> bool:
         return self._call.is_writable and self._service.has_memory_for(self._call)
 
     def send_waiting(self) -> None:
-        """What is in the outbox, as long as the call takes it."""
+        """Sends responses from the outbox while the call is writable."""
         call = self._call
         stream = self.stream
         encoder = self._service.encoder
@@ -171,7 +174,7 @@ class WatchSession(CallListener):
             service.wake()
 
     def close(self) -> None:
-        """Its watchers are forgotten; the call is ended by whoever calls this."""
+        """Removes the stream's watchers. The caller must end the call."""
         self._service.close(self)
 
     def refuse(self, error: CoreError) -> None:
@@ -185,7 +188,7 @@ class WatchSession(CallListener):
 
 @final
 class WatchService(RevisionListener):
-    """The hub's driver, shared by all streams."""
+    """Feeds applied revisions to the watch hub, and flushes the responses of all streams."""
 
     __slots__ = (
         "_is_awake",
@@ -223,7 +226,7 @@ class WatchService(RevisionListener):
         self.encoder: Final = WatchEncoder(headers, settings.request_bytes_max + OVERHEAD_BYTES)
         self.sessions: Final[dict[WatchSession, None]] = {}
         self.ready: list[WatchSession] = []
-        """Those whose outboxes are not empty any more since the last flush."""
+        """The sessions that have received responses since the last `flush`."""
         self._progress_s: Final = settings.progress_interval_s
         self._rng: Final = rng
         self._is_awake: Final = asyncio.Event()
@@ -232,10 +235,10 @@ class WatchService(RevisionListener):
         self._is_telling = False
 
     def has_memory_for(self, call: Call) -> bool:
-        """Whether a stream that its client reads may get a large response.
+        """Returns whether there is memory for another large response on a writable stream.
 
-        The bound of a connection lies far above its backlog for calls, so that a few streams which the client does not
-        read do not hold up the others.
+        The limit per connection is far above the backlog limit for unary calls, so that a few streams that the client
+        does not read do not block its others.
         """
         if self.memory.has_reserve and call.unsent_bytes() < self.memory.bytes_max // 2:
             return True
@@ -278,7 +281,7 @@ class WatchService(RevisionListener):
             self.member.unsubscribe(self)
 
     def flush(self) -> None:
-        """Sends what became ready, and forgets what was encoded for it."""
+        """Sends the responses of the ready sessions and clears the encoder's cache."""
         if not self.ready:
             return
         ready, self.ready = self.ready, []
@@ -287,30 +290,30 @@ class WatchService(RevisionListener):
         self.encoder.forget()
 
     def wake(self) -> None:
-        """Somebody is behind, and can be served."""
+        """Wakes `serve_catch_up`, because an unsynced watcher can be served."""
         self._is_awake.set()
 
     def _next_interval_s(self) -> float:
-        """So that not all streams are told at once."""
+        """Returns the progress interval with jitter, so that the streams are not all notified at once."""
         return self._progress_s * (1 + self._rng.random() / 10)
 
-    # What the member tells.
+    # Callbacks of the member
 
     def revision_applied(
         self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
     ) -> None:
-        """Sent at once: who watches hears of a change before who made it hears that it is done."""
+        """Sends a revision's events at once, so that watchers receive a change before its author gets the response."""
         unsynced_count = self.hub.unsynced_count
         self.hub.notify(revision, events)
         if self.hub.unsynced_count > unsynced_count:
             self.wake()
         if self.ready:
-            self._is_telling = True  # nobody leaves the listeners while they are gone through
+            self._is_telling = True  # Do not unsubscribe while the member iterates over its listeners.
             self.flush()
             self._is_telling = False
 
     def state_replaced(self, revision: int) -> None:
-        """All watchers are behind now: they read what they missed, or hear that it was compacted."""
+        """Wakes the catch-up task, because replacing the store leaves all watchers unsynced."""
         self.wake()
 
     def batch_applied(self) -> None:
@@ -326,14 +329,14 @@ class WatchService(RevisionListener):
         self.end_all()
 
     def end_all(self) -> None:
-        """The server stops: clients go elsewhere."""
+        """Fails all streams with ServerStopped, so that their clients reconnect to another member."""
         for session in list(self.sessions):
             session.refuse(ServerStopped())
 
-    # What is done by time.
+    # Background tasks
 
     async def serve_catch_up(self) -> None:
-        """Long-lived: reads history for those that are behind, in rounds under the slicer."""
+        """Serves unsynced watchers from the history, in slices, until it is cancelled."""
         while True:
             self._is_awake.clear()
             try:
@@ -354,7 +357,7 @@ class WatchService(RevisionListener):
         return has_more
 
     async def serve_progress(self) -> None:
-        """Long-lived: tells the quiet watchers that asked for it how far the store is."""
+        """Sends periodic progress notifications to the idle watchers that requested them, until it is cancelled."""
         loop = asyncio.get_running_loop()
         while True:
             await asyncio.sleep(min(self._progress_s / PROGRESS_STEPS, PROGRESS_PAUSE_MAX_S))

@@ -1,7 +1,7 @@
-"""The Auth service: users, roles, permissions, logging in.
+"""The Auth service: users, roles, permissions and login.
 
-Changes go through the log; what only reads asks for a read index first, as etcd sends it through raft too. Passwords
-are hashed here, in a thread, before anything is proposed. Source: docs/etcd-api.md#users.
+Changes go through the log. Reads wait for a read index, because etcd sends them through Raft too. Passwords are hashed
+in a thread before the change is proposed. Source: docs/etcd-api.md#users.
 """
 
 from collections.abc import Sequence
@@ -20,12 +20,12 @@ from etcdcore.rpc.calls import Call
 
 PREFIX: Final = "/etcdserverpb.Auth/"
 _ROOT_PERMISSION: Final = Permission(2, b"", b"\0")
-"""What the role root is shown with: everything."""
+"""The permission reported for the role `root`: read and write on all keys."""
 
 
 @final
 class AuthService:
-    """`methods` are its handlers by path."""
+    """Implements the Auth service. `methods` returns its handlers with their gRPC paths."""
 
     def __init__(self, calls: AdminCalls) -> None:
         self._calls: Final = calls
@@ -102,7 +102,7 @@ class AuthService:
 
     async def user_change_password(self, request: bytes, call: Call) -> bytes:
         wanted = parse(rpc_pb2.AuthUserChangePasswordRequest, request)
-        # As in etcd, an empty password leaves the user with no hash that any password fits.
+        # As in etcd, an empty password stores an empty hash, which no password matches.
         password = await self._hash(call, wanted.password) if wanted.password else b""
         return await self._change(call, commands.user_change_password(wanted.name, password))
 
@@ -152,7 +152,7 @@ class AuthService:
     async def role_grant_permission(self, request: bytes, call: Call) -> bytes:
         wanted = parse(rpc_pb2.AuthRoleGrantPermissionRequest, request)
         if not wanted.HasField("perm"):
-            # Who may not grant hears that first, as he would from the log.
+            # PermissionDenied takes precedence, as it would when the command is applied.
             self._calls.require_admin(call)
             raise PermissionNotGiven
         permission = Permission(wanted.perm.permType, wanted.perm.key, wanted.perm.range_end)
@@ -174,7 +174,7 @@ class AuthService:
         checked(self._calls.gate.check_admin(identity))
 
     async def _hash(self, call: Call, password: str) -> bytes:
-        # Differs: etcd hashes for anybody; a tenth of a second of work is only done for who may have it stored.
+        # Unlike etcd, hash only for an administrator, because a hash costs a tenth of a second.
         self._calls.require_admin(call)
         return await self._calls.member.authentication.hash_password(password)
 

@@ -1,4 +1,4 @@
-"""The Cluster service: adding, removing, updating, promoting and listing members. Its headers have no revision.
+"""The Cluster service: adds, removes, updates, promotes and lists members. Its response headers have no revision.
 
 Source: etcd server/etcdserver/api/v3rpc/member.go, docs/etcd-api.md#members.
 """
@@ -27,12 +27,12 @@ _REASONS: Final[dict[type[CoreError], str]] = {
     NoPeerPort: "this server has no port for other members, start it with --listen-peer-urls",
 }
 PEER_URLS_MAX: Final = 64
-"""One member may have so many: each is compared with those of all the others."""
+"""The limit on peer URLs per member, each of which is compared with the URLs of all other members."""
 
 
 @final
 class ClusterService:
-    """`methods` are its handlers by path."""
+    """Implements the Cluster service. `methods` returns its handlers with their gRPC paths."""
 
     def __init__(self, calls: AdminCalls) -> None:
         self._calls: Final = calls
@@ -61,12 +61,12 @@ class ClusterService:
         self._calls.require_admin(call)
         with _telling("remove"):
             await self._calls.admin.remove_member(wanted.ID)
-        # A member that has removed itself may not have applied that.
+        # A member that has removed itself may not have applied the removal yet.
         left = [member for member in self._members() if member.ID != wanted.ID]
         return self._calls.answer(rpc_pb2.MemberRemoveResponse(members=left), 0)
 
     async def update(self, request: bytes, call: Call) -> bytes:
-        """As etcd, without looking at what the URLs are. A member keeps one at least: etcd panics without any."""
+        """Replaces a member's peer URLs unvalidated, like etcd. Refuses an empty list, on which etcd panics."""
         wanted = parse(rpc_pb2.MemberUpdateRequest, request)
         self._calls.require_admin(call)
         is_member = any(member.member_id == wanted.ID for member in self._calls.admin.members())
@@ -100,7 +100,7 @@ class ClusterService:
 
 @contextmanager
 def _telling(change: str) -> Iterator[None]:
-    """The strict check's refusals stand in the log too: operators ask there why a change was not made."""
+    """Logs a membership change that the strict reconfiguration check rejects, so that operators can see why."""
     try:
         yield
     except (UnhealthyCluster, NotEnoughStartedMembers) as error:
@@ -119,7 +119,7 @@ def _shown(member: ClusterMember) -> rpc_pb2.Member:
 
 
 def _checked_urls(urls: Sequence[str]) -> Sequence[str]:
-    """Sorted, as etcd keeps them. Refuses InvalidMemberUrls."""
+    """Validates peer URLs and returns them sorted, as etcd stores them. Raises InvalidMemberUrls."""
     if not urls or len(urls) > PEER_URLS_MAX:
         raise InvalidMemberUrls
     stripped = [url.strip() for url in urls]
@@ -129,5 +129,5 @@ def _checked_urls(urls: Sequence[str]) -> Sequence[str]:
         except ConfigError as error:
             raise InvalidMemberUrls from error
         if not parsed.is_unix and url.rstrip().endswith("/"):
-            raise InvalidMemberUrls  # a path, if only the shortest
+            raise InvalidMemberUrls  # Even `/` is a path, and a peer URL must not have one.
     return sorted(stripped)

@@ -1,6 +1,6 @@
-"""gRPC's health service. Source: grpc.health.v1; etcd server/etcdserver/api/v3rpc/health.go.
+"""The standard gRPC health service. Source: grpc.health.v1; etcd server/etcdserver/api/v3rpc/health.go.
 
-The empty name is the server as a whole. Each watcher is told a status once, and again when it changes.
+The empty service name means the whole server. A watcher receives the current status, and then each change.
 """
 
 from typing import Final, TypeVar, final
@@ -13,7 +13,7 @@ from etcdcore.pb.health_pb2 import HealthCheckRequest, HealthCheckResponse, Heal
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 
 WATCHERS_MAX: Final = 10_000
-"""Health watches at once: each lasts as long as its client likes."""
+"""The limit on concurrent health watches, which clients can keep open indefinitely."""
 _UNARY: Final = "grpc: error unmarshalling request"
 _STREAM: Final = "grpc: failed to unmarshal the received message"
 
@@ -22,7 +22,7 @@ AnyMessage = TypeVar("AnyMessage", bound=Message)
 
 @final
 class HealthService:
-    """Which services serve. `set_serving` may be called at any time on the loop."""
+    """Holds the serving status of each service name, and notifies watchers when it changes."""
 
     def __init__(self) -> None:
         self._is_serving: Final[dict[str, bool]] = {"": True}
@@ -34,7 +34,7 @@ class HealthService:
             watcher.tell()
 
     def response(self, service: str) -> bytes | None:
-        """None: a service that nobody has named."""
+        """Returns the serialized status of a service, or None if the name is unknown."""
         is_serving = self._is_serving.get(service)
         if is_serving is None:
             return None
@@ -42,7 +42,7 @@ class HealthService:
         return HealthCheckResponse(status=status).SerializeToString()
 
     def listed(self) -> bytes:
-        """All that were named, with what `response` says of each."""
+        """Returns a serialized HealthListResponse with the status of every known service."""
         listed = HealthListResponse()
         for service, is_serving in self._is_serving.items():
             status = HealthCheckResponse.SERVING if is_serving else HealthCheckResponse.NOT_SERVING
@@ -99,7 +99,7 @@ class _Watch(StreamMethod):
 
 @final
 class _Watcher(CallListener):
-    """One watch, from its request to the client's leaving. It may name a service that is not there yet."""
+    """One Health/Watch call. It may watch a service that is not known yet."""
 
     def __init__(self, service: HealthService, call: Call) -> None:
         self._service: Final = service
@@ -126,13 +126,13 @@ class _Watcher(CallListener):
         response = self._service.response(self._name)
         if response is None:
             response = HealthCheckResponse(status=HealthCheckResponse.SERVICE_UNKNOWN).SerializeToString()
-        # Statuses in between are nobody's loss: a client that does not read is told the last one.
+        # A client that is not reading skips intermediate statuses and gets the latest one in `writable`.
         if response != self._told and self._call.is_writable:
             self._told = response
             self._call.send(response)
 
     def input_ended(self) -> None:
-        """This means nothing: the client goes on listening."""
+        """Does nothing, because the client keeps receiving after it has finished sending."""
 
     def call_cancelled(self) -> None:
         self._service.remove_watcher(self)
@@ -142,7 +142,7 @@ class _Watcher(CallListener):
 
 
 def _decode(kind: type[AnyMessage], request: bytes, call: Call, where: str) -> AnyMessage | None:
-    """Fails the call with grpc-go's text if the request is none of this kind: the service is gRPC's own, not etcd's."""
+    """Parses a request, or fails the call and returns None. The text is grpc-go's, as the service is not etcd's own."""
     try:
         return kind.FromString(request)
     except DecodeError:

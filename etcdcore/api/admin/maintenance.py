@@ -1,4 +1,4 @@
-"""The Maintenance service but for Snapshot: alarms, status, defragmentation, hashes, moving the leader, downgrades.
+"""The Maintenance service except Snapshot: alarms, status, defragmentation, hashes, leader transfer and downgrades.
 
 Source: etcd server/etcdserver/api/v3rpc/maintenance.go, docs/etcd-api.md#maintenance.
 """
@@ -28,18 +28,18 @@ _VALIDATE: Final = 0
 _ENABLE: Final = 1
 _CANCEL: Final = 2
 _QUOTA_NONE: Final = -1
-"""What Status says where there is no quota."""
+"""The `dbSizeQuota` that Status reports if there is no quota."""
 
 
 class UnknownAction(CoreError):
-    """An action that no version of etcd has had."""
+    """A Downgrade request has an action that etcd does not define."""
 
     text = "etcdserver: unknown method"
 
 
 @final
 class MaintenanceService:
-    """`methods` are its handlers by path."""
+    """Implements the Maintenance service. `methods` returns its handlers with their gRPC paths."""
 
     def __init__(self, calls: AdminCalls, health: HealthService, stop_on_defrag: bool) -> None:
         self._calls: Final = calls
@@ -77,7 +77,7 @@ class MaintenanceService:
         return calls.answer(_shown(result.alarms), result.revision)
 
     async def status(self, request: bytes, call: Call) -> bytes:
-        """Tells about this member, from memory; a learner answers too."""
+        """Returns this member's local status. A learner answers too."""
         parse(rpc_pb2.StatusRequest, request)
         calls = self._calls
         calls.require_user(call, is_for_learners=True)
@@ -105,7 +105,7 @@ class MaintenanceService:
         return calls.answer(response)
 
     async def defragment(self, request: bytes, call: Call) -> bytes:
-        """Answered without a header."""
+        """Defragments this member's database. The response has no header."""
         parse(rpc_pb2.DefragmentRequest, request)
         self._calls.require_admin(call)
         counts = self._calls.member.counts
@@ -144,7 +144,7 @@ class MaintenanceService:
         return self._calls.answer(response, revision)
 
     async def move_leader(self, request: bytes, call: Call) -> bytes:
-        """Answered without a header."""
+        """Transfers leadership to the given member. The response has no header."""
         wanted = parse(rpc_pb2.MoveLeaderRequest, request)
         self._calls.require_admin(call)
         await self._calls.admin.move_leader(wanted.targetID)

@@ -1,6 +1,6 @@
-"""gRPC's server reflection, v1 and v1alpha: which services there are, and the files that describe them.
+"""gRPC server reflection (v1 and v1alpha), which lists the services and returns their descriptors.
 
-The two versions differ in nothing but their package, so one set of classes reads and writes both.
+The two versions differ only in their package name, so the v1 classes serve both.
 """
 
 from typing import Final, final
@@ -34,7 +34,7 @@ class _Info(StreamMethod):
 
 @final
 class _Asker(CallListener):
-    """One stream of questions; each is answered at once, and the carrier holds back who asks without reading."""
+    """One reflection stream. It answers each request at once; the transport throttles a client that does not read."""
 
     def __init__(self, call: Call, table: MethodTable) -> None:
         self._call: Final = call
@@ -54,10 +54,10 @@ class _Asker(CallListener):
         self._call.finish()
 
     def call_cancelled(self) -> None:
-        """Nothing is held."""
+        """Does nothing, because the stream holds no resources."""
 
     def writable(self) -> None:
-        """Nothing is held back."""
+        """Does nothing, because no response is ever delayed."""
 
 
 def _answer(table: MethodTable, request: ServerReflectionRequest, response: ServerReflectionResponse) -> None:
@@ -83,7 +83,7 @@ def _answer(table: MethodTable, request: ServerReflectionRequest, response: Serv
 
 
 def _find_symbol(name: str) -> FileDescriptor | None:
-    """Finds the file of a service, method, message, field or enum. protobuf's own pool does not look for methods."""
+    """Finds the file that defines a service, method, message, field or enum. protobuf's pool does not find methods."""
     try:
         return POOL.FindFileContainingSymbol(name)
     except KeyError:
@@ -96,7 +96,7 @@ def _find_symbol(name: str) -> FileDescriptor | None:
 
 
 def _add_file(response: ServerReflectionResponse, file: FileDescriptor | None, name: str) -> None:
-    """The file, then those it imports, so that one question is enough."""
+    """Adds a file descriptor and all its imports to the response, so that the client needs only one request."""
     if file is None:
         _refuse(response, f"{name} is not known")
         return
@@ -116,6 +116,6 @@ def _refuse(response: ServerReflectionResponse, text: str) -> None:
 
 
 def add_reflection(table: MethodTable) -> None:
-    """Tells of every method that the table has by the time it is asked."""
+    """Adds the reflection methods to `table`. They also report methods that are added later."""
     for path in PATHS:
         table.add(_Info(path, table))

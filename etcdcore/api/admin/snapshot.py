@@ -1,14 +1,16 @@
-"""Maintenance.Snapshot: the whole state as a bbolt file, in blobs, and then the SHA-256 of it.
+"""Maintenance.Snapshot: streams the whole state as a bbolt file, followed by its SHA-256.
 
-view of the state -> bbolt file without a name in the data directory -> blobs at the client's pace
+1. `Member.open_view` opens a read transaction at one log index.
+2. A thread exports the view to an unnamed temporary file in the data directory.
+3. The file is sent in blobs, as fast as the client reads.
 
-The file stands between the store and the client, so that a slow client keeps no view open (the engine could not use a
-page again meanwhile), and since its size must be known before the first byte.
+The temporary file is needed for two reasons. The first response must state the total size. And a slow client must not
+keep the view open, because the storage engine cannot reuse pages meanwhile.
 
 Invariants:
-1. All that is sent is of one log index.
-2. At most SNAPSHOTS_MAX at once; the files have no names, so that a crash leaves none.
-3. The loop neither reads nor writes the file: each snapshot has a thread for that, which ends with the call.
+1. The snapshot shows the state at exactly one log index.
+2. At most SNAPSHOTS_MAX downloads run at once. Their files have no names, so a crash leaves none behind.
+3. The event loop neither reads nor writes the file. Each call has its own thread for that.
 """
 
 import asyncio
@@ -34,10 +36,10 @@ from etcdcore.varint import encode_varint
 
 SNAPSHOT_PATH: Final = "/etcdserverpb.Maintenance/Snapshot"
 SNAPSHOTS_MAX: Final = 4
-"""Each needs the disk for one more copy of the store."""
+"""The limit on concurrent downloads, each of which needs disk space for a copy of the store."""
 BLOB_BYTES: Final = 32 * 1024
 _READ_BYTES: Final = 32 * BLOB_BYTES
-"""What the thread reads at a time, and hence what is sent before others have the loop again."""
+"""The size of one file read, and thus the most that is sent without yielding to the event loop."""
 _RESOURCE_EXHAUSTED: Final = 8
 
 _log = get_logger()
@@ -46,7 +48,7 @@ _Result = TypeVar("_Result")
 
 @final
 class SnapshotService:
-    """`serve_call` is the handler of each call."""
+    """Implements Maintenance.Snapshot. `serve_call` is the handler."""
 
     def __init__(self, member: Member, gate: Gate) -> None:
         self._member: Final = member
@@ -54,7 +56,7 @@ class SnapshotService:
         self._running_count = 0
 
     async def serve_call(self, request: bytes, stream: CallStream) -> None:
-        """The request is empty. Refuses as the gate does, TooManyRequests, NoSpace."""
+        """Streams a snapshot to an administrator. Raises the gate's errors, TooManyRequests or NoSpace."""
         parse(rpc_pb2.SnapshotRequest, request)
         self._check(stream.call)
         if self._running_count >= SNAPSHOTS_MAX:
@@ -85,7 +87,7 @@ class SnapshotService:
             raise error
 
     async def _export(self, thread: ThreadPoolExecutor, file: BinaryIO) -> int:
-        """Returns the size of the file."""
+        """Writes the current state to `file` in bbolt's format and returns its size."""
         view = self._member.open_view()
         if isinstance(view, CoreError):
             raise view
@@ -130,6 +132,6 @@ _VERSION_FIELD: Final = b"\x22" + encode_varint(len(STORAGE_VERSION)) + STORAGE_
 
 
 def _encode(remaining: int, blob: bytes) -> bytes:
-    """SnapshotResponse: 2 remaining_bytes u64 | 3 blob bytes | 4 version string. It has no header."""
+    """Encodes a SnapshotResponse, which has no header: 2 remaining_bytes u64 | 3 blob bytes | 4 version string."""
     head = b"\x10" + encode_varint(remaining) if remaining else b""
     return b"".join((head, b"\x1a", encode_varint(len(blob)), blob, _VERSION_FIELD))

@@ -1,1 +1,5 @@
-"""What all services share: admission of a call, its task, its timeout and the queue for large responses."""
+"""What the services share for handling a call: admission, tasks, timeouts and the queue for large responses.
+
+Start with `gate`, which every call passes. `tasks` runs async handlers, and `response_queue` builds large responses in
+steps. Within `etcdcore.api` it imports only `codec` and `settings`.
+"""

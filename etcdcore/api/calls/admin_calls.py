@@ -1,4 +1,4 @@
-"""What the cold services of operators (auth, cluster, maintenance) do alike: checks in the gate's order, headers."""
+"""Steps shared by the async handlers of Auth, Cluster, Maintenance and RangeStream: admission, proposals, headers."""
 
 from typing import Final, TypeVar, final
 
@@ -18,7 +18,7 @@ AnyResult = TypeVar("AnyResult")
 
 
 def checked(result: "AnyResult | CoreError") -> "AnyResult":
-    """Raises what would be a refusal."""
+    """Returns `result`, or raises it if it is a CoreError."""
     if isinstance(result, CoreError):
         raise result
     return result
@@ -26,7 +26,7 @@ def checked(result: "AnyResult | CoreError") -> "AnyResult":
 
 @final
 class AdminCalls:
-    """Shared by the services; every method raises the refusal."""
+    """Wraps the gate and the member for async handlers. Its methods raise a CoreError instead of returning it."""
 
     def __init__(self, member: Member, gate: Gate, headers: Headers) -> None:
         self.member: Final = member
@@ -38,11 +38,11 @@ class AdminCalls:
         return self.member.admin
 
     def identify(self, call: Call, is_for_learners: bool = False) -> Identity:
-        """Who it is, if the call is let in."""
+        """Admits the call and returns the caller's identity, which may be anonymous."""
         return checked(self.gate.admit(call, None, is_for_learners))
 
     def require_user(self, call: Call, is_for_learners: bool = False) -> Identity:
-        """Anybody who says who he is."""
+        """Admits the call and returns the caller's identity. Refuses an anonymous caller if auth is enabled."""
         return checked(self.gate.admit_user(call, is_for_learners))
 
     def require_admin(self, call: Call) -> Identity:
@@ -51,12 +51,12 @@ class AdminCalls:
         return identity
 
     async def decide(self, identity: Identity, command: AdminCommand) -> Outcome:
-        """Through the log, in the caller's name: whether he is an administrator then is looked at then."""
+        """Proposes a command as the caller and returns its outcome. Permissions are checked when it is applied."""
         if not self.gate.names_callers:
             return await self.admin.decide(command)
         return await self.admin.decide(AsUser(identity.user, identity.auth_revision, command))
 
     def answer(self, response: Message, revision: int = -1) -> bytes:
-        """The response behind its header, at this revision or the current one; 0 leaves the revision out."""
+        """Serializes a response with a header. `revision` defaults to the current one, and 0 omits the revision."""
         header = self.headers.now() if revision < 0 else self.headers.encode(revision)
         return header + response.SerializeToString()

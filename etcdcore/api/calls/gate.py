@@ -1,18 +1,17 @@
-"""Who is calling, and whether he may: one object that every service asks before it does anything.
+"""Admission control: authenticates and authorizes every call before a service acts on it.
 
-`admit` lets a call in, `admit_command` one that writes. The order is etcd's and stands here alone:
+`admit` checks a read and `admit_command` a write. The checks run in etcd's order, which only this module defines:
+1. the checks of etcd's interceptor: learner, client-api-version, and `hasleader` while there is no leader;
+2. the quota (writes only), then the validity of the request (`apply.checks`);
+3. the token, or the name in the client certificate;
+4. writes only: the size, the apply lag, and the alarms and permissions that can be checked before proposing.
 
-1. the interceptor's checks: learner, client-api-version, `hasleader` without a leader;
-2. writes only: the quota; then what is wrong with the request in any case (`apply.checks`);
-3. the token, or the certificate's name;
-4. writes only: the size, the lag of the apply loop, what alarms and the table of permissions refuse before the log.
-
-What a caller may read is looked up when it is read, in the same turn of the loop: `check_range`, `check_read_txn`,
-`check_keys`. A stream is let in by `check_call` and asks who is calling (`identify`) at each of its requests.
+Read permissions are checked in the same event-loop iteration as the read itself, by `check_range`, `check_read_txn` and
+`check_keys`. A stream passes `check_call` when it opens, and `identify` for each of its requests.
 
 Source: etcd server/etcdserver/api/v3rpc (interceptor.go, quota.go), v3_server.go; docs/etcd-api.md.
 
-Invariant: a refusal is a `CoreError` value and has changed nothing, but for the alarm that a full store raises.
+Invariant: a refusal is returned as a `CoreError` value. It changes nothing, except that a full store raises an alarm.
 """
 
 from collections.abc import Iterable
@@ -46,14 +45,14 @@ from etcdcore.member.member import Member
 from etcdcore.rpc.calls import Call
 
 REQUEST_OVERHEAD_BYTES: Final = 18
-"""What etcd's raft envelope adds to a request: its size, not the request's own, is held against the limit."""
+"""The size of etcd's Raft envelope around a request. etcd counts it towards the request size limit."""
 APPLY_LAG_MAX: Final = 5000
-"""Entries committed and not yet applied; with more of them commands are refused."""
+"""Commands are refused while more committed entries than this are waiting to be applied."""
 
 
 @final
 class Identity:
-    """A user, and the revision of the auth store under which his token was found good. No user: nobody is asked."""
+    """An authenticated user, and the auth revision at which the token was validated. An empty user is anonymous."""
 
     __slots__ = ("auth_revision", "user")
 
@@ -63,12 +62,12 @@ class Identity:
 
 
 ANONYMOUS_REVISION: Final = Identity("", 0)
-"""The caller while authentication is off, who may do everything; and one without a token while it is on."""
+"""The identity of every caller while auth is disabled, and of a caller without credentials while it is enabled."""
 
 
 @final
 class Gate:
-    """One for all services of a member."""
+    """Runs the admission and permission checks for all services of one member."""
 
     __slots__ = ("_admin", "_member", "_settings")
 
@@ -78,20 +77,23 @@ class Gate:
         self._settings: Final = settings
 
     def admit(self, call: Call, fault: CoreError | None = None, is_for_learners: bool = False) -> Identity | CoreError:
-        """Who is calling, if the call is let in. `fault` is what is wrong with its request, whoever sends it."""
+        """Admits a call and returns the caller's identity, or the error to refuse it with.
+
+        `fault` is the request's validation error, if any. It takes precedence over authentication errors.
+        """
         error = self.check_call(call, is_for_learners)
         if error is not None:
             return error
         return self.identify(call) if fault is None else fault
 
     def admit_user(self, call: Call, is_for_learners: bool = False) -> Identity | CoreError:
-        """As `admit`, for whoever says who he is. Refuses UserNameEmpty."""
+        """Like `admit`, but returns UserNameEmpty for an anonymous caller while auth is enabled."""
         identity = self.admit(call, None, is_for_learners)
         error = self.check_user(identity) if isinstance(identity, Identity) else None
         return identity if error is None else error
 
     def admit_command(self, call: Call, command: Command, request_bytes: int) -> Command | CoreError:
-        """The command as it goes to the log."""
+        """Admits a write and returns the command to propose, or the error to refuse it with."""
         error = self.check_call(call)
         if error is None and self._admin.quota_bytes:
             error = self._admin.check_quota(cost_of(command))
@@ -107,9 +109,9 @@ class Gate:
         return self.in_name_of(identity, command)
 
     def check_call(self, call: Call, is_for_learners: bool = False) -> CoreError | None:
-        """What is asked of every call before its request is looked at.
+        """Runs the checks that do not depend on the request message.
 
-        Refuses NotSupportedForLearner (`is_for_learners`: it is), InvalidClientApiVersion, NoLeader.
+        Returns NotSupportedForLearner (unless `is_for_learners`), InvalidClientApiVersion, NoLeader or None.
         """
         if self._admin.is_learner and not is_for_learners:
             return NotSupportedForLearner()
@@ -122,9 +124,9 @@ class Gate:
         return None
 
     def is_token_ahead(self, call: Call) -> bool:
-        """Whether the call has to wait for the log entry of its token (`token_wait`).
+        """Returns whether the call's token comes from a log entry that this member has not applied (`token_wait`).
 
-        It also waits while authentication is off here: the entry that turns it on may be missing as well.
+        This holds even while auth is disabled here, because the entry that enables it may be missing too.
         """
         token = _token_of(call)
         if token is None or index_of(token) <= self._member.applied_index:
@@ -145,25 +147,25 @@ class Gate:
         return found if isinstance(found, CoreError) else Identity(found[0], found[1])
 
     def identify_again(self, call: Call, identity: Identity) -> Identity:
-        """Who is calling, after a read index. A simple token does not age by what was applied meanwhile."""
+        """Refreshes an identity after a wait, so that a simple token stays valid if the auth revision has changed."""
         if identity.auth_revision in (0, self._member.admin_state.auth.revision):
             return identity
         found = self.identify(call)
         return found if isinstance(found, Identity) else identity
 
     def check_range(self, identity: Identity, wanted: Range) -> CoreError | None:
-        """Whether he may read the interval. Refuses UserNameEmpty, PermissionDenied, AuthRevisionOld."""
+        """Checks read permission for a range. Returns UserNameEmpty, PermissionDenied, AuthRevisionOld or None."""
         return self.check_watch(identity, wanted.key, wanted.range_end)
 
     def check_read_txn(self, identity: Identity, txn: Txn) -> CoreError | None:
-        """As `check_range`, for a transaction that only reads, and so never enters the log."""
+        """Checks the permissions for a read-only transaction, which never enters the log. See `check_range`."""
         if not self._member.admin_state.auth.is_enabled:
             return None
         error = self._member.permissions.check_op(identity.user, identity.auth_revision, txn)
         return error or self._check_current(identity)
 
     def check_watch(self, identity: Identity, key: bytes, range_end: bytes) -> CoreError | None:
-        """Whether he may read the interval from now on."""
+        """Checks read permission for the key range of a watch. See `check_range`."""
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
             return None
@@ -171,13 +173,13 @@ class Gate:
         return error or self._check_current(identity)
 
     def check_user(self, identity: Identity) -> CoreError | None:
-        """Whether he has said who he is, where that is asked. Refuses UserNameEmpty."""
+        """Returns UserNameEmpty if auth is enabled and the caller is anonymous."""
         if identity.user or not self._member.admin_state.auth.is_enabled:
             return None
         return UserNameEmpty()
 
     def check_keys(self, identity: Identity, keys: Iterable[bytes]) -> CoreError | None:
-        """Whether he may read each of the keys: those of a lease. Administrators may, whatever their token's age."""
+        """Checks read permission for the keys of a lease. An administrator passes even with an outdated token."""
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
             return None
@@ -192,7 +194,7 @@ class Gate:
         return None
 
     def check_renewal(self, identity: Identity, lease_id: int) -> CoreError | None:
-        """Whether he may keep a lease alive: he must be allowed to write each of its keys."""
+        """Checks that the caller may renew a lease, which needs write permission for all its keys."""
         if not self._member.admin_state.auth.is_enabled:
             return None
         if not identity.user:
@@ -200,19 +202,19 @@ class Gate:
         return self._member.permissions.check_lease_write(identity.user, identity.auth_revision, lease_id)
 
     def check_admin(self, identity: Identity) -> CoreError | None:
-        """Whether he may do what only an administrator may. Refuses UserNameEmpty, UserNotFound, PermissionDenied."""
+        """Checks that the caller is an administrator. Returns UserNameEmpty, UserNotFound, PermissionDenied or None."""
         return self._member.admin_state.auth.check_admin(identity.user)
 
     @property
     def names_callers(self) -> bool:
-        """Whether commands say in whose name they are: another member may know of authentication before this one."""
+        """True if commands must carry their caller. In a cluster, auth may be enabled before this member knows."""
         state = self._member.admin_state
         return state.auth.is_enabled or len(state.members.members) > 1
 
     def in_name_of(self, identity: Identity, command: Command) -> Command | CoreError:
-        """The command with whatever applying it needs to know of the caller.
+        """Returns the command to propose, wrapped in `AsUser` if applying it may need the caller's identity.
 
-        Refuses TooManyRequests, and what alarms and the table of permissions refuse before the log.
+        Returns TooManyRequests instead if applying lags, or the error of an alarm or a missing permission.
         """
         member = self._member
         if member.pending_count > APPLY_LAG_MAX and member.commit_index - member.applied_index > APPLY_LAG_MAX:
@@ -227,13 +229,13 @@ class Gate:
             error = self.check_admin(identity)
         elif isinstance(command, LeaseGrant | LeaseRevoke):
             error = self.check_user(identity)
-        # A follower may not have applied the alarm's end yet, so it leaves the refusal to the log.
+        # A follower may not have applied the alarm's deactivation yet, so it leaves the check to apply time.
         if error is None and is_alarmed and member.is_leader:
             error = state.alarms.refusal(cost_of(command) > 0)
         return AsUser(identity.user, identity.auth_revision, command) if error is None else error
 
     def _check_current(self, identity: Identity) -> CoreError | None:
-        """As etcd, which does not serve a read whose user is from an auth revision other than the current one."""
+        """Like etcd, refuses a read whose identity was validated at an earlier auth revision."""
         revision = identity.auth_revision
         if revision == 0 or revision == self._member.admin_state.auth.revision:
             return None
@@ -246,7 +248,7 @@ def _token_of(call: Call) -> str | None:
 
 
 def _is_text(value: str) -> bool:
-    """Whether a header is text: carriers hand on bytes beyond ASCII as characters of the same number."""
+    """Returns whether a header value is valid UTF-8. Transports deliver header bytes decoded as latin-1."""
     try:
         value.encode("latin-1").decode()
     except UnicodeError:

@@ -1,6 +1,6 @@
-"""The gate before methods that know of none: gRPC's own, and Lock and Election, which ask the server as its clients do.
+"""Applies `Gate.check_call` to methods that do not call the gate themselves: gRPC health, Lock and Election.
 
-Source: etcd server/etcdserver/api/v3rpc/interceptor.go, which stands before every method.
+Source: etcd server/etcdserver/api/v3rpc/interceptor.go, which runs before every method.
 """
 
 from typing import Final, final
@@ -41,7 +41,7 @@ class _GatedStreamMethod(StreamMethod):
 
 
 def add_gated(table: MethodTable, gate: Gate, methods: MethodTable) -> None:
-    """Puts all methods of one table into another, behind the gate."""
+    """Adds every method of `methods` to `table`, wrapped so that the gate checks its calls first."""
     for method in methods.unary.values():
         table.add(_GatedMethod(method, gate))
     for stream in methods.streams.values():

@@ -1,6 +1,6 @@
-"""Streams whose clients asked for a leader (`hasleader`): ended when there has been none for three election timeouts.
+"""Ends the streams that require a leader (`hasleader`) when there has been none for three election timeouts.
 
-Pure: the caller brings a monotonic time. Source: etcd server/etcdserver/api/v3rpc/interceptor.go, monitorLeader.
+The caller passes the time. Source: etcd server/etcdserver/api/v3rpc/interceptor.go, monitorLeader.
 """
 
 from typing import Final, final
@@ -13,8 +13,10 @@ ELECTION_TIMEOUTS: Final = 3
 
 @final
 class LeaderWatch:
-    """Example, election timeout 1 s: leader seen at 10.0, none from 10.5 on: the streams end at the first look after
-    13.0."""
+    """Tracks the streams that require a leader, and fails them with NoLeader when it has been missing too long.
+
+    Example: with an election timeout of 1 s and a leader last seen at 10.0, the first `poll` after 13.0 ends them.
+    """
 
     __slots__ = ("_calls", "_last_seen_s", "_patience_s")
 
@@ -24,16 +26,16 @@ class LeaderWatch:
         self._calls: Final[dict[Call, None]] = {}
 
     def add(self, call: Call) -> None:
-        """A new stream; of interest only if its client asked."""
+        """Tracks a new stream if its client has set `hasleader`."""
         if call.metadata.get("hasleader") == "true":
             self._calls[call] = None
 
     def forget(self, call: Call) -> None:
-        """It is over."""
+        """Stops tracking a stream that has ended."""
         self._calls.pop(call, None)
 
     def look(self, has_leader: bool, now_s: float) -> None:
-        """Called now and then."""
+        """Records whether there is a leader, and ends the streams if it is overdue. Called periodically."""
         if has_leader or self._last_seen_s < 0:
             self._last_seen_s = now_s
         elif now_s - self._last_seen_s > self._patience_s:

@@ -1,4 +1,4 @@
-"""The listener of a stream that was refused when it was opened: nothing it hears matters any more."""
+"""A listener that ignores all events, for streaming calls that were refused when they opened."""
 
 from typing import Final, final
 

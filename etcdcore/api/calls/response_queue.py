@@ -1,10 +1,10 @@
-"""Builds large responses in steps: within the slicer's time, the server's memory and the pace of each client.
+"""Builds large responses in steps, limited by the slicer, the server's memory and the speed of each client.
 
 A response that is complete after one small step is sent at once and never enters the queue.
 
 Invariants:
-1. At most ACTIVE_JOBS_MAX jobs of one connection hold memory; its others wait in order.
-2. A job takes no step while its connection is backlogged, or while the server is full (`rpc.response_memory`).
+1. At most ACTIVE_JOBS_MAX jobs of one connection hold memory. The connection's other jobs wait in order.
+2. A job takes no step while its connection is backlogged or the response memory is full (`rpc.response_memory`).
 3. A job is reset when it leaves the queue, however its call has ended.
 """
 
@@ -20,13 +20,13 @@ from etcdcore.rpc.response_memory import Holder, ResponseMemory
 from etcdcore.slicing import current_slicer
 
 FIRST_STEP_BYTES: Final = 96 * 1024
-"""The budget of a small response (`apply.scans`): about 200 pairs of 256 bytes."""
+"""The budget of the immediate first step (see `apply.scans`): about 200 key-value pairs of 256 bytes."""
 STEP_BYTES: Final = 256 * 1024
 ACTIVE_JOBS_MAX: Final = 4
 WAITING_BYTES_MAX: Final = 64 << 20
-"""The requests of one connection that wait here. A further one is refused, unless it was applied."""
+"""The limit on the queued requests of one connection. Further ones are refused, except for writes already applied."""
 JOB_BYTES: Final = 1024
-"""What a waiting request counts beside its length."""
+"""The overhead counted for each queued request, in addition to its length."""
 POLL_S: Final = 0.005
 """How often a blocked job checks for memory."""
 
@@ -34,7 +34,7 @@ _log = get_logger()
 
 
 class ResponseJob(ABC):
-    """The work of answering one call."""
+    """Builds and sends the response of one call, in bounded steps."""
 
     __slots__ = ("call",)
 
@@ -43,25 +43,25 @@ class ResponseJob(ABC):
 
     @abstractmethod
     def step(self, budget: int) -> int:
-        """Does a bounded piece of the work; the last one ends the call. Returns the bytes that the job holds."""
+        """Works within `budget` and returns the bytes that the job now holds. The last step ends the call."""
 
     @abstractmethod
     def reset(self) -> None:
-        """Releases all that the job holds. The next step starts from the beginning."""
+        """Releases everything that the job holds. The next step starts from the beginning."""
 
     @abstractmethod
     def request_bytes(self) -> int:
-        """The size of the request."""
+        """Returns the size of the request, which counts towards WAITING_BYTES_MAX."""
 
     def is_done(self) -> bool:
         return self.call.is_done
 
     def is_applied(self) -> bool:
-        """Whether the request has changed the store, so that it must not be refused."""
+        """Returns whether the request has already changed the store, in which case it must not be refused."""
         return False
 
     def delays_compaction(self) -> bool:
-        """Whether a compaction waits for this job."""
+        """Returns whether a compaction is waiting for this job."""
         return False
 
 
@@ -77,7 +77,7 @@ class _Entry:
 
 @final
 class _Lane:
-    """The jobs of one connection."""
+    """The active count and the waiting jobs of one connection."""
 
     __slots__ = ("active_count", "request_bytes", "waiting")
 
@@ -89,7 +89,7 @@ class _Lane:
 
 @final
 class ResponseQueue:
-    """One for all services of a member. Active jobs take turns, one step each."""
+    """Schedules the response jobs of all services of a member. Active jobs run round-robin, one step each."""
 
     __slots__ = ("_blocked", "_is_serving", "_lanes", "_memory", "_poll", "_ready")
 
@@ -102,7 +102,7 @@ class ResponseQueue:
         self._poll: asyncio.TimerHandle | None = None
 
     def answer(self, job: ResponseJob) -> None:
-        """Answers the job's call now if the response is small, else later."""
+        """Completes the job at once if its response is small, and otherwise queues it."""
         if not job.call.is_backlogged():
             _step(job, FIRST_STEP_BYTES)
             job.reset()
@@ -179,7 +179,7 @@ class ResponseQueue:
         self._serve_soon()
 
     def _delays_compaction(self, entry: _Entry) -> bool:
-        """Whether this job does, or the oldest applied one that waits behind it."""
+        """Returns whether a compaction waits for this job, or for the oldest applied write queued behind it."""
         if entry.job.delays_compaction():
             return True
         for waiting in self._lanes[entry.job.call.connection_id()].waiting:
@@ -188,7 +188,7 @@ class ResponseQueue:
         return False
 
     def close(self) -> None:
-        """Ends all calls, since the server stops."""
+        """Fails all queued calls with ServerStopped."""
         if self._poll is not None:
             self._poll.cancel()
             self._poll = None

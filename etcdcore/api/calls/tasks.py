@@ -1,12 +1,12 @@
-"""Cold methods as async functions: each call is a task of one group, cancelled with its call.
+"""Adapts async functions to gRPC methods. Each call runs as a task, which is cancelled with the call.
 
-What runs for each request of KV, Watch and keepalive does without; here comfort counts more than a microsecond.
+Infrequent methods use this for its simplicity. KV, Watch and keepalive requests avoid the cost of a task.
 
 Invariants:
-1. Every task dies with its call, and all of them with `CallTasks.serve`.
-2. A handler raises `CoreError`, `EtcdError`, `RequestInvalid` or `MessageInvalid` to refuse; anything else it raises
-   is a bug, logged once and answered as INTERNAL.
-3. At most CALLS_MAX tasks: a call more is refused.
+1. A task ends with its call, and all tasks end with `CallTasks.serve`.
+2. A handler refuses a call by raising `CoreError`, `EtcdError`, `RequestInvalid` or `MessageInvalid`. Any other
+   exception is a bug, which is logged once and answered with INTERNAL.
+3. At most CALLS_MAX tasks run at once. Further calls are refused.
 """
 
 import asyncio
@@ -20,11 +20,11 @@ from etcdcore.rpc.calls import Call, CallListener, StreamMethod, UnaryMethod
 from etcdcore.rpc.status import EtcdError
 
 CALLS_MAX: Final = 65_536
-"""Cold calls at once: an Observe or a blocked Lock is one for as long as it lasts."""
+"""The limit on concurrent handler tasks. An Observe stream or a blocked Lock occupies one as long as it lasts."""
 INPUT_MESSAGES_MAX: Final = 1024
-"""Messages of one streaming call that wait for its handler; with more than these the client is not reading answers."""
+"""The limit on unread messages of one streaming call. A client that exceeds it is not reading its responses."""
 INPUT_BYTES_MAX: Final = 4 << 20
-"""...and no more than this of them, and one message."""
+"""The limit on the total size of a call's unread messages. One message may cross it."""
 _INTERNAL: Final = 13
 _INVALID_ARGUMENT: Final = 3
 
@@ -32,11 +32,11 @@ _log = get_logger()
 
 
 class RequestInvalid(Exception):
-    """What a handler raises for a request that none of etcd's errors fits: the status is INVALID_ARGUMENT."""
+    """Raised by a handler to fail with INVALID_ARGUMENT when none of etcd's errors applies."""
 
 
 class CallTasks:
-    """The group. `serve` runs as long as the services do."""
+    """The task group in which the async handlers of a member run."""
 
     def __init__(self) -> None:
         self._group: asyncio.TaskGroup | None = None
@@ -45,7 +45,7 @@ class CallTasks:
         self._is_stopping: Final = asyncio.Event()
 
     async def serve(self) -> None:
-        """Long-lived. Cancels whatever still runs when it is cancelled itself."""
+        """Runs the task group until it is cancelled, which cancels all handlers."""
         async with asyncio.TaskGroup() as group:
             self._group = group
             self._is_started.set()
@@ -55,11 +55,11 @@ class CallTasks:
                 self._group = None
 
     async def wait_started(self) -> None:
-        """From then on calls are taken."""
+        """Waits until `serve` has started, so that calls are accepted."""
         await self._is_started.wait()
 
     def start(self, name: str, call: Call, work: Coroutine[object, object, None]) -> "asyncio.Task[None] | None":
-        """A task for the call; without one the call is refused."""
+        """Runs `work` as a task. If the group is not running or is full, refuses the call and returns None."""
         if self._group is None or self._count >= CALLS_MAX:
             work.close()
             call.refuse(ServerStopped() if self._group is None else TooManyRequests())
@@ -68,7 +68,7 @@ class CallTasks:
         task = self._group.create_task(self._run(call, work), name=name)
 
         def end(_: "asyncio.Task[None]") -> None:
-            # Not in `_run`, which a task that is cancelled before its first step never enters.
+            # This cannot be in `_run`, because a task that is cancelled before its first step never enters it.
             self._count -= 1
             work.close()
 
@@ -76,7 +76,7 @@ class CallTasks:
         return task
 
     async def _run(self, call: Call, work: Coroutine[object, object, None]) -> None:
-        """The outer boundary of a call."""
+        """Runs a handler and converts its exception, if any, into the call's status."""
         try:
             await work
         except CoreError as error:
@@ -96,7 +96,7 @@ class CallTasks:
 
 
 class CallStream(CallListener):
-    """A call as its handler sees it: messages come from `receive`, go out by `send`, which waits for slow clients."""
+    """The async interface to a call for its handler: `receive` for requests, and `send` with backpressure."""
 
     def __init__(self, call: Call) -> None:
         self.call: Final = call
@@ -107,7 +107,7 @@ class CallStream(CallListener):
         self._writable.set()
 
     async def receive(self) -> bytes | None:
-        """The client's next message; None when there are no more."""
+        """Returns the client's next message, or None when the client has finished sending."""
         message = await self._received.get()
         if message is not None:
             self._received_bytes -= len(message)
@@ -118,7 +118,7 @@ class CallStream(CallListener):
         self.call.send(message)
 
     async def wait_writable(self) -> None:
-        """Until the client takes more."""
+        """Waits until the client has read enough for the call to be writable."""
         while not self.call.is_writable:
             self._writable.clear()
             await self._writable.wait()
@@ -149,7 +149,7 @@ StreamHandler = Callable[[CallStream], Awaitable[None]]
 
 @final
 class TaskMethod(UnaryMethod):
-    """One request, one response, by an async function."""
+    """A unary method whose handler is an async function."""
 
     def __init__(self, path: str, tasks: CallTasks, handler: UnaryHandler) -> None:
         super().__init__(path)
@@ -167,7 +167,7 @@ class TaskMethod(UnaryMethod):
 
 @final
 class TaskStreamMethod(StreamMethod):
-    """Any number of messages both ways; the call ends when the handler returns."""
+    """A bidirectional streaming method with an async handler. The call ends when the handler returns."""
 
     def __init__(self, path: str, tasks: CallTasks, handler: StreamHandler) -> None:
         super().__init__(path)
@@ -190,7 +190,7 @@ class TaskStreamMethod(StreamMethod):
 
 @final
 class TaskServerStreamMethod(StreamMethod):
-    """One request, any number of responses; the call ends when the handler returns."""
+    """A server-streaming method with an async handler. The call ends when the handler returns."""
 
     def __init__(self, path: str, tasks: CallTasks, handler: ServerStreamHandler) -> None:
         super().__init__(path)

@@ -1,12 +1,13 @@
-"""Holds back a call whose simple token comes from a log entry that this member has not applied yet.
+"""Delays a call whose simple token comes from a log entry that this member has not applied yet.
 
-A client logs in at one member and calls another, which lags. The call waits for a read barrier: behind it this member
-knows every token that was given out before the call. Then the method gets the call, and asks the gate as always.
+This happens when a client logs in at one member and then calls another that lags. The call waits for a read barrier,
+after which this member knows every token issued before the call. The method then checks the token as usual.
 
-Source: etcd server/auth/simple_token.go, isValidSimpleToken. Differs (156): etcd waits for the index itself, so a
-forged one waits until the client gives up.
+Source: etcd server/auth/simple_token.go, isValidSimpleToken. etcd waits for the token's index instead, so a forged
+token waits until the client gives up. Here it is refused after one barrier. The cost is that a delayed call times out
+while there is no leader, even if it is a serializable read.
 
-Invariant: the held calls and their messages count at most HELD_BYTES_MAX; a call that would need more is refused.
+Invariant: the held calls and their messages count at most HELD_BYTES_MAX. A call that would need more is refused.
 """
 
 from typing import Final, final
@@ -18,16 +19,16 @@ from etcdcore.member.member import Member
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 
 HELD_BYTES_MAX: Final = 32 << 20
-"""Anybody can make up a token, so this is what a stranger can make a member keep."""
+"""The memory limit for held calls. Tokens can be forged, so an unauthenticated client can use this much."""
 CALL_BYTES: Final = 8192
-"""A held call counts so much beside its messages: at most 4,096 calls wait."""
+"""The overhead counted for each held call, which limits their number to 4,096."""
 MESSAGE_BYTES: Final = 64
-"""A held message counts so much beside its length."""
+"""The overhead counted for each held message, in addition to its length."""
 
 
 @final
 class TokenWait:
-    """The held calls of one member."""
+    """Wraps a member's methods so that calls wait for their tokens, and counts the memory of the held calls."""
 
     __slots__ = ("gate", "held_bytes", "member", "tasks")
 
@@ -38,7 +39,7 @@ class TokenWait:
         self.held_bytes = 0
 
     def add_methods(self, table: MethodTable, methods: MethodTable) -> None:
-        """Puts all methods of one table into another, where their calls wait for their tokens."""
+        """Adds every method of `methods` to `table`, wrapped so that its calls wait for their tokens."""
         for method in methods.unary.values():
             table.add(_WaitingMethod(method, self))
         for stream in methods.streams.values():
@@ -82,9 +83,9 @@ class _WaitingStreamMethod(StreamMethod):
 
 @final
 class _HeldCall(CallListener):
-    """Keeps what the client sends until the barrier, and passes on what a stream's client does after it.
+    """Buffers a call's messages until the read barrier ends, then replays them and forwards later events.
 
-    A cancelled call counts until its barrier ends, since the member keeps the barrier so long.
+    A cancelled call stays counted until its barrier ends, because the member holds the barrier until then.
     """
 
     __slots__ = ("_bytes", "_call", "_has_ended", "_listener", "_messages", "_wait")
@@ -125,7 +126,7 @@ class _HeldCall(CallListener):
             listener.input_ended()
 
     def _reserve(self, size: int) -> bool:
-        """Refuses the call if there is no room."""
+        """Counts `size` more bytes. If that exceeds the limit, refuses the call and returns False."""
         if self._wait.held_bytes + size > HELD_BYTES_MAX:
             self._call.refuse(TooManyRequests())
             return False

@@ -1,7 +1,7 @@
-"""A client's call that waits for its command to be applied, and does not wait for ever.
+"""The base class for calls that wait, with a timeout, for their command to be applied.
 
-Invariant: it is answered once, by whichever comes first: the member's decision or the end of its time. After the
-latter the command may still be applied, which is what the status says.
+Invariant: the call is answered once, by the outcome or by the timeout, whichever comes first. After a timeout the
+command may still be applied.
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from etcdcore.rpc.calls import Call
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriteCall(Proposal):
-    """Its subclasses say what the result is answered with."""
+    """A proposal that answers a gRPC call. Subclasses encode the response in `applied`."""
 
     __slots__ = ("call",)
 
@@ -27,12 +27,15 @@ class WriteCall(Proposal):
         self.call.refuse(error if is_decided else RequestTimedOut())
 
     def time_out(self) -> None:
-        """It has waited for as long as a request may take."""
+        """Fails the call with RequestTimedOut."""
         self.call.refuse(RequestTimedOut())
 
 
 def time_out_all(proposals: Sequence[Proposal | None]) -> int:
-    """How many calls were among them. Plain Python can't ask this (see `MethodTable`)."""
+    """Times out the `WriteCall`s among `proposals` and returns their number.
+
+    This function must be compiled, because `isinstance` is unreliable here in interpreted code (see `MethodTable`).
+    """
     count = 0
     for proposal in proposals:
         if isinstance(proposal, WriteCall):

@@ -1,6 +1,6 @@
-"""Requests of the KV service to commands by the generated classes: for what the codecs by hand pass on.
+"""Decodes requests with the generated protobuf classes.
 
-The other services' requests are cold and are read by `parse` where they are served.
+The `slow_*` functions are the fallback of the hand-written KV decoders. The other services call `parse` directly.
 """
 
 from typing import Final, TypeVar, cast
@@ -28,20 +28,20 @@ from etcdcore.apply.commands import (
 from etcdcore.pb import rpc_pb2
 
 INTERNAL: Final = 13
-"""The gRPC status of a request that is no message of its kind."""
+"""The gRPC status code for a request that cannot be parsed."""
 
 _OPERANDS: Final = ("version", "create_revision", "mod_revision", "value", "lease")
-"""The field of the union that belongs to each target."""
+"""The name of the `target_union` field for each compare target."""
 
 AnyMessage = TypeVar("AnyMessage", bound=Message)
 
 
 class MessageInvalid(ValueError):
-    """Bytes that are not the message which the method takes; the text is grpc-go's and etcd's."""
+    """A request cannot be parsed as the method's message type. The error text is that of grpc-go and etcd."""
 
     @property
     def in_stream(self) -> str:
-        """grpc-go's text where the message is one of a stream."""
+        """The error text that grpc-go uses for a message of a streaming call."""
         return str(self).replace(_UNARY, _IN_STREAM, 1)
 
 
@@ -50,12 +50,12 @@ _IN_STREAM: Final = "grpc: failed to unmarshal the received message: "
 
 
 def parse(kind: type[AnyMessage], data: bytes) -> AnyMessage:
-    """Raises MessageInvalid."""
+    """Parses `data` as a message of type `kind`, as strictly as etcd does. Raises MessageInvalid."""
     try:
         message = kind.FromString(data)
     except DecodeError as error:
         _check(kind, data)
-        # etcd 3.6 takes texts that are no UTF-8; 3.7 refuses them, in these words.
+        # etcd 3.6 accepts strings that are not UTF-8. etcd 3.7 refuses them with this text.
         raise MessageInvalid(f"{_UNARY}string field contains invalid UTF-8") from error
     size = message.ByteSize()
     message.DiscardUnknownFields()
@@ -88,7 +88,7 @@ def slow_txn(data: bytes) -> Txn:
 
 
 def make_compare(target: int, result: int, key: bytes, operand: int | bytes, range_end: bytes) -> Compare:
-    """Targets and results that no client knows compare in etcd too: such a target as equal, such a result as true."""
+    """Builds a Compare. As in etcd, an unknown target compares as equal, and an unknown result is true."""
     if not 0 <= target <= TARGET_LEASE:
         is_true = result == EQUAL or not 0 <= result <= NOT_EQUAL
         return Compare(TARGET_VERSION, GREATER if is_true else LESS, key, -1, range_end)

@@ -1,6 +1,6 @@
-"""The header of responses: which cluster, which member, at which revision, in which raft term.
+"""Encodes the ResponseHeader, which is field 1 of a response.
 
-`field 1 of every response: cluster_id u64 | member_id u64 | revision i64 | raft_term u64`, zero fields omitted.
+`cluster_id u64 | member_id u64 | revision i64 | raft_term u64`. Fields that are zero are omitted.
 """
 
 from typing import Final, final
@@ -12,14 +12,14 @@ _HEADER_TAG: Final = b"\x0a"
 
 
 def encode_revision_header(revision: int) -> bytes:
-    """The header of an operation inside a transaction: it says the revision and nothing else."""
+    """Encodes the header of an operation inside a transaction, which has only the revision."""
     body = b"\x18" + encode_varint(revision)
     return _HEADER_TAG + encode_varint(len(body)) + body
 
 
 @final
 class Headers:
-    """Everything but the revision is the same from one response to the next, so it is encoded once a term."""
+    """Encodes the response headers of one member, caching the fields that do not change within a term."""
 
     __slots__ = ("_head", "_member", "_tail", "_term", "revision", "whole")
 
@@ -30,10 +30,10 @@ class Headers:
         self._tail = b""
         self.revision = -1
         self.whole = b""
-        """The header encoded last: many responses are of one revision."""
+        """The most recently encoded header, cached because many responses share a revision."""
 
     def encode(self, revision: int) -> bytes:
-        """The header with tag and length. Revision 0 is left out, as in etcd's cluster and some watch answers."""
+        """Returns the header with its tag and length. Revision 0 is omitted, as etcd does in Cluster responses."""
         term = self._member.term
         if term != self._term:
             self._term = term
@@ -46,5 +46,5 @@ class Headers:
         return self.whole
 
     def now(self) -> bytes:
-        """The header at the revision applied last."""
+        """Returns the header for the member's current revision."""
         return self.encode(self._member.revision())

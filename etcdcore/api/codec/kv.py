@@ -1,7 +1,7 @@
-"""Requests of the KV service to commands, and results to responses.
+"""Hand-written protobuf decoders for KV requests, and encoders for their responses.
 
-Requests are read by hand when they look as every client writes them (each field at most once, in its usual wire type);
-whatever else protobuf allows goes by the generated classes (`convert_slow`), and both give the same command.
+The decoders handle the usual encoding, with each field at most once and in its normal wire type. For anything else that
+protobuf allows they fall back to `generated`, which gives the same command.
 """
 
 from etcdcore.api.codec.generated import slow_delete_range, slow_put, slow_range
@@ -15,7 +15,7 @@ from etcdcore.varint import encode_varint, read_varint, to_int64
 
 
 def decode_put(data: bytes) -> Put:
-    """A PutRequest. Raises MessageInvalid."""
+    """Decodes a PutRequest. Raises MessageInvalid."""
     key = b""
     value = b""
     lease = 0
@@ -52,7 +52,7 @@ def decode_put(data: bytes) -> Put:
 
 
 def decode_range(data: bytes) -> Range:
-    """A RangeRequest. Raises MessageInvalid."""
+    """Decodes a RangeRequest. Raises MessageInvalid."""
     key = b""
     range_end = b""
     numbers = 0
@@ -88,7 +88,7 @@ def decode_range(data: bytes) -> Range:
 
 
 def decode_delete_range(data: bytes) -> DeleteRange:
-    """A DeleteRangeRequest. Raises MessageInvalid."""
+    """Decodes a DeleteRangeRequest. Raises MessageInvalid."""
     key = b""
     range_end = b""
     prev_kv = False
@@ -121,7 +121,7 @@ def decode_delete_range(data: bytes) -> DeleteRange:
 
 
 def encode_pair(pair: KeyValue) -> bytes:
-    """A KeyValue as the store's records are."""
+    """Encodes a KeyValue message, which is also the format of the store's records."""
     if not pair.version:
         body = b"\n" + encode_varint(len(pair.key)) + pair.key
         return body + b"\x18" + encode_varint(pair.mod_revision) if pair.mod_revision else body
@@ -134,7 +134,7 @@ def _field(tag: bytes, body: bytes) -> bytes:
 
 
 def encode_range(header: bytes, result: RangeResult) -> bytes:
-    """A RangeResponse."""
+    """Encodes a RangeResponse."""
     parts = [header]
     for pair in result.kvs:
         record = encode_pair(pair)
@@ -149,7 +149,7 @@ def encode_range(header: bytes, result: RangeResult) -> bytes:
 
 
 def encode_records(header: bytes, result: RecordsResult) -> bytes:
-    """A RangeResponse of records as they are."""
+    """Encodes a RangeResponse from stored records, without decoding them."""
     if len(result.records) == 1 and result.count == 1:
         record = result.records[0]
         return header + b"\x12" + encode_varint(len(record)) + record + b"\x20\x01"
@@ -166,12 +166,12 @@ def encode_records(header: bytes, result: RecordsResult) -> bytes:
 
 
 def encode_put(header: bytes, result: PutResult) -> bytes:
-    """A PutResponse."""
+    """Encodes a PutResponse."""
     return header if result.prev_kv is None else header + _field(b"\x12", encode_pair(result.prev_kv))
 
 
 def encode_delete_range(header: bytes, result: DeleteRangeResult) -> bytes:
-    """A DeleteRangeResponse."""
+    """Encodes a DeleteRangeResponse."""
     encoded = header + (b"\x10" + encode_varint(result.deleted) if result.deleted else b"")
     if not result.prev_kvs:
         return encoded
@@ -179,7 +179,7 @@ def encode_delete_range(header: bytes, result: DeleteRangeResult) -> bytes:
 
 
 def encode_txn(header: bytes, result: TxnResult) -> bytes:
-    """A TxnResponse. Headers inside it have a revision only, and nested transactions not even that."""
+    """Encodes a TxnResponse. Inner headers have only a revision, and those of nested transactions are empty."""
     parts = [header]
     if result.succeeded:
         parts.append(b"\x10\x01")

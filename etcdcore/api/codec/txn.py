@@ -1,4 +1,4 @@
-"""TxnRequests to commands, by hand as in `convert_kv`: what is not as every client writes it goes by the classes."""
+"""A hand-written decoder for TxnRequest. Like `kv`, it falls back to `generated` for unusual encodings."""
 
 from typing import Final
 
@@ -9,7 +9,8 @@ from etcdcore.apply.commands import TARGET_LEASE, TARGET_VALUE, Compare, Op, Txn
 from etcdcore.varint import read_varint, to_int64
 
 DEPTH_MAX: Final = 130
-"""Deeper nesting is refused by the checks whatever is in it, since each level uses up one of the operations."""
+"""Deeper transactions are not decoded. They are refused anyway, because each level counts towards the operation limit.
+"""
 
 _RANGE_END: Final = 0x50
 _ENUM_MAX: Final = 1 << 31
@@ -18,7 +19,7 @@ _UNUSUAL: Final = Compare(0, 0, b"", 0)
 
 
 def decode_txn(data: bytes) -> Txn:
-    """A TxnRequest. Raises MessageInvalid."""
+    """Decodes a TxnRequest. Raises MessageInvalid."""
     return _decode(data, 0)
 
 
@@ -56,7 +57,7 @@ def _decode(data: bytes, depth: int) -> Txn:
 
 
 def _decode_op(data: bytes, depth: int) -> Op | None:
-    """None for one that isn't exactly one operation."""
+    """Decodes a RequestOp. Returns None if the encoding is unusual."""
     if not data:
         return EMPTY_OP
     end = len(data)
@@ -75,7 +76,7 @@ def _decode_op(data: bytes, depth: int) -> Op | None:
 
 
 def _decode_compare(data: bytes) -> Compare:
-    """`_UNUSUAL` for one that isn't as clients write it."""
+    """Decodes a Compare. Returns `_UNUSUAL` if the encoding is unusual."""
     result = target = 0
     key = b""
     range_end = b""

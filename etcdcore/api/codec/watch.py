@@ -1,7 +1,7 @@
-"""Responses of watches to bytes. What many watchers are told is encoded once: events, and whole lists of them.
+"""Encodes watch responses. An event, or a list of events, that goes to many watchers is encoded only once.
 
-`WatchResponse: header | watch_id | created | canceled | compact_revision | cancel_reason | fragment | events`, zero
-fields omitted.
+`WatchResponse: header | watch_id | created | canceled | compact_revision | cancel_reason | fragment | events`. Fields
+that are zero are omitted.
 """
 
 from typing import Final, final
@@ -16,7 +16,7 @@ _FRAGMENT: Final = b"\x38\x01"
 
 
 def encode_event(event: KeyEvent) -> bytes:
-    """An Event with its tag in the response."""
+    """Encodes an Event as a field of a WatchResponse, with tag and length."""
     pair = encode_pair(event.kv)
     body = b"\x12" + encode_varint(len(pair)) + pair
     if event.kind:
@@ -29,7 +29,7 @@ def encode_event(event: KeyEvent) -> bytes:
 
 @final
 class WatchEncoder:
-    """Keeps what it encoded until `forget`, which is called after each round of sending: then nobody wants it again."""
+    """Encodes WatchResponses and caches their events. The owner calls `forget` after each round of sending."""
 
     __slots__ = ("_events", "_fragment_bytes_max", "_header", "_headers", "_lists", "_revision")
 
@@ -38,12 +38,12 @@ class WatchEncoder:
         self._fragment_bytes_max: Final = fragment_bytes_max
         self._revision = -1
         self._header = b""
-        # By identity; the value keeps what is identified alive.
+        # The caches are keyed by `id()`. Each value holds a reference to the object, so that its id is not reused.
         self._events: Final[dict[int, tuple[KeyEvent, bytes]]] = {}
         self._lists: Final[dict[int, tuple[list[KeyEvent], bytes]]] = {}
 
     def forget(self) -> None:
-        self._revision = -1  # the term may change
+        self._revision = -1  # The term in the cached header may change.
         if self._lists:
             self._lists.clear()
             self._events.clear()
@@ -73,7 +73,7 @@ class WatchEncoder:
         return head
 
     def fragments(self, response: WatchResponse) -> list[bytes]:
-        """One message, or several within the limit, all but the last of which say so; one large event is not cut."""
+        """Encodes a response as fragments within the size limit. A single oversized event is not split."""
         whole = self.encode(response)
         if len(whole) <= self._fragment_bytes_max or len(response.events) < 2:
             return [whole]

@@ -1,8 +1,8 @@
-"""What etcd 3.6 finds wrong with a request's bytes: its generated code refuses more than protobuf's own libraries do.
+"""Validates the wire format of a request as strictly as etcd 3.6, with its error texts.
 
-Those pass over a known field that comes in another wire type; etcd 3.6 refuses it (3.7 no longer does). Asked only
-where a message was not read or held something unknown, so it may take its time. Not checked, as in etcd 3.6: that texts
-are UTF-8. Source: the Unmarshal methods of etcd api/etcdserverpb/rpc.pb.go.
+protobuf's libraries skip a known field that has the wrong wire type, but etcd 3.6 refuses it (3.7 no longer does). The
+check runs only if parsing failed or found unknown fields, so it need not be fast. Like etcd 3.6, it does not check that
+strings are UTF-8. Source: the Unmarshal methods of etcd api/etcdserverpb/rpc.pb.go.
 """
 
 from typing import Final, final
@@ -24,17 +24,17 @@ _BY_LENGTH: Final = (FieldDescriptor.TYPE_STRING, FieldDescriptor.TYPE_BYTES, Fi
 
 @final
 class WireError(ValueError):
-    """The text is that of etcd's generated code."""
+    """A request's wire format is invalid. The message is the one that etcd's generated code gives."""
 
 
 def check_wire(kind: Descriptor, data: bytes) -> None:
-    """Raises WireError where etcd 3.6 would not read the bytes as a message of this kind."""
+    """Raises WireError if etcd 3.6 would refuse to parse `data` as a message of type `kind`."""
     _Walk(data).check(kind, 0, len(data))
 
 
 @final
 class _Walk:
-    """Over one request's bytes; `_at` is where it has come to."""
+    """A cursor that validates the fields of one request. `_at` is the current offset."""
 
     def __init__(self, data: bytes) -> None:
         self._data: Final = data
@@ -45,7 +45,7 @@ class _Walk:
         while self._at < end:
             field_start = self._at
             tag = self._varint(end)
-            # An int32 in etcd, so that numbers of fields that are no numbers of fields count as negative.
+            # etcd holds the field number in an int32, so very large numbers become negative.
             number = (tag >> 3) & 0xFFFFFFFF
             wire_type = tag & 7
             if wire_type == GROUP_END:
@@ -78,7 +78,7 @@ class _Walk:
             raise WireError(_wrong(field, wire_type))
 
     def _length(self, end: int) -> int:
-        """Where what has its length in front ends."""
+        """Reads a length prefix and returns the offset at which the field ends."""
         length = self._varint(end)
         if length > _INT64_MAX or self._at + length > _INT64_MAX:
             raise WireError("proto: negative length found during unmarshaling")
@@ -95,7 +95,7 @@ class _Walk:
         return number & ((1 << 64) - 1)
 
     def _skip(self, end: int) -> None:
-        """An unknown field, groups in groups included."""
+        """Skips an unknown field, including nested groups."""
         depth = 0
         while self._at < end:
             wire_type = self._varint(end) & 7
@@ -135,5 +135,5 @@ def _wrong(field: FieldDescriptor, wire_type: int) -> str:
 
 
 def _go_name(name: str) -> str:
-    """`range_end` is RangeEnd, `peerURLs` PeerURLs, `ID` ID."""
+    """Returns a field's name in Go, such as RangeEnd for `range_end` and PeerURLs for `peerURLs`."""
     return "".join(part[:1].upper() + part[1:] for part in name.split("_"))

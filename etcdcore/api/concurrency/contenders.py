@@ -1,7 +1,8 @@
-"""What a lock and an election have in common: contestants are keys below a name, and the oldest of them has won.
+"""The queue of contenders behind both Lock and Election. Each contender is a key below `name/`, and the oldest wins.
 
-A contestant's key is `name/` and its lease's id in hexadecimal, so that its end frees it. Everything goes through the
-server's own services, in the caller's name: he needs the permissions that he would need to do it himself.
+A contender's key is `name/` plus its lease id in hexadecimal, and it disappears when the lease ends. All requests carry
+the caller's credentials, so the caller needs the same permissions as for making them directly.
+
 Source: etcd client/v3/concurrency/key.go, mutex.go, election.go; docs/etcd-api.md#locks.
 """
 
@@ -18,21 +19,21 @@ from etcdcore.rpc.status import EtcdError, cut_off
 from etcdcore.types import prefix_end
 
 LEASE_TTL_S: Final = 60
-"""A contestant without a lease is given one for so long; nobody keeps it alive but the client."""
+"""The TTL of the lease granted to a contender that has none. Only the client renews it."""
 CLEANUP_TIMEOUT_S: Final = 5.0
 _PUT: Final = kv_pb2.Event.EventType.PUT
 _DELETE: Final = kv_pb2.Event.EventType.DELETE
 
 
 class ContestError(EtcdError):
-    """A refusal that has a text of its own and no code: clients see UNKNOWN."""
+    """A Lock or Election error. As with etcd, clients see its text with the status UNKNOWN."""
 
     def __init__(self, text: str) -> None:
         super().__init__(UNKNOWN, text)
 
 
 def is_untouched_since(key: bytes, create_revision: int) -> rpc_pb2.Compare:
-    """The condition that a key is the one created at that revision; 0: that there is none."""
+    """Returns the compare that `key` was created at `create_revision`. With 0, the key must not exist."""
     return rpc_pb2.Compare(
         result=rpc_pb2.Compare.CompareResult.EQUAL,
         target=rpc_pb2.Compare.CompareTarget.CREATE,
@@ -42,7 +43,7 @@ def is_untouched_since(key: bytes, create_revision: int) -> rpc_pb2.Compare:
 
 
 def oldest_below(prefix: bytes) -> rpc_pb2.RangeRequest:
-    """The read of the contestant that has won."""
+    """Returns the request that reads the oldest key below `prefix`, which is the winning contender."""
     return rpc_pb2.RangeRequest(
         key=prefix,
         range_end=prefix_end(prefix),
@@ -54,7 +55,7 @@ def oldest_below(prefix: bytes) -> rpc_pb2.RangeRequest:
 
 @final
 class Contest:
-    """One caller's view of the contest of one name."""
+    """Reads, writes and watches the contenders for one name, with the credentials of one caller."""
 
     def __init__(self, channel: Channel, metadata: Mapping[str, str], name: bytes) -> None:
         self._channel: Final = channel
@@ -65,7 +66,7 @@ class Contest:
         return self.prefix + f"{lease_id:x}".encode()
 
     async def lease(self, wanted: int) -> int:
-        """The lease to contest with: the caller's, or a new one."""
+        """Returns `wanted`, or the id of a newly granted lease if `wanted` is 0."""
         if wanted:
             return wanted
         request = rpc_pb2.LeaseGrantRequest(TTL=LEASE_TTL_S)
@@ -83,7 +84,7 @@ class Contest:
         return rpc_pb2.DeleteRangeResponse.FromString(await self._unary(DELETE_RANGE, request.SerializeToString()))
 
     async def wait_alone(self, create_revision: int) -> None:
-        """Until no contestant is left that came before that revision: waits for the youngest of them, then the next."""
+        """Waits until all contenders created before `create_revision` are gone, by watching the newest one."""
         before = rpc_pb2.RangeRequest(
             key=self.prefix,
             range_end=prefix_end(self.prefix),
@@ -103,7 +104,7 @@ class Contest:
     async def watch(
         self, key: bytes, range_end: bytes, start_revision: int
     ) -> AsyncGenerator[rpc_pb2.WatchResponse, None]:
-        """Responses with events. Raises EtcdError when the watch is refused or canceled, or the server stops."""
+        """Yields the watch responses that have events. Raises EtcdError when the watch ends for any reason."""
         stream = self._channel.stream(WATCH, self._metadata)
         try:
             create = rpc_pb2.WatchCreateRequest(key=key, range_end=range_end, start_revision=start_revision)
@@ -124,5 +125,5 @@ class Contest:
         except EtcdError as error:
             if error.code == UNAVAILABLE:
                 raise
-            # As etcd's own: these services are its clients, and a client's errors lose their codes on the way.
+            # As in etcd, where these services are clients too, an error keeps its text but loses its status code.
             raise ContestError(error.text) from error

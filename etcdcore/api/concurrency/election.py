@@ -1,6 +1,6 @@
-"""The Election service: the oldest key below a name is the leader's, and its value is what the leader says.
+"""The Election service. The oldest key below a name belongs to the leader and holds the value it proclaims.
 
-Invariant: a campaign that ends without the office leaves no key behind.
+Invariant: a campaign that fails or is cancelled deletes its key.
 """
 
 import asyncio
@@ -31,13 +31,13 @@ RESIGN: Final = "/v3electionpb.Election/Resign"
 
 @final
 class ElectionService:
-    """Over a channel to the services of this server."""
+    """Implements the Election service through a channel to the KV, Lease and Watch services."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel: Final = channel
 
     async def campaign(self, message: bytes, call: Call) -> bytes:
-        """Answers once the caller leads, with what he needs to proclaim and to resign."""
+        """Waits until the caller is the leader, and returns the leader key needed to proclaim and to resign."""
         request = parse(v3election_pb2.CampaignRequest, message)
         contest = Contest(self._channel, call.metadata, request.name)
         lease_id = await contest.lease(request.lease)
@@ -50,21 +50,21 @@ class ElectionService:
         leader = v3election_pb2.LeaderKey(name=request.name, key=key, rev=answer.header.revision, lease=lease_id)
         try:
             if not answer.succeeded:
-                # A candidate of the same lease: the same candidate, perhaps with something else to say.
+                # This lease is already a candidate. Keep its position, and update the value if it differs.
                 former = answer.responses[0].response_range.kvs[0]
                 leader.rev = former.create_revision
                 if former.value != request.value:
                     await _proclaim(contest, leader, request.value)
             await contest.wait_alone(leader.rev)
         except (EtcdError, asyncio.CancelledError):
-            with contextlib.suppress(EtcdError, TimeoutError):  # the lease's end deletes it all the same
+            with contextlib.suppress(EtcdError, TimeoutError):  # The key also ends with its lease.
                 async with asyncio.timeout(CLEANUP_TIMEOUT_S):
                     await _resign(contest, leader)
             raise
         return v3election_pb2.CampaignResponse(header=answer.header, leader=leader).SerializeToString()
 
     async def proclaim(self, message: bytes, call: Call) -> bytes:
-        """A new value, if the caller still leads."""
+        """Sets a new value, provided that the caller is still the leader."""
         request = parse(v3election_pb2.ProclaimRequest, message)
         _check_leader(request.HasField("leader"))
         contest = Contest(self._channel, call.metadata, request.leader.name)
@@ -72,7 +72,7 @@ class ElectionService:
         return v3election_pb2.ProclaimResponse(header=answer.header).SerializeToString()
 
     async def resign(self, message: bytes, call: Call) -> bytes:
-        """Makes room for the next; nothing if the caller does not lead."""
+        """Deletes the caller's key, so that the next candidate leads. Does nothing if that key is already gone."""
         request = parse(v3election_pb2.ResignRequest, message)
         _check_leader(request.HasField("leader"))
         contest = Contest(self._channel, call.metadata, request.leader.name)
@@ -80,7 +80,7 @@ class ElectionService:
         return v3election_pb2.ResignResponse(header=answer.header).SerializeToString()
 
     async def leader(self, message: bytes, call: Call) -> bytes:
-        """Who leads now."""
+        """Returns the key and value of the current leader."""
         request = parse(v3election_pb2.LeaderRequest, message)
         contest = Contest(self._channel, call.metadata, request.name)
         found = await contest.read(oldest_below(contest.prefix))
@@ -89,7 +89,7 @@ class ElectionService:
         return v3election_pb2.LeaderResponse(header=found.header, kv=found.kvs[0]).SerializeToString()
 
     async def observe(self, message: bytes, stream: CallStream) -> None:
-        """The leader and all it says, then the next leader, for as long as the client listens."""
+        """Streams every value that the current and later leaders proclaim, until the client cancels."""
         request = parse(v3election_pb2.LeaderRequest, message)
         contest = Contest(self._channel, stream.call.metadata, request.name)
         while True:
@@ -101,7 +101,7 @@ class ElectionService:
 
 
 async def _tell(stream: CallStream, response: rpc_pb2.WatchResponse) -> bool:
-    """What a leader said; true when it leads no more."""
+    """Sends the values proclaimed in a watch response. Returns True if the leader's key was deleted."""
     for event in response.events:
         if event.type == kv_pb2.Event.EventType.DELETE:
             return True
@@ -111,14 +111,14 @@ async def _tell(stream: CallStream, response: rpc_pb2.WatchResponse) -> bool:
 
 
 async def _wait_leader(contest: Contest) -> tuple[rpc_pb2.ResponseHeader, kv_pb2.KeyValue]:
-    """Who leads, once somebody does, and the revision at which that was seen."""
+    """Waits until there is a leader. Returns a header with the revision at which it was seen, and its key."""
     found = await contest.read(oldest_below(contest.prefix))
     if found.kvs:
         return found.header, found.kvs[0]
     async for response in contest.watch(contest.prefix, prefix_end(contest.prefix), found.header.revision):
         for event in response.events:
             if event.type == kv_pb2.Event.EventType.PUT:
-                # What follows in the same response is of later revisions: the next watch begins behind this one.
+                # The caller's next watch starts after this event, so it sees the rest of this response again.
                 header = rpc_pb2.ResponseHeader()
                 header.CopyFrom(response.header)
                 header.revision = event.kv.mod_revision

@@ -1,6 +1,6 @@
-"""The Lock service: the oldest key below a name holds the lock.
+"""The Lock service. The oldest key below a name holds the lock.
 
-Invariant: a call that ends without the lock leaves no key behind, or nobody behind it would ever get it.
+Invariant: a Lock call that fails or is cancelled deletes its key, which would otherwise block all later contenders.
 """
 
 import asyncio
@@ -26,13 +26,13 @@ UNLOCK: Final = "/v3lockpb.Lock/Unlock"
 
 @final
 class LockService:
-    """Over a channel to the services of this server."""
+    """Implements the Lock service through a channel to the KV, Lease and Watch services."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel: Final = channel
 
     async def lock(self, message: bytes, call: Call) -> bytes:
-        """Answers once the caller holds the lock; the key of the answer is to be deleted to free it."""
+        """Waits until the caller holds the lock, and returns the key to delete in order to release it."""
         request = parse(v3lock_pb2.LockRequest, message)
         contest = Contest(self._channel, call.metadata, request.name)
         lease_id = await contest.lease(request.lease)
@@ -40,7 +40,7 @@ class LockService:
         try:
             header = await self._acquire(contest, key, lease_id)
         except (EtcdError, asyncio.CancelledError):
-            with contextlib.suppress(EtcdError, TimeoutError):  # the lease's end deletes it all the same
+            with contextlib.suppress(EtcdError, TimeoutError):  # The key also ends with its lease.
                 async with asyncio.timeout(CLEANUP_TIMEOUT_S):
                     await contest.delete(key)
             raise
@@ -66,7 +66,7 @@ class LockService:
         return found.header
 
     async def unlock(self, message: bytes, call: Call) -> bytes:
-        """Deletes the key, whoever's it is."""
+        """Releases a lock by deleting its key, without checking that the caller holds it."""
         request = parse(v3lock_pb2.UnlockRequest, message)
         answer = await Contest(self._channel, call.metadata, b"").delete(request.key)
         return v3lock_pb2.UnlockResponse(header=answer.header).SerializeToString()

@@ -1,4 +1,4 @@
-"""Puts the Lock and Election services into a table, over whatever channel leads to KV, Watch and Lease."""
+"""Registers the Lock and Election services, on top of any channel that offers KV, Watch and Lease."""
 
 from etcdcore.api.calls.tasks import CallTasks, TaskMethod, TaskServerStreamMethod
 from etcdcore.api.concurrency.election import CAMPAIGN, LEADER, OBSERVE, PROCLAIM, RESIGN, ElectionService

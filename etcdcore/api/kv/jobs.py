@@ -1,11 +1,11 @@
-"""The KV responses that read pairs, as jobs of the response queue.
+"""Jobs for the response queue that build KV responses containing key-value pairs.
 
 Invariants:
-1. A response shows one revision. While a job runs it pins that revision, so a compaction removes nothing under it.
-2. If a snapshot replaces the store and lacks that revision, a read starts again, and an applied write says that its
+1. A response reflects one revision. A running job pins that revision, so that compaction removes nothing it needs.
+2. If a snapshot replaces the store and lacks that revision, a read restarts, and an applied write reports that its
    response is lost.
-3. No response is larger than `response_bytes_max`. A write is measured before it is proposed and refused then; if it
-   has outgrown the limit when it is applied, its error says that it was applied.
+3. No response exceeds `response_bytes_max`. A write is measured, and refused if necessary, before it is proposed. If
+   its response has outgrown the limit by the time it is applied, the error states that it was applied.
 """
 
 from abc import abstractmethod
@@ -31,7 +31,7 @@ from etcdcore.rpc.calls import Call
 
 @final
 class KvContext:
-    """What the jobs of one member share."""
+    """The objects shared by the KV and Lease calls and jobs of one member."""
 
     __slots__ = ("gate", "headers", "member", "pacer", "queue", "settings")
 
@@ -60,7 +60,7 @@ class _KvJob(ResponseJob):
 
     @abstractmethod
     def prepare(self, store: Store, budget: int) -> int:
-        """Works towards setting `builder`, or ends the call. Returns what is left of the budget."""
+        """Works towards setting `builder`, or ends the call. Returns the unused budget."""
 
     def begin(self) -> None:
         """Called before the first `prepare` at a new revision. It may end the call."""
@@ -146,7 +146,7 @@ class RangeJob(_KvJob):
 
 
 class _TxnJob(_KvJob):
-    """Finds the reads on the path that a transaction takes at the job's revision."""
+    """The base of transaction jobs. It evaluates the compares and collects the reads of the chosen branches."""
 
     __slots__ = ("_compared_count", "_ops", "_scan", "reads", "succeeded", "txn")
 
@@ -156,7 +156,7 @@ class _TxnJob(_KvJob):
         self.succeeded = False
         self.reads: Final[list[Range]] = []
         self._ops: Final[list[Op]] = []
-        """The operations that are left, the next one last."""
+        """The operations still to visit, as a stack."""
         self._compared_count = 0
         self._scan: CompareScan | None = None
 
@@ -213,7 +213,7 @@ class _TxnJob(_KvJob):
 
 @final
 class ReadTxnJob(_TxnJob):
-    """A transaction that only reads."""
+    """Builds the response of a read-only transaction."""
 
     __slots__ = ("_identity",)
 
@@ -245,7 +245,7 @@ class ReadTxnJob(_TxnJob):
 
 @final
 class MeasureJob(_TxnJob):
-    """Measures the reads of a write on the present state, and proposes the write if its response fits (I3)."""
+    """Measures a write's response against the current state, and proposes the write if the response fits (I3)."""
 
     __slots__ = ("_is_proposed", "_propose")
 
@@ -255,7 +255,7 @@ class MeasureJob(_TxnJob):
         self._is_proposed = False
 
     def describe(self, store: Store) -> None:
-        # A read at a revision that is not there fails the transaction when it is applied.
+        # A read at a compacted or future revision needs no measuring, because it fails the transaction at apply.
         readable = [
             wanted
             for wanted in self.reads
@@ -276,7 +276,10 @@ class MeasureJob(_TxnJob):
 
 @final
 class AppliedJob(_KvJob):
-    """A write that was applied without its reads. Its first step comes before anything else is applied."""
+    """Builds the response of a write that was applied without its reads.
+
+    Its first step must run before the next command is applied, because it pins the current revision.
+    """
 
     __slots__ = ("_op", "_result")
 
@@ -298,7 +301,7 @@ class AppliedJob(_KvJob):
 
 
 def _read_of(op: Op) -> Range | None:
-    """What an operation other than a transaction reads for its response."""
+    """Returns the range that a non-transaction operation reads for its response, or None."""
     if isinstance(op, Put):
         return Range(op.key) if op.prev_kv else None
     if isinstance(op, DeleteRange):

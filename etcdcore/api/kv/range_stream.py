@@ -1,7 +1,9 @@
-"""KV.RangeStream of etcd 3.7: a range in pieces, all of one revision, so that nobody holds a large answer whole.
+"""KV.RangeStream of etcd 3.7: streams a range in pieces of one revision, so that neither side holds all of it.
 
-The pieces merge into the answer that Range would have given: pairs are in every piece, the header, `more` and the count
-in the last one. Each piece holds twice as many pairs as the one before until it has about a request's size.
+Merged, the pieces equal the response of Range. Every piece has key-value pairs; the last also has the header, `more`
+and the count. The number of pairs doubles from piece to piece until a piece is about as large as the request size
+limit.
+
 Source: etcd server/etcdserver/v3_server.go (rangeStream).
 """
 
@@ -27,13 +29,13 @@ RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
 FIRST_PIECE_PAIRS: Final = 10
 PIECE_PAIRS_MAX: Final = 5120
 PIECE_BYTES_MAX: Final = 8 << 20
-"""A piece ends with the pair that reaches this, whatever its number of pairs."""
+"""A piece ends with the pair that reaches this size, even if it has fewer pairs than planned."""
 _MORE: Final = b"\x18\x01"
 
 
 @final
 class RangeStreamService:
-    """`serve_call` is the handler of each call."""
+    """Implements KV.RangeStream. `serve_call` is the handler."""
 
     def __init__(self, calls: AdminCalls, piece_bytes: int, memory: ResponseMemory) -> None:
         self._memory: Final = memory
@@ -41,7 +43,7 @@ class RangeStreamService:
         self._piece_bytes: Final = piece_bytes
 
     async def serve_call(self, request: bytes, stream: CallStream) -> None:
-        """Refuses as Range does, and what cannot be told piece by piece."""
+        """Streams a range. Raises the errors of Range, and refuses custom sort orders and revision filters."""
         wanted = slow_range(request)
         calls = self._calls
         fault = check_range(wanted) or _order_fault(wanted)
@@ -85,7 +87,7 @@ class RangeStreamService:
                 pairs_max = max(pairs_max // 2, 1)
 
     def _read(self, scan: RangeScan, revision: int, records: list[bytes]) -> None:
-        """The stream goes at its client's pace, so it does not pin its revision; the store may be another one too."""
+        """Reads the next records. A slow client must not delay compaction, so the revision is checked, not pinned."""
         store = self._calls.member.store
         refusal = store.check_revision(revision)
         if refusal is not None:
@@ -93,7 +95,7 @@ class RangeStreamService:
         scan.step(store, records, STEP_BYTES)
 
     def _count_piece(self, records: list[bytes], pairs_max: int) -> int:
-        """How many of the records belong to the next piece."""
+        """Returns how many of `records` go into the next piece."""
         size = 0
         for count, record in enumerate(records[:pairs_max]):
             if size >= PIECE_BYTES_MAX:
@@ -103,14 +105,14 @@ class RangeStreamService:
 
 
 class OrderUnsupported(CoreError):
-    """Pieces come in the order of the keys, before the others are known."""
+    """RangeStream cannot sort, because it sends pieces in key order before it has read the rest."""
 
     text = "RangeStream does not support custom sort orders"
     grpc_code = UNIMPLEMENTED
 
 
 class FiltersUnsupported(CoreError):
-    """As etcd."""
+    """RangeStream refuses filters on the create and mod revisions, as etcd does."""
 
     text = "RangeStream does not support revision filters"
     grpc_code = UNIMPLEMENTED
@@ -124,7 +126,7 @@ def _order_fault(wanted: Range) -> CoreError | None:
 
 
 def _pair(record: bytes, keys_only: bool) -> bytes:
-    """With its tag in the response. Keys alone come without their lease, as etcd 3.7 reads them from its index."""
+    """Encodes a record as a `kvs` field. With `keys_only` the lease is omitted too, as in etcd 3.7."""
     if keys_only:
         pair = decode_record(record)
         record = encode_pair(KeyValue(pair.key, pair.create_revision, pair.mod_revision, pair.version, b"", 0))
@@ -136,5 +138,5 @@ def _count(count: int) -> bytes:
 
 
 def _piece(body: bytes) -> bytes:
-    """A RangeStreamResponse, whose one field is a RangeResponse."""
+    """Wraps a serialized RangeResponse in a RangeStreamResponse."""
     return b"\x0a" + encode_varint(len(body)) + body

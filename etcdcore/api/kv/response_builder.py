@@ -1,7 +1,7 @@
-"""Encodes a KV response whose pairs are read in steps.
+"""Encodes a KV response whose key-value pairs are read in steps.
 
-The response is first described, field by field, and then built. Lengths of nested messages are filled in when these
-end, so no pair is copied more than once. The bytes equal those of `convert_kv`.
+The `add_*` methods first describe the response field by field, and `step` then builds it. The length of a nested
+message is filled in when it ends, so no pair is copied more than once. The result equals that of `codec.kv`.
 """
 
 from collections import deque
@@ -19,13 +19,13 @@ _OPEN: Final = 1
 _CLOSE: Final = 2
 _PAIRS: Final = 3
 _RANGE: Final = 4
-"""Pairs, followed by `more` and `count`."""
+"""Like `_PAIRS`, followed by the fields `more` and `count`."""
 _SMALL_PART_BYTES: Final = 1024
 
 
 @final
 class _Field:
-    """One instruction. `data` is the text, or the tag of a nested message or of pairs."""
+    """One build instruction. `data` is literal bytes, or the tag of a nested message or of key-value pairs."""
 
     __slots__ = ("data", "kind", "scan")
 
@@ -37,7 +37,7 @@ class _Field:
 
 @final
 class ResponseBuilder:
-    """`oldest_revision` is the oldest that it reads; `size_bytes` is the size of the response so far."""
+    """Builds one KV response. `oldest_revision` is the oldest revision it reads, and `size_bytes` its size so far."""
 
     __slots__ = ("_change_count", "_fields", "_open", "_parts", "_revision", "oldest_revision", "size_bytes")
 
@@ -135,7 +135,7 @@ class ResponseBuilder:
 
     @property
     def sort_bytes(self) -> int:
-        """The memory of the sort in progress."""
+        """The memory held by the sort in progress."""
         scan = self._fields[0].scan if self._fields else None
         return 0 if scan is None else scan.held_bytes
 
@@ -185,7 +185,7 @@ class ResponseBuilder:
         self.size_bytes += len(part)
 
     def parts(self) -> list[bytes]:
-        """The finished response. Small parts are joined, since each part may become a frame."""
+        """Returns the finished response in parts. Small parts are joined, because each part may become a frame."""
         if self.size_bytes <= 16 * _SMALL_PART_BYTES:
             return [b"".join(self._parts)]
         parts: list[bytes] = []

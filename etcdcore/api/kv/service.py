@@ -1,9 +1,10 @@
-"""The KV service: Range, Put, DeleteRange, Txn, Compact. Hot: a call is one object, which is also its proposal.
+"""The KV service: Range, Put, DeleteRange, Txn and Compact. It is a hot path that runs on callbacks, without tasks.
 
 Invariants:
-1. What the member has decided is answered at the revision that decided it; a small response in the same iteration.
-2. A read is answered at one revision, after the read index it asked for, and after the permission was looked up at it.
-3. Only small reads are done here. All others are jobs, which bound their time and memory (`kv_jobs`).
+1. A write is answered with the revision at which it was applied, and in the same event-loop iteration if the response
+   is small.
+2. A read reflects one revision. It runs after its read index, if it needs one, and its permissions are checked then.
+3. Only small reads run here. All others become `jobs`, which bound their time and memory.
 """
 
 from functools import partial
@@ -52,7 +53,7 @@ COMPACT: Final = "/etcdserverpb.KV/Compact"
 
 @final
 class KvService:
-    """What its methods and calls share."""
+    """The read and write paths shared by the KV methods of one member."""
 
     __slots__ = ("context", "gate", "headers", "member", "settings")
 
@@ -64,7 +65,7 @@ class KvService:
         self.settings: Final = context.settings
 
     def write(self, op: Op, request_bytes: int, call: Call) -> None:
-        """Admits a write and proposes it. One whose response may be too large is measured first."""
+        """Admits a write and proposes it. If its response may be too large, the response is measured first."""
         admitted = self.gate.admit_command(call, op, request_bytes)
         if isinstance(admitted, CoreError):
             call.refuse(admitted)
@@ -86,13 +87,13 @@ class KvService:
                 propose()
 
     def _is_permitted(self, command: Command) -> bool:
-        """Nothing is measured for a caller without permission; the command is refused when it is applied."""
+        """Checks permissions before measuring. A forbidden command is proposed unmeasured and refused at apply."""
         if not isinstance(command, AsUser):
             return True
         return self.member.permissions.check_command(command.user_name, command.auth_revision, command.command) is None
 
     def read(self, wanted: Range, identity: Identity, call: Call) -> None:
-        """The last step of a range."""
+        """Answers an admitted Range request, after its read index if it needed one."""
         if call.is_done:
             return
         if self.member.store.counts.range_count % RANGES_PER_SAMPLE:
@@ -117,7 +118,7 @@ class KvService:
             call.refuse(records)
 
     def read_transaction(self, txn: Txn, identity: Identity, call: Call) -> None:
-        """The last step of a transaction that only reads."""
+        """Answers an admitted read-only transaction, after its read index if it needed one."""
         if call.is_done:
             return
         if not is_small_read(txn) or call.is_backlogged():
@@ -133,7 +134,7 @@ class KvService:
 
 @final
 class KvCall(WriteCall):
-    """A command on its way through the log. `reading_op` is the command if its response may hold pairs."""
+    """A KV write in flight, which answers its call when applied. `reading_op` is set if the response may have pairs."""
 
     __slots__ = ("_context", "_paced_key_count", "_reading_op")
 
@@ -144,7 +145,7 @@ class KvCall(WriteCall):
         self._paced_key_count = 0
 
     def propose_paced(self, command: Command, key_count: int, request_bytes: int) -> None:
-        """Proposes a command that visits so many keys, when the pacer allows it."""
+        """Proposes a command that visits `key_count` keys, as soon as the `WritePacer` allows it."""
         if key_count <= FEW_KEYS:
             self._context.member.submit(command, self)
         elif not self._context.pacer.add(key_count, request_bytes, partial(self._propose, command, key_count)):
@@ -196,7 +197,7 @@ class KvCall(WriteCall):
 
 @final
 class CompactCall(WriteCall):
-    """A compaction; a physical one is answered when what it removes is gone."""
+    """A Compact call in flight. A physical compaction is answered only when the old records have been removed."""
 
     __slots__ = ("_is_physical", "_service")
 
@@ -218,7 +219,7 @@ class CompactCall(WriteCall):
 
 @final
 class _Compacted(Proposal):
-    """Told with the revision once nothing is left to remove."""
+    """Answers a physical Compact call when the member has finished removing records."""
 
     __slots__ = ("_call", "_service")
 
@@ -254,7 +255,7 @@ class RangeCall(Proposal):
 
 @final
 class ReadTxnCall(Proposal):
-    """A transaction that only reads, and waits for its read index."""
+    """A linearizable read-only transaction that waits for its read index."""
 
     __slots__ = ("_call", "_identity", "_service", "_txn")
 

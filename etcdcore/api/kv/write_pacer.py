@@ -1,7 +1,7 @@
-"""Keeps log entries short to apply, although commands that visit many keys arrive together.
+"""Throttles writes that visit many keys, so that they are not batched into one log entry that is slow to apply.
 
-Every member applies an entry in one step. So this member has commands in flight that visit at most `KEYS_IN_FLIGHT_MAX`
-keys together, or one command that visits more. The others wait here, in order.
+Every member applies an entry in one step. The commands that this member has in flight therefore visit at most
+`KEYS_IN_FLIGHT_MAX` keys in total, unless a single command visits more. Further commands wait here in order.
 """
 
 from collections import deque
@@ -12,15 +12,15 @@ from etcdcore.slicing import current_slicer
 
 KEYS_IN_FLIGHT_MAX: Final = 20_000
 FEW_KEYS: Final = 64
-"""A command that visits no more than this is not paced."""
+"""A command that visits at most this many keys is not throttled."""
 WAITING_BYTES_MAX: Final = 64 << 20
 COMMAND_BYTES: Final = 1024
-"""What a waiting command counts beside its length."""
+"""The overhead counted for each waiting command, in addition to its length."""
 
 
 @final
 class WritePacer:
-    """Each command that `add` has taken calls `release` once, when it is decided."""
+    """Limits the keys visited by writes in flight. Each accepted command must call `release` once, when it ends."""
 
     __slots__ = ("_is_due", "_key_count", "_waiting", "_waiting_bytes")
 
@@ -31,7 +31,7 @@ class WritePacer:
         self._is_due = False
 
     def add(self, key_count: int, request_bytes: int, propose: Callable[[], None]) -> bool:
-        """Calls `propose` now or later. False if too many commands wait."""
+        """Calls `propose` now or later. Returns False instead if too many commands are waiting."""
         if not self._waiting and self._fits(key_count):
             self._key_count += key_count
             propose()

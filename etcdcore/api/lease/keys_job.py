@@ -1,4 +1,4 @@
-"""The response of LeaseTimeToLive with keys, as a job of the response queue."""
+"""A job for the response queue that answers LeaseTimeToLive with the lease's keys."""
 
 from typing import Final, final
 
@@ -12,13 +12,13 @@ from etcdcore.rpc.calls import Call
 from etcdcore.varint import encode_varint
 
 SORTED_KEYS_MAX: Final = 10_000
-"""More keys than this come in no particular order, as they always do on etcd."""
+"""Keys are sorted only up to this number. etcd never sorts them."""
 _REFERENCE_BYTES: Final = 8
 
 
 @final
 class LeaseKeysJob(ResponseJob):
-    """Lists the keys that the lease has at the job's first step."""
+    """Builds a LeaseTimeToLive response with the keys that the lease has at the job's first step."""
 
     __slots__ = ("_context", "_granted_s", "_identity", "_keys", "_lease_id", "_left_s", "_parts", "_size_bytes")
 
@@ -32,7 +32,7 @@ class LeaseKeysJob(ResponseJob):
         self._left_s: Final = left_s
         self._granted_s: Final = granted_s
         self._keys: list[bytes] = []
-        """Those that are left, the next one last."""
+        """The keys still to encode, as a stack."""
         self._parts: list[bytes] = []
         self._size_bytes = 0
 
@@ -56,7 +56,7 @@ class LeaseKeysJob(ResponseJob):
         return self._size_bytes + _REFERENCE_BYTES * len(self._keys)
 
     def _begin(self, budget: int) -> bool:
-        """False if the keys are too many to be copied outside the slicer."""
+        """Copies the lease's keys. Returns False if they are too many for the immediate first step."""
         times = rpc_pb2.LeaseTimeToLiveResponse(ID=self._lease_id, TTL=-1)
         lease = self._context.member.lessor.leases.get(self._lease_id)
         if lease is not None and self._granted_s:

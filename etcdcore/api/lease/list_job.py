@@ -1,4 +1,4 @@
-"""The response of LeaseLeases, as a job of the response queue."""
+"""A job for the response queue that answers LeaseLeases."""
 
 from typing import Final, final
 
@@ -10,12 +10,14 @@ from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call
 
 _LEASE_BYTES: Final = 16
-"""What a lease takes at most, as a reference in the list or in the response."""
+"""An upper bound on the memory per lease, in the job's list or in the response."""
 
 
 @final
 class LeaseListJob(ResponseJob):
-    """The first step sorts the leases by expiry. One that is revoked before its turn is left out."""
+    """Builds the list of leases, sorted by expiry in the first step. Leases revoked before they are encoded are
+    omitted.
+    """
 
     __slots__ = ("_context", "_identity", "_lease_count", "_lease_ids", "_parts")
 
@@ -25,7 +27,7 @@ class LeaseListJob(ResponseJob):
         self._identity: Final = identity
         self._lease_count = 0
         self._lease_ids: list[int] = []
-        """Those that are left, the next one last."""
+        """The lease ids still to encode, as a stack."""
         self._parts: list[bytes] = []
 
     def step(self, budget: int) -> int:

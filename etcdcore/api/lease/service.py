@@ -1,10 +1,10 @@
-"""The Lease service: grant, revoke, keepalive streams, time to live, the list.
+"""The Lease service: LeaseGrant, LeaseRevoke, LeaseKeepAlive, LeaseTimeToLive and LeaseLeases.
 
 Invariants:
-1. A keepalive stream has one answer for each request, in order: a lease that has run out holds up what is behind it
-   until it is revoked, so that the answer 0 is true for good.
-2. Only the leader knows when a lease runs out: another member asks it, for all that wait on a stream at once.
-   A leader that is not sure of its answer asks in the same way (`member.leader_calls`).
+1. A keepalive stream sends one response per request, in order. A request for an expired lease blocks the stream until
+   the lease is revoked, so that the response TTL 0 is final.
+2. Only the leader knows when a lease expires. A follower forwards all waiting requests of a stream in one message. A
+   leader that must confirm its leadership first takes the same path (`member.leader_calls`).
 """
 
 from collections import deque
@@ -35,14 +35,14 @@ TIME_TO_LIVE: Final = "/etcdserverpb.Lease/LeaseTimeToLive"
 LEASES: Final = "/etcdserverpb.Lease/LeaseLeases"
 
 KEEP_ALIVES_WAITING_MAX: Final = 4096
-"""Requests of one stream that wait for a lease to be revoked: the client that sends more does not read answers."""
+"""The limit on unanswered requests of one keepalive stream. A client that exceeds it is not reading its responses."""
 
 _ID_MAX: Final = (1 << 63) - 1
 
 
 @final
 class LeaseService:
-    """What its methods and calls share. `waiting` are the streams that a lease which has run out holds up."""
+    """The state shared by the Lease methods. `waiting` holds the keepalive streams blocked by an expired lease."""
 
     __slots__ = ("_ids", "context", "gate", "headers", "leader_watch", "member", "settings", "waiting")
 
@@ -57,7 +57,7 @@ class LeaseService:
         self.waiting: Final[dict[KeepAliveStream, None]] = {}
 
     def next_id(self) -> int:
-        """Positive, and not in use."""
+        """Returns a positive lease id that is not in use."""
         leases = self.member.lessor.leases
         while True:
             self._ids = self._ids % _ID_MAX + 1
@@ -65,7 +65,7 @@ class LeaseService:
                 return self._ids
 
     def write(self, command: Command, request_bytes: int, call: Call) -> None:
-        """The way of a command, as KV's."""
+        """Admits a grant or a revocation and proposes it."""
         admitted = self.gate.admit_command(call, command, request_bytes)
         if isinstance(admitted, CoreError):
             call.refuse(admitted)
@@ -73,14 +73,14 @@ class LeaseService:
         self.member.submit(admitted, LeaseCall(self.headers, call))
 
     def step(self) -> None:
-        """Called now and then while streams wait: answers those whose leases have been revoked meanwhile."""
+        """Retries the blocked keepalive streams, whose leases may have been revoked by now. Called periodically."""
         for stream in list(self.waiting):
             stream.step()
 
 
 @final
 class LeaseCall(WriteCall):
-    """A grant or a revocation on its way through the log."""
+    """A lease grant or revocation in flight, which answers its call when applied."""
 
     __slots__ = ("_headers",)
 
@@ -102,7 +102,7 @@ class LeaseCall(WriteCall):
 
 @final
 class KeepAliveStream(CallListener):
-    """One client's renewals."""
+    """One LeaseKeepAlive stream."""
 
     __slots__ = ("_call", "_has_ended", "_is_asking", "_requests", "_service")
 
@@ -112,7 +112,7 @@ class KeepAliveStream(CallListener):
         self._requests: Final[deque[int]] = deque()
         self._has_ended = False
         self._is_asking = False
-        """Whether the leader has yet to say what becomes of the first requests."""
+        """True while requests from the front of the queue are forwarded to the leader."""
 
     def message_received(self, message: bytes) -> None:
         try:
@@ -128,7 +128,7 @@ class KeepAliveStream(CallListener):
             self.step()
 
     def step(self) -> None:
-        """Answers what can be answered, in order (I1)."""
+        """Answers the queued requests in order, until one has to wait (I1)."""
         if self._is_asking:
             return
         service = self._service
@@ -151,7 +151,7 @@ class KeepAliveStream(CallListener):
         self._finish_if_ended()
 
     def renewed(self, answers: list[int]) -> None:
-        """What the leader says of the first requests: seconds, or -1 for one that is being revoked."""
+        """Handles the leader's reply: a TTL in seconds for each forwarded request, or -1 for a lease being revoked."""
         self._is_asking = False
         for ttl_s in answers:
             if not self._requests or self._call.is_done:
@@ -164,7 +164,7 @@ class KeepAliveStream(CallListener):
         self.step()
 
     def not_renewed(self, error: CoreError) -> None:
-        """The leader could not be asked."""
+        """Fails the stream because the request to the leader failed."""
         self._is_asking = False
         if not self._call.is_done:
             self._fail_with(error)
@@ -178,7 +178,7 @@ class KeepAliveStream(CallListener):
         asked: list[int] = []
         for lease_id in self._requests:
             if self._check(lease_id) is not None:
-                break  # its turn comes
+                break  # `step` refuses this request when it reaches the front.
             asked.append(lease_id)
         self._is_asking = True
         self._service.member.leader_calls.ask(RENEW, pack_numbers(asked), _Renewal(self))
@@ -221,7 +221,7 @@ class KeepAliveStream(CallListener):
 
 @final
 class _Renewal(Reply):
-    """What the leader says of one stream's requests."""
+    """Passes the leader's reply about forwarded renewals to their keepalive stream."""
 
     __slots__ = ("_stream",)
 
@@ -236,7 +236,7 @@ class _Renewal(Reply):
 
 
 def decode_lease_id(data: bytes, is_revoke: bool = False) -> int:
-    """Reads a request to renew or to revoke, whose one field is a lease's id. Raises MessageInvalid."""
+    """Decodes the lease id, the only field of a keepalive or revoke request. Raises MessageInvalid."""
     if not data:
         return 0
     if data[0] == 0x08:
@@ -330,7 +330,7 @@ class TimeToLiveMethod(UnaryMethod):
 
 @final
 class _TimesLookup(Proposal):
-    """One LeaseTimeToLive. The keys come from this member, which may lag: it reads them behind a read barrier."""
+    """One LeaseTimeToLive call. If it wants keys, it first waits for a read barrier, as this member may lag."""
 
     __slots__ = ("_call", "_identity", "_lease_id", "_service", "_wants_keys")
 
@@ -359,7 +359,7 @@ class _TimesLookup(Proposal):
 
 @final
 class _TimesReply(Reply):
-    """One lease's times, from here or from the leader. `keys_reader` is the caller if it wants the keys."""
+    """Answers LeaseTimeToLive with TTLs from this member or the leader. `keys_reader` is set if keys are wanted."""
 
     __slots__ = ("_call", "_context", "_keys_reader", "_lease_id")
 
