@@ -33,7 +33,7 @@ from etcdcore.api.calls.tasks import (
 from etcdcore.api.calls.token_wait import TokenWait
 from etcdcore.api.calls.write_call import time_out_all
 from etcdcore.api.codec.header import Headers
-from etcdcore.api.concurrency.services import add_contests
+from etcdcore.api.concurrency.services import add_lock_and_election
 from etcdcore.api.kv.jobs import KvContext
 from etcdcore.api.kv.range_stream import RANGE_STREAM, RangeStreamService
 from etcdcore.api.kv.service import add_kv
@@ -48,13 +48,13 @@ from etcdcore.rpc.local import LocalChannel
 
 _log = get_logger()
 
-CLOCK_PAUSE_S: Final = 0.05
+POLL_INTERVAL_S: Final = 0.05
 """How often to check for timed-out writes, a missing leader and blocked keepalive streams."""
 
 
-VERSION_PAUSE_S: Final = 4.0
+VERSION_INTERVAL_S: Final = 4.0
 """How often the leader updates the cluster version. The interval is etcd's."""
-PUBLISH_PAUSE_S: Final = 0.5
+PUBLISH_RETRY_S: Final = 0.5
 """The delay between a member's attempts to publish its name and URLs."""
 
 
@@ -120,13 +120,13 @@ class Services:
                 return
             except CoreError:
                 _log.debug("version_not_published")  # Retried below; there may be no leader yet.
-            await asyncio.sleep(VERSION_PAUSE_S if is_published else PUBLISH_PAUSE_S)
+            await asyncio.sleep(VERSION_INTERVAL_S if is_published else PUBLISH_RETRY_S)
 
     async def _serve_clock(self) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            await asyncio.sleep(CLOCK_PAUSE_S)
-            self.leader_watch.look(self.member.has_leader, loop.time())
+            await asyncio.sleep(POLL_INTERVAL_S)
+            self.leader_watch.poll(self.member.has_leader, loop.time())
             self.leases.step()
             overdue = self.member.overdue(self.settings.request_timeout_s)
             self.member.counts.proposals_failed += time_out_all(overdue)
@@ -149,7 +149,7 @@ def build_services(member: Member, settings: ApiSettings | None = None) -> Servi
     TokenWait(member, services.gate, services.tasks).add_methods(services.table, services.etcd_methods)
     ungated = MethodTable()
     add_health(ungated, services.health)
-    add_contests(ungated, services.tasks, LocalChannel(services.table))
+    add_lock_and_election(ungated, services.tasks, LocalChannel(services.table))
     add_gated(services.table, services.gate, ungated)
     add_reflection(services.table)
     return services

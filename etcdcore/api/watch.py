@@ -39,16 +39,16 @@ WATCHERS_MAX: Final = 4 << 20
 """The limit on watchers per member. A watcher takes about 400 bytes."""
 RESPONSES_WAITING_MAX: Final = 65_536
 """A stream is refused if its client sends another request while this many responses are unread."""
-CATCH_UP_PAUSE_S: Final = 0.1
+CATCH_UP_INTERVAL_S: Final = 0.1
 """How often to check for unsynced watchers, in addition to explicit wake-ups. Rebuilding the store makes all watchers
 unsynced.
 """
 PROGRESS_STEPS: Final = 20
 """The number of checks per progress interval. A notification is late by at most the time between two checks."""
-PROGRESS_PAUSE_MAX_S: Final = 1.0
-FORGOTTEN_WATCHERS_PER_STEP: Final = 64
+PROGRESS_CHECK_INTERVAL_MAX_S: Final = 1.0
+REMOVED_WATCHERS_PER_STEP: Final = 64
 """The number of watchers of a closed stream that one step removes. The first step runs at once."""
-FORMER_VALUES_SHARE: Final = 4
+PREV_KV_SHARE: Final = 4
 """The previous values in a watch response are limited to `response_bytes_max` divided by this, because the response is
 copied several times.
 """
@@ -192,9 +192,9 @@ class WatchService(RevisionListener):
 
     __slots__ = (
         "_is_awake",
+        "_is_notifying",
         "_is_short_of_memory",
         "_is_subscribed",
-        "_is_telling",
         "_progress_s",
         "_rng",
         "encoder",
@@ -220,7 +220,7 @@ class WatchService(RevisionListener):
         self.memory: Final = memory
         self.member: Final = member
         self.hub: Final = member.watch_hub
-        self.hub.prev_kv_bytes_max = settings.response_bytes_max // FORMER_VALUES_SHARE
+        self.hub.prev_kv_bytes_max = settings.response_bytes_max // PREV_KV_SHARE
         self.gate: Final = gate
         self.leader_watch: Final = leader_watch
         self.encoder: Final = WatchEncoder(headers, settings.request_bytes_max + OVERHEAD_BYTES)
@@ -232,7 +232,7 @@ class WatchService(RevisionListener):
         self._is_awake: Final = asyncio.Event()
         self._is_short_of_memory = False
         self._is_subscribed = False
-        self._is_telling = False
+        self._is_notifying = False
 
     def has_memory_for(self, call: Call) -> bool:
         """Returns whether there is memory for another large response on a writable stream.
@@ -264,18 +264,18 @@ class WatchService(RevisionListener):
         if session not in self.sessions:
             return
         del self.sessions[session]
-        self._forget_watchers(session.stream)
+        self._remove_watchers(session.stream)
         self.leader_watch.forget(session.call)
-        if not self._is_telling:
-            self._leave_if_idle()
+        if not self._is_notifying:
+            self._unsubscribe_if_idle()
 
-    def _forget_watchers(self, stream: WatchStream) -> None:
-        while not self.hub.close_stream(stream, FORGOTTEN_WATCHERS_PER_STEP):
+    def _remove_watchers(self, stream: WatchStream) -> None:
+        while not self.hub.close_stream(stream, REMOVED_WATCHERS_PER_STEP):
             if not current_slicer().has_time():
-                current_slicer().defer(partial(self._forget_watchers, stream))
+                current_slicer().defer(partial(self._remove_watchers, stream))
                 return
 
-    def _leave_if_idle(self) -> None:
+    def _unsubscribe_if_idle(self) -> None:
         if not self.sessions and self._is_subscribed:
             self._is_subscribed = False
             self.member.unsubscribe(self)
@@ -308,16 +308,16 @@ class WatchService(RevisionListener):
         if self.hub.unsynced_count > unsynced_count:
             self.wake()
         if self.ready:
-            self._is_telling = True  # Do not unsubscribe while the member iterates over its listeners.
+            self._is_notifying = True  # Do not unsubscribe while the member iterates over its listeners.
             self.flush()
-            self._is_telling = False
+            self._is_notifying = False
 
     def state_replaced(self, revision: int) -> None:
         """Wakes the catch-up task, because replacing the store leaves all watchers unsynced."""
         self.wake()
 
     def batch_applied(self) -> None:
-        self._leave_if_idle()
+        self._unsubscribe_if_idle()
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
         return []
@@ -340,7 +340,7 @@ class WatchService(RevisionListener):
         while True:
             self._is_awake.clear()
             try:
-                async with asyncio.timeout(CATCH_UP_PAUSE_S if self.sessions else None):
+                async with asyncio.timeout(CATCH_UP_INTERVAL_S if self.sessions else None):
                     await self._is_awake.wait()
             except TimeoutError:
                 pass
@@ -360,7 +360,7 @@ class WatchService(RevisionListener):
         """Sends periodic progress notifications to the idle watchers that requested them, until it is cancelled."""
         loop = asyncio.get_running_loop()
         while True:
-            await asyncio.sleep(min(self._progress_s / PROGRESS_STEPS, PROGRESS_PAUSE_MAX_S))
+            await asyncio.sleep(min(self._progress_s / PROGRESS_STEPS, PROGRESS_CHECK_INTERVAL_MAX_S))
             now_s = loop.time()
             for session in [one for one in self.sessions if now_s >= one.next_progress_s]:
                 session.next_progress_s = now_s + self._next_interval_s()

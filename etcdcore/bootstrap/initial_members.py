@@ -19,7 +19,7 @@ from etcdcore.bootstrap.messages import (
 )
 from etcdcore.config.initial_cluster import SALT_BITS, Roster
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
-from etcdcore.rpc.listening import NoPages
+from etcdcore.rpc.listening import NotFoundHandler
 from etcdcore.transport.dialer import Dialer
 
 
@@ -51,7 +51,7 @@ class Founding(HttpHandler):
     async def handle(self, request: HttpRequest) -> HttpResponse:
         decide = {NEWCOMER_PATH: self._introduce, BALLOT_PATH: self._vote}.get(request.path)
         if decide is None or request.method != "POST":
-            return await NoPages().handle(request)
+            return await NotFoundHandler().handle(request)
         return await answer(request, decide)
 
     async def _introduce(self, question: Fields) -> Fields:

@@ -107,7 +107,7 @@ class _NoRaft:
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
         transport.abort()
 
-    def turn_away(self, data: bytes) -> bytes:
+    def encode_refusal(self, data: bytes) -> bytes:
         return refuse_certificate(data)
 
 

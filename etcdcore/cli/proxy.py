@@ -180,7 +180,7 @@ def proxy_start(
     from etcdcore.proxy.upstream import Upstream
     from etcdcore.rpc.limits import RpcLimits
     from etcdcore.rpc.listener import Listener
-    from etcdcore.rpc.listening import Guard, check_enforceable
+    from etcdcore.rpc.listening import CertificateVerifier, check_enforceable
     from etcdcore.tls.certificates import ServerTls, self_signed
 
     host, port = _address(listen_addr)
@@ -218,7 +218,7 @@ def proxy_start(
     except ConfigError as error:
         raise click.UsageError(str(error)) from error
     context = None if port_tls is None else port_tls.context
-    guard = None if port_tls is None else Guard(port_tls, "client")
+    verifier = None if port_tls is None else CertificateVerifier(port_tls, "client")
 
     async def serve() -> None:
         found = await _find(endpoints, discovery_srv, discovery_srv_name, insecure_discovery)
@@ -230,11 +230,11 @@ def proxy_start(
             listener = Listener(group, proxy.table, proxy.pages, limits)
             serving = group.create_task(_serve_proxy(proxy, channel, endpoints_auto_sync_interval), name="grpc_proxy")
             scheme = "https" if context is not None else "http"
-            bound = await listener.start(f"{scheme}://{host}:{port}", context, doorkeeper=guard)
+            bound = await listener.start(f"{scheme}://{host}:{port}", context, verifier=verifier)
             address = f"[{host}]:{bound}" if ":" in host else f"{host}:{bound}"
             get_logger().info("listening for gRPC proxy client requests", address=address)
             if metrics_addr:
-                await listener.start(metrics_addr, context, doorkeeper=guard)
+                await listener.start(metrics_addr, context, verifier=verifier)
             click.echo(f"grpc-proxy: listening on {host}:{bound}", err=True)
             get_logger().info("started gRPC proxy", address=address)
             try:

@@ -14,7 +14,7 @@ from typing import Final, cast, final
 from etcdcore.client.h2_call import CallOwner, ClientCall
 from etcdcore.http2.header_encoder import ResponseFields
 from etcdcore.http2.stream import Stream
-from etcdcore.rpc.status import cut_off
+from etcdcore.rpc.status import unavailable
 
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 SWEEP_S: Final = 1.0
@@ -161,7 +161,7 @@ class H2Link(CallOwner):
             user = stream.user
             stream.user = None
             if isinstance(user, ClientCall):
-                user.fail(cut_off(reason))  # I1
+                user.fail(unavailable(reason))  # I1
 
     def _sweep(self) -> None:
         """Each second while the connection lasts (I2)."""

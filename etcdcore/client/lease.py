@@ -11,7 +11,7 @@ from etcdcore.client.errors import LeaseLost
 from etcdcore.errors import UNAVAILABLE
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Stream
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 
 _LEASE: Final = "/etcdserverpb.Lease/"
 REOPEN_PAUSE_S: Final = 0.5
@@ -51,7 +51,7 @@ async def keep_alive_once(caller: Caller, lease_id: int) -> int:
     finally:
         stream.cancel()
     if answer is None:
-        raise cut_off("the keepalive stream ended without an answer")
+        raise unavailable("the keepalive stream ended without an answer")
     ttl_s = rpc_pb2.LeaseKeepAliveResponse.FromString(answer).TTL
     if ttl_s <= 0:
         raise LeaseLost(lease_id)
@@ -83,7 +83,7 @@ class Renewals:
                 for _ in piece:
                     answer = await stream.receive()
                     if answer is None:
-                        raise cut_off("the keepalive stream ended without an answer")
+                        raise unavailable("the keepalive stream ended without an answer")
                     renewed = rpc_pb2.LeaseKeepAliveResponse.FromString(answer)
                     if renewed.TTL <= 0:
                         gone.append(renewed.ID)

@@ -11,10 +11,10 @@ from etcdcore.errors import UNAVAILABLE
 from etcdcore.http2.header_encoder import ResponseFields
 from etcdcore.rpc.channel import Channel, Stream
 from etcdcore.rpc.h2.grpc_messages import encode_status_text
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 
 HEADS_MAX: Final = 256
-_CANCELLED: Final = cut_off("the call was cancelled")
+_CANCELLED: Final = unavailable("the call was cancelled")
 
 
 @final
@@ -90,7 +90,7 @@ class H2Stream(Stream):
     async def send(self, message: bytes) -> None:
         call = self._call or await self._opened()
         if call.is_done:
-            raise call.error or cut_off("the server has ended the call")
+            raise call.error or unavailable("the server has ended the call")
         call.send(message, False)
         await call.wait_writable()
 
@@ -106,7 +106,7 @@ class H2Stream(Stream):
     def cancel(self) -> None:
         self._is_cancelled = True
         if self._call is not None:
-            self._call.cancel(cut_off("the call was cancelled"))
+            self._call.cancel(unavailable("the call was cancelled"))
 
     async def _opened(self) -> ClientCall:
         async with self._opening:
@@ -115,5 +115,5 @@ class H2Stream(Stream):
                 if self._is_input_ended:
                     self._call.end_input()
                 if self._is_cancelled:
-                    self._call.cancel(cut_off("the call was cancelled"))
+                    self._call.cancel(unavailable("the call was cancelled"))
             return self._call

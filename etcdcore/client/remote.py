@@ -11,7 +11,7 @@ from etcdcore.client.caller import Caller
 from etcdcore.client.certificates import Certificates, ClientTls, credentials_of
 from etcdcore.client.client import Client
 from etcdcore.rpc.channel import Channel, Stream
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 
 SEND_BYTES_MAX: Final = 2 << 20
 """As clientv3."""
@@ -109,7 +109,7 @@ def _check_cancelled() -> None:
     """
     task = asyncio.current_task()
     if task is None or not task.cancelling():
-        raise cut_off("the call was cancelled") from None
+        raise unavailable("the call was cancelled") from None
 
 
 def _error_of(error: grpc.aio.AioRpcError) -> EtcdError:

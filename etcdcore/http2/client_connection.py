@@ -106,12 +106,12 @@ class ClientConnection:
     """
 
     __slots__ = (
-        "_audience",
         "_block",
         "_block_flags",
         "_block_stream_id",
         "_decoder",
         "_heads",
+        "_listener",
         "_next_id",
         "_receive_window",
         "_rest",
@@ -125,8 +125,8 @@ class ClientConnection:
         "streams",
     )
 
-    def __init__(self, audience: ResponseListener) -> None:
-        self._audience: Final = audience
+    def __init__(self, listener: ResponseListener) -> None:
+        self._listener: Final = listener
         self._decoder: Final = HeaderDecoder()
         self._heads: Final[dict[bytes, dict[str, str]]] = {}
         self._table: Final = StreamTable()
@@ -200,13 +200,13 @@ class ClientConnection:
     def resume_output(self) -> None:
         """Resumes sending pending data, now that the socket can take more."""
         self.output.resume()
-        self._tell_drained()
+        self._notify_drained()
 
-    def _tell_drained(self) -> None:
+    def _notify_drained(self) -> None:
         if self.output.drained:
             for stream in self.output.take_drained():
                 if not stream.is_closed and not stream.is_throttled:
-                    self._audience.stream_writable(stream)
+                    self._listener.stream_writable(stream)
 
     # Frames
 
@@ -219,7 +219,7 @@ class ClientConnection:
             self.is_broken = True
             self.broken_text = violation.text
             self.output.put(encode_goaway(0, violation.code, violation.text.encode()))
-        self._tell_drained()
+        self._notify_drained()
 
     def _receive_frames(self, data: bytes) -> None:
         at = 0
@@ -227,7 +227,7 @@ class ClientConnection:
         while end - at >= FRAME_HEAD_BYTES:
             length = data[at] << 16 | data[at + 1] << 8 | data[at + 2]
             if length > FRAME_BYTES_MAX:
-                raise ConnectionViolation(FRAME_SIZE_ERROR, "a frame past the largest size")
+                raise ConnectionViolation(FRAME_SIZE_ERROR, "frame exceeds the maximum size")
             start = at + FRAME_HEAD_BYTES
             if end - start < length:
                 break
@@ -238,16 +238,16 @@ class ClientConnection:
             try:
                 self._receive_frame(kind, flags, stream_id, data[start:at])
             except StreamViolation as violation:
-                self._violated(stream_id, violation.code)
+                self._reset_after_violation(stream_id, violation.code)
         self._rest = data[at:] if at else data
 
     def _receive_frame(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
         if self._block is not None:
             if kind != CONTINUATION or stream_id != self._block_stream_id:
-                raise ConnectionViolation(PROTOCOL_ERROR, "another frame inside a header block")
+                raise ConnectionViolation(PROTOCOL_ERROR, "expected CONTINUATION inside a header block")
             self._receive_continuation(flags, payload)
         elif not self.has_settings and kind != SETTINGS:
-            raise ConnectionViolation(PROTOCOL_ERROR, "SETTINGS come first")
+            raise ConnectionViolation(PROTOCOL_ERROR, "the first frame must be SETTINGS")
         elif kind == DATA:
             self._receive_data(flags, stream_id, payload)
         elif kind == HEADERS:
@@ -263,20 +263,20 @@ class ClientConnection:
             self._receive_window_update(stream_id, payload)
         elif kind == PING:
             if len(payload) != 8:
-                raise ConnectionViolation(FRAME_SIZE_ERROR, "PING of a wrong length")
+                raise ConnectionViolation(FRAME_SIZE_ERROR, "PING has the wrong length")
             if not flags & FLAG_ACK:
                 self.output.put(encode_ping(payload, True))
         elif kind == RST_STREAM:
             if len(payload) != 4:
-                raise ConnectionViolation(FRAME_SIZE_ERROR, "RST_STREAM of a wrong length")
+                raise ConnectionViolation(FRAME_SIZE_ERROR, "RST_STREAM has the wrong length")
             stream = self.streams.get(stream_id)
             if stream is not None:
                 self.output.close(stream, False)
-                self._audience.stream_reset(stream, u32(payload, 0))
+                self._listener.stream_reset(stream, u32(payload, 0))
         elif kind == GOAWAY:
             self._receive_goaway(payload)
         elif kind in (CONTINUATION, PUSH_PROMISE):
-            raise ConnectionViolation(PROTOCOL_ERROR, "a frame that a server may not send here")
+            raise ConnectionViolation(PROTOCOL_ERROR, "unexpected CONTINUATION or PUSH_PROMISE")
 
     def _receive_continuation(self, flags: int, payload: bytes) -> None:
         block = self._block
@@ -294,7 +294,7 @@ class ClientConnection:
         if stream is None:
             self._table.check_not_idle(stream_id)
             return
-        self._audience.head_received(stream, head)
+        self._listener.head_received(stream, head)
         if flags & FLAG_END_STREAM:
             self._end(stream)
 
@@ -328,7 +328,7 @@ class ClientConnection:
         if frame_bytes > len(payload):
             self.consume(stream, frame_bytes - len(payload))
         if payload:
-            self._audience.body_received(stream, payload)
+            self._listener.body_received(stream, payload)
         if flags & FLAG_END_STREAM:
             self._end(stream)
 
@@ -341,19 +341,19 @@ class ClientConnection:
             self.output.close(stream, False)
         else:
             self.output.reset(stream, CANCEL)
-        self._audience.response_ended(stream)
+        self._listener.response_ended(stream)
 
     def _receive_settings(self, flags: int, payload: bytes) -> None:
         if flags & FLAG_ACK:
             return
         if len(payload) % 6:
-            raise ConnectionViolation(FRAME_SIZE_ERROR, "SETTINGS of a wrong length")
+            raise ConnectionViolation(FRAME_SIZE_ERROR, "SETTINGS has the wrong length")
         self.has_settings = True
         for at in range(0, len(payload), 6):
             setting, value = payload[at] << 8 | payload[at + 1], u32(payload, at + 2)
             if setting == SETTINGS_INITIAL_WINDOW_SIZE:
                 if value > WINDOW_MAX:
-                    raise ConnectionViolation(FLOW_CONTROL_ERROR, "an initial window past the largest")
+                    raise ConnectionViolation(FLOW_CONTROL_ERROR, "initial window size exceeds the maximum")
                 self.output.set_peer_stream_window(value)
             elif setting == SETTINGS_HEADER_TABLE_SIZE:
                 self.output.encoder.set_table_bytes_max(value)
@@ -364,7 +364,7 @@ class ClientConnection:
 
     def _receive_window_update(self, stream_id: int, payload: bytes) -> None:
         if len(payload) != 4:
-            raise ConnectionViolation(FRAME_SIZE_ERROR, "WINDOW_UPDATE of a wrong length")
+            raise ConnectionViolation(FRAME_SIZE_ERROR, "WINDOW_UPDATE has the wrong length")
         increment = u32(payload, 0) & 0x7FFFFFFF
         if stream_id == 0:
             self.output.widen_window(increment)
@@ -384,14 +384,14 @@ class ClientConnection:
         for stream in list(self.streams.values()):
             if stream.stream_id > last_id:
                 self.output.close(stream, False)
-                self._audience.stream_reset(stream, REFUSED_STREAM)
+                self._listener.stream_reset(stream, REFUSED_STREAM)
 
-    def _violated(self, stream_id: int, code: int) -> None:
+    def _reset_after_violation(self, stream_id: int, code: int) -> None:
         self.output.put(encode_rst_stream(stream_id, code))
         stream = self.streams.get(stream_id)
         if stream is not None:
             self.output.close(stream, True)
-            self._audience.stream_reset(stream, code)
+            self._listener.stream_reset(stream, code)
 
     def check_invariants(self) -> None:
         self._table.check_invariants()

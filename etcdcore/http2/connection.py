@@ -102,11 +102,11 @@ class Connection:
     """
 
     __slots__ = (
-        "_audience",
         "_block",
         "_credit",
         "_decoder",
         "_has_settings",
+        "_listener",
         "_preface_bytes",
         "_receive_window",
         "_rest",
@@ -121,8 +121,8 @@ class Connection:
         "unfinished_since_ms",
     )
 
-    def __init__(self, audience: ConnectionListener, streams_max: int) -> None:
-        self._audience: Final = audience
+    def __init__(self, listener: ConnectionListener, streams_max: int) -> None:
+        self._listener: Final = listener
         self._streams_max: Final = min(streams_max, STREAMS_MAX)
         self._decoder: Final = HeaderDecoder()
         self._credit: Final = Credit()
@@ -141,9 +141,9 @@ class Connection:
         self.pong_count = 0
         self.unfinished_since_ms = -1
         """When the currently incomplete preface, frame or header block began, or -1 if there is none."""
-        self._greet()
+        self._send_preface()
 
-    def _greet(self) -> None:
+    def _send_preface(self) -> None:
         settings = [
             (SETTINGS_MAX_CONCURRENT_STREAMS, self._streams_max),
             (SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW),
@@ -161,14 +161,14 @@ class Connection:
         try:
             self._receive_frames(self._rest + data if self._rest else data)
         except ConnectionViolation as violation:
-            self.break_off(violation.code, violation.text)
+            self.abort(violation.code, violation.text)
         is_unfinished = len(self._rest) > 0 or self._block is not None or not self._has_settings
         if not is_unfinished:
             self.unfinished_since_ms = -1
         elif self.unfinished_since_ms < 0:
             self.unfinished_since_ms = now_ms
         if self.output.drained:
-            self._tell_drained()
+            self._notify_drained()
 
     @property
     def missing_bytes(self) -> int:
@@ -188,7 +188,7 @@ class Connection:
                 break
             length = data[at] << 16 | data[at + 1] << 8 | data[at + 2]
             if length > FRAME_BYTES_MAX:
-                raise ConnectionViolation(FRAME_SIZE_ERROR, "a frame past the largest size")
+                raise ConnectionViolation(FRAME_SIZE_ERROR, "frame exceeds the maximum size")
             start = at + FRAME_HEAD_BYTES
             if end - start < length:
                 break
@@ -199,7 +199,7 @@ class Connection:
             try:
                 self._receive_frame(kind, flags, stream_id, data[start:at])
             except StreamViolation as violation:
-                self._violated(stream_id, violation.code, kind == HEADERS and flags & FLAG_END_STREAM != 0)
+                self._reset_after_violation(stream_id, violation.code, kind == HEADERS and flags & FLAG_END_STREAM != 0)
         if at and self._block is None and self._has_settings:
             self.unfinished_since_ms = -1
         self._rest = data[at:] if at else data
@@ -207,14 +207,14 @@ class Connection:
     def _receive_preface(self, data: bytes) -> int:
         taken = min(len(data), len(PREFACE) - self._preface_bytes)
         if data[:taken] != PREFACE[self._preface_bytes : self._preface_bytes + taken]:
-            raise ConnectionViolation(PROTOCOL_ERROR, "not the preface of HTTP/2")
+            raise ConnectionViolation(PROTOCOL_ERROR, "invalid HTTP/2 preface")
         self._preface_bytes += taken
         return taken
 
     def _receive_frame(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
         if self._block is not None:
             if kind != CONTINUATION or stream_id != self._block.stream_id:
-                raise ConnectionViolation(PROTOCOL_ERROR, "another frame inside a header block")
+                raise ConnectionViolation(PROTOCOL_ERROR, "expected CONTINUATION inside a header block")
             self._receive_continuation(flags, payload)
         elif kind == HEADERS and self._has_settings:
             self._receive_headers(flags, stream_id, payload)
@@ -223,7 +223,7 @@ class Connection:
         elif kind == SETTINGS:
             self._receive_settings(flags, stream_id, payload)
         elif not self._has_settings:
-            raise ConnectionViolation(PROTOCOL_ERROR, "SETTINGS come first")
+            raise ConnectionViolation(PROTOCOL_ERROR, "the first frame must be SETTINGS")
         elif kind == WINDOW_UPDATE:
             self._receive_window_update(stream_id, payload)
         elif kind == PING:
@@ -239,7 +239,7 @@ class Connection:
                 raise ConnectionViolation(FRAME_SIZE_ERROR, "GOAWAY is too short")
             self._credit.charge(1)
         elif kind in (CONTINUATION, PUSH_PROMISE):
-            raise ConnectionViolation(PROTOCOL_ERROR, "a frame that a client may not send here")
+            raise ConnectionViolation(PROTOCOL_ERROR, "unexpected CONTINUATION or PUSH_PROMISE")
         else:
             self._credit.charge(1)
 
@@ -247,7 +247,7 @@ class Connection:
 
     def _receive_headers(self, flags: int, stream_id: int, payload: bytes) -> None:
         if stream_id & 1 == 0:
-            raise ConnectionViolation(PROTOCOL_ERROR, "a client's streams have odd numbers")
+            raise ConnectionViolation(PROTOCOL_ERROR, "client stream ids must be odd")
         is_self_dependent = False
         if flags & ~(FLAG_END_HEADERS | FLAG_END_STREAM):
             payload, is_self_dependent = strip_priority(flags, strip_padding(flags, payload), stream_id)
@@ -276,14 +276,14 @@ class Connection:
         if self.is_going_away:
             return
         if is_self_dependent:
-            raise StreamViolation(PROTOCOL_ERROR, "a stream that depends on itself")
+            raise StreamViolation(PROTOCOL_ERROR, "stream depends on itself")
         if len(self.streams) >= self._streams_max:
             raise StreamViolation(REFUSED_STREAM, "too many streams")
         # If HEADERS ends the request, content-length is ignored. Go's server does the same, and h2spec 6.1 needs it.
         stream = self.output.open(stream_id, -1 if is_end else head.content_length)
         if is_end:
             stream.end_request()
-        self._audience.request_received(stream, head)
+        self._listener.request_received(stream, head)
 
     def _receive_late_block(self, stream_id: int, block: bytes, is_end: bool) -> None:
         """Handles a header block on a stream id that is already used: trailers, or a violation.
@@ -294,7 +294,7 @@ class Connection:
         stream = self.streams.get(stream_id)
         if stream is None:
             if not self._table.is_closed(stream_id):
-                raise ConnectionViolation(PROTOCOL_ERROR, "a stream's number below an earlier one's")
+                raise ConnectionViolation(PROTOCOL_ERROR, "stream id is lower than an earlier one")
             if not self._table.was_reset(stream_id):
                 raise ConnectionViolation(STREAM_CLOSED, "HEADERS on a closed stream")
             self._credit.charge(1)
@@ -302,10 +302,10 @@ class Connection:
         if stream.is_request_ended:
             raise StreamViolation(STREAM_CLOSED, "HEADERS after the end of the request")
         if not is_end:
-            raise StreamViolation(PROTOCOL_ERROR, "trailers that do not end the request")
+            raise StreamViolation(PROTOCOL_ERROR, "trailers must end the request")
         check_trailers(fields)
         stream.end_request()
-        self._audience.request_ended(stream)
+        self._listener.request_ended(stream)
 
     # The other frames
 
@@ -330,11 +330,11 @@ class Connection:
         if frame_bytes > len(payload):
             self.consume(stream, frame_bytes - len(payload))
         if payload:
-            self._audience.body_received(stream, payload)
+            self._listener.body_received(stream, payload)
         elif not is_end:
             self._credit.charge(1)
         if is_end and not stream.is_closed:
-            self._audience.request_ended(stream)
+            self._listener.request_ended(stream)
 
     def _widen_receive_window(self) -> None:
         self.output.put(encode_window_update(0, CONNECTION_WINDOW - self._receive_window))
@@ -346,12 +346,12 @@ class Connection:
         self._credit.charge(1)
         if flags & FLAG_ACK:
             if payload:
-                raise ConnectionViolation(FRAME_SIZE_ERROR, "an acknowledgement of SETTINGS with settings")
+                raise ConnectionViolation(FRAME_SIZE_ERROR, "SETTINGS acknowledgement has a payload")
             if not self._has_settings:
-                raise ConnectionViolation(PROTOCOL_ERROR, "SETTINGS come first")
+                raise ConnectionViolation(PROTOCOL_ERROR, "the first frame must be SETTINGS")
             return
         if len(payload) % 6:
-            raise ConnectionViolation(FRAME_SIZE_ERROR, "SETTINGS of a wrong length")
+            raise ConnectionViolation(FRAME_SIZE_ERROR, "SETTINGS has the wrong length")
         self._has_settings = True
         self._credit.charge(len(payload) // 60)
         for at in range(0, len(payload), 6):
@@ -363,24 +363,24 @@ class Connection:
     def _set(self, setting: int, value: int) -> None:
         if setting == SETTINGS_INITIAL_WINDOW_SIZE:
             if value > WINDOW_MAX:
-                raise ConnectionViolation(FLOW_CONTROL_ERROR, "an initial window past the largest")
+                raise ConnectionViolation(FLOW_CONTROL_ERROR, "initial window size exceeds the maximum")
             self.output.set_peer_stream_window(value)
         elif setting == SETTINGS_MAX_FRAME_SIZE:
             if not FRAME_BYTES_MAX <= value <= 16_777_215:
-                raise ConnectionViolation(PROTOCOL_ERROR, "a frame size that may not be")
+                raise ConnectionViolation(PROTOCOL_ERROR, "SETTINGS_MAX_FRAME_SIZE is out of range")
         elif setting == SETTINGS_HEADER_TABLE_SIZE:
             self.output.encoder.set_table_bytes_max(value)
         elif setting == SETTINGS_ENABLE_PUSH and value > 1:
-            raise ConnectionViolation(PROTOCOL_ERROR, "push is on or off")
+            raise ConnectionViolation(PROTOCOL_ERROR, "SETTINGS_ENABLE_PUSH must be 0 or 1")
 
     def _receive_window_update(self, stream_id: int, payload: bytes) -> None:
         if len(payload) != 4:
-            raise ConnectionViolation(FRAME_SIZE_ERROR, "WINDOW_UPDATE of a wrong length")
+            raise ConnectionViolation(FRAME_SIZE_ERROR, "WINDOW_UPDATE has the wrong length")
         increment = u32(payload, 0) & 0x7FFFFFFF
         self._credit.charge(1)
         if stream_id == 0:
             if not increment:
-                raise ConnectionViolation(PROTOCOL_ERROR, "a window widened by nothing")
+                raise ConnectionViolation(PROTOCOL_ERROR, "window increment is 0")
             self.output.widen_window(increment)
         else:
             stream = self.streams.get(stream_id)
@@ -388,7 +388,7 @@ class Connection:
                 self._table.check_not_idle(stream_id)
                 return
             if not increment:
-                raise StreamViolation(PROTOCOL_ERROR, "a window widened by nothing")
+                raise StreamViolation(PROTOCOL_ERROR, "window increment is 0")
             self.output.widen_stream_window(stream, increment)
         self.output.pump()
 
@@ -396,23 +396,23 @@ class Connection:
         if stream_id:
             raise ConnectionViolation(PROTOCOL_ERROR, "PING on a stream")
         if len(payload) != 8:
-            raise ConnectionViolation(FRAME_SIZE_ERROR, "PING of a wrong length")
+            raise ConnectionViolation(FRAME_SIZE_ERROR, "PING has the wrong length")
         self._credit.charge(1)
         if flags & FLAG_ACK:
             self.pong_count += 1
             return
         self.output.put_ping_ack(encode_ping(payload, True))
-        self._audience.ping_received()
+        self._listener.ping_received()
 
     def _receive_rst_stream(self, stream_id: int, payload: bytes) -> None:
         if len(payload) != 4:
-            raise ConnectionViolation(FRAME_SIZE_ERROR, "RST_STREAM of a wrong length")
+            raise ConnectionViolation(FRAME_SIZE_ERROR, "RST_STREAM has the wrong length")
         self._credit.charge(RESET_COST)
         self._table.check_not_idle(stream_id)
         stream = self.streams.get(stream_id)
         if stream is not None:
             self.output.close(stream, False)
-            self._audience.stream_reset(stream, u32(payload, 0))
+            self._listener.stream_reset(stream, u32(payload, 0))
 
     def _receive_priority(self, stream_id: int, payload: bytes) -> None:
         """Validates a PRIORITY frame. Priorities are otherwise ignored."""
@@ -420,13 +420,13 @@ class Connection:
             raise ConnectionViolation(PROTOCOL_ERROR, "PRIORITY without a stream")
         self._credit.charge(1)
         if len(payload) != 5:
-            raise StreamViolation(FRAME_SIZE_ERROR, "PRIORITY of a wrong length")
+            raise StreamViolation(FRAME_SIZE_ERROR, "PRIORITY has the wrong length")
         if u32(payload, 0) & 0x7FFFFFFF == stream_id:
-            raise StreamViolation(PROTOCOL_ERROR, "a stream that depends on itself")
+            raise StreamViolation(PROTOCOL_ERROR, "stream depends on itself")
 
     # Resets, shutdown and flow control
 
-    def _violated(self, stream_id: int, code: int, has_ended: bool) -> None:
+    def _reset_after_violation(self, stream_id: int, code: int, has_ended: bool) -> None:
         """Resets a stream after a stream error, even one that was never opened.
 
         `has_ended` is true if the offending frame ended the request, so that no further frames can be in flight.
@@ -438,7 +438,7 @@ class Connection:
             self._table.remember(stream_id, not has_ended)
         self.output.put(encode_rst_stream(stream_id, code))
         if stream is not None:
-            self._audience.stream_reset(stream, code)
+            self._listener.stream_reset(stream, code)
         self._credit.charge(RESET_COST)
 
     def go_away(self, text: str = "") -> None:
@@ -447,7 +447,7 @@ class Connection:
             self.is_going_away = True
             self.output.put(encode_goaway(self._table.last_id, NO_ERROR, text.encode()))
 
-    def break_off(self, code: int, text: str) -> None:
+    def abort(self, code: int, text: str) -> None:
         """Sends GOAWAY with an error and stops reading. The owner must end the open streams."""
         if not self.is_broken:
             self.is_broken = True
@@ -483,12 +483,12 @@ class Connection:
         """Resumes sending pending data, now that the socket can take more."""
         self.output.resume()
         if self.output.drained:
-            self._tell_drained()
+            self._notify_drained()
 
-    def _tell_drained(self) -> None:
+    def _notify_drained(self) -> None:
         for stream in self.output.take_drained():
             if not stream.is_closed and not stream.is_throttled:
-                self._audience.stream_writable(stream)
+                self._listener.stream_writable(stream)
 
     def check_invariants(self) -> None:
         self._table.check_invariants()

@@ -40,7 +40,7 @@ class Credit:
         """Deducts `cost`. Raises ConnectionViolation if the bucket is empty."""
         self._left -= cost
         if self._left < 0:
-            raise ConnectionViolation(ENHANCE_YOUR_CALM, "too many frames that bring nothing")
+            raise ConnectionViolation(ENHANCE_YOUR_CALM, "too many control or empty frames")
 
     def earn(self) -> None:
         """Adds credit for a response, or a large DATA frame, sent to the client."""

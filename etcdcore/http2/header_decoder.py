@@ -90,7 +90,7 @@ class HeaderDecoder:
                 self._insert(field)
             elif first & 0x20:
                 if size:
-                    raise ConnectionViolation(COMPRESSION_ERROR, "a table size after a field")
+                    raise ConnectionViolation(COMPRESSION_ERROR, "table size update after a field")
                 self._resize(self._integer(block, 0x1F))
                 continue
             else:
@@ -124,10 +124,10 @@ class HeaderDecoder:
     def _field_at(self, index: int) -> HeaderField:
         if 0 < index <= _STATIC_COUNT:
             return _STATIC[index - 1]
-        place = len(self._dynamic) - (index - _STATIC_COUNT)
-        if index == 0 or place < 0:
+        position = len(self._dynamic) - (index - _STATIC_COUNT)
+        if index == 0 or position < 0:
             raise ConnectionViolation(COMPRESSION_ERROR, "a header block refers to a field that is not in the table")
-        return self._dynamic[place]
+        return self._dynamic[position]
 
     def _literal(self, block: bytes, mask: int) -> HeaderField:
         index = self._integer(block, mask)
@@ -159,7 +159,7 @@ class HeaderDecoder:
 
     def _resize(self, size: int) -> None:
         if size > HEADER_TABLE_BYTES:
-            raise ConnectionViolation(COMPRESSION_ERROR, "a table size past what was agreed")
+            raise ConnectionViolation(COMPRESSION_ERROR, "table size exceeds the announced limit")
         self._changed()
         self._dynamic_bytes_max = size
         self._evict()

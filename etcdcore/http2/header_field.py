@@ -35,11 +35,11 @@ class HeaderField:
 
 def _fault_of(name: bytes, value: bytes) -> str:
     if _NAME.match(name) is None:
-        return "a field name has a character it may not have"
+        return "invalid character in a field name"
     if _VALUE_FAULT.search(value) is not None:
-        return "a field value has a character it may not have"
+        return "invalid character in a field value"
     if name in _CONNECTION_FIELDS:
-        return "a field of HTTP/1.1 connections"
+        return "connection-specific HTTP/1.1 field"
     if name == b"te" and value != b"trailers":
         return "te may only be trailers"
     return ""

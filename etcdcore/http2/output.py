@@ -120,14 +120,14 @@ class Output:
         for stream in list(self._streams.open.values()):
             stream.send_window += change
             if stream.send_window > WINDOW_MAX:
-                raise ConnectionViolation(FLOW_CONTROL_ERROR, "a stream's window past its largest")
+                raise ConnectionViolation(FLOW_CONTROL_ERROR, "stream window exceeds the maximum")
             self._note_window(stream)
 
     def widen_window(self, increment: int) -> None:
         """Applies a WINDOW_UPDATE for the connection. Raises ConnectionViolation on overflow."""
         self._send_window += increment
         if self._send_window > WINDOW_MAX:
-            raise ConnectionViolation(FLOW_CONTROL_ERROR, "the connection's window past its largest")
+            raise ConnectionViolation(FLOW_CONTROL_ERROR, "connection window exceeds the maximum")
 
     def widen_stream_window(self, stream: Stream, increment: int) -> None:
         """Applies a WINDOW_UPDATE for one stream. Raises StreamViolation on overflow."""

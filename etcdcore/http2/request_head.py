@@ -45,16 +45,16 @@ def build_request_head(fields: list[HeaderField]) -> RequestHead:
         if has_regular:
             raise StreamViolation(PROTOCOL_ERROR, "a pseudo-header field after a regular one")
         if field.name in pseudo:
-            raise StreamViolation(PROTOCOL_ERROR, f"{field.name} is there twice")
+            raise StreamViolation(PROTOCOL_ERROR, f"duplicate {field.name}")
         pseudo[field.name] = field.value
     method, scheme, path = pseudo.pop(":method", ""), pseudo.pop(":scheme", ""), pseudo.pop(":path", "")
     authority = pseudo.pop(":authority", headers.get("host", ""))
     if pseudo:
-        raise StreamViolation(PROTOCOL_ERROR, "a pseudo-header field that requests don't have")
+        raise StreamViolation(PROTOCOL_ERROR, "unknown pseudo-header field")
     if not method or not scheme or not path:
-        raise StreamViolation(PROTOCOL_ERROR, "a request has :method, :scheme and :path")
+        raise StreamViolation(PROTOCOL_ERROR, "a request must have :method, :scheme and :path")
     if not path.startswith("/") and not (path == "*" and method == "OPTIONS"):
-        raise StreamViolation(PROTOCOL_ERROR, ":path starts with a slash")
+        raise StreamViolation(PROTOCOL_ERROR, ":path must start with a slash")
     return RequestHead(method, scheme, authority, path, headers, _content_length(headers))
 
 
@@ -72,5 +72,5 @@ def _content_length(headers: dict[str, str]) -> int:
     if text is None:
         return -1
     if not text.isascii() or not text.isdigit() or len(text) > 18:
-        raise StreamViolation(PROTOCOL_ERROR, "content-length is a number")
+        raise StreamViolation(PROTOCOL_ERROR, "content-length must be a number")
     return int(text)

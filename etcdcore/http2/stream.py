@@ -104,7 +104,7 @@ class Stream:
             raise StreamViolation(STREAM_CLOSED, "DATA after the end of the request")
         self.receive_window -= frame_bytes
         if self.receive_window < 0:
-            raise StreamViolation(FLOW_CONTROL_ERROR, "DATA past the stream's window")
+            raise StreamViolation(FLOW_CONTROL_ERROR, "DATA exceeds the stream's window")
         if self.body_bytes_left >= 0:
             self.body_bytes_left -= data_bytes
             if self.body_bytes_left < 0:
@@ -115,7 +115,7 @@ class Stream:
     def end_request(self) -> None:
         """Marks the request complete. Raises StreamViolation if it had ended or is shorter than its content-length."""
         if self.state is not _OPEN:
-            raise StreamViolation(STREAM_CLOSED, "the request had ended")
+            raise StreamViolation(STREAM_CLOSED, "the request has already ended")
         if self.body_bytes_left > 0:
             raise StreamViolation(PROTOCOL_ERROR, "a body shorter than its content-length")
         self.state = _HALF_CLOSED_REMOTE
@@ -129,7 +129,7 @@ class Stream:
         """Applies a WINDOW_UPDATE. Raises StreamViolation on overflow."""
         self.send_window += increment
         if self.send_window > WINDOW_MAX:
-            raise StreamViolation(FLOW_CONTROL_ERROR, "a stream's window past its largest")
+            raise StreamViolation(FLOW_CONTROL_ERROR, "stream window exceeds the maximum")
 
     def queue(self, data: bytes) -> None:
         if self.pending is None:

@@ -57,7 +57,7 @@ class StreamTable:
     def check_not_idle(self, stream_id: int) -> None:
         """Raises ConnectionViolation for a stream id that the client has not used."""
         if stream_id == 0 or stream_id > self.last_id or stream_id & 1 == 0:
-            raise ConnectionViolation(PROTOCOL_ERROR, "a frame on a stream that nobody opened")
+            raise ConnectionViolation(PROTOCOL_ERROR, "frame on an idle stream")
 
     def check_invariants(self) -> None:
         assert len(self._closed) < CLOSED_REMEMBERED_MIN and len(self._closed_before) <= CLOSED_REMEMBERED_MIN

@@ -12,7 +12,7 @@ from typing import Final, final
 from etcdcore.api.admin.health import HealthService, add_health
 from etcdcore.api.admin.reflection import add_reflection
 from etcdcore.api.calls.tasks import CallStream, CallTasks, TaskMethod, TaskServerStreamMethod, TaskStreamMethod
-from etcdcore.api.concurrency.services import add_contests
+from etcdcore.api.concurrency.services import add_lock_and_election
 from etcdcore.api.kv.range_stream import RANGE_STREAM
 from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
 from etcdcore.api.lease.service import KEEP_ALIVE, REVOKE, TIME_TO_LIVE
@@ -79,7 +79,7 @@ class GrpcProxy:
         self.table.add(TaskServerStreamMethod(RANGE_STREAM, self._tasks, kv.range_stream))
         self.table.add(TaskStreamMethod(WATCH, self._tasks, self._watch.serve_stream))
         self.table.add(TaskStreamMethod(KEEP_ALIVE, self._tasks, self._lease.keep_alive))
-        add_contests(self.table, self._tasks, LocalChannel(self.table))
+        add_lock_and_election(self.table, self._tasks, LocalChannel(self.table))
         self._forward_the_rest()
         add_health(self.table, HealthService())
         add_reflection(self.table)

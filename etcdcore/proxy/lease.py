@@ -16,7 +16,7 @@ from etcdcore.proxy.namespace import Namespace
 from etcdcore.proxy.upstream import Upstream, forwarded
 from etcdcore.rpc.calls import Call
 from etcdcore.rpc.channel import Stream
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 
 FRESH_S: Final = 0.5
 FRESH_MAX: Final = 65_536
@@ -84,7 +84,7 @@ class _Renewals:
                 for future in self._waiting.pop(answer.ID, ()):
                     if not future.done():
                         future.set_result(answer)
-            self._fail(cut_off("etcdserver: server stopped"))
+            self._fail(unavailable("etcdserver: server stopped"))
         except EtcdError as error:
             self._fail(error)
 

@@ -92,7 +92,7 @@ class _UnaryCall(_GrpcioCall):
 class _StreamCall(_GrpcioCall):
     """A streaming call whose responses are queued for grpcio's handler task to write."""
 
-    __slots__ = ("_method", "_queue", "_queued_bytes", "_something", "_table")
+    __slots__ = ("_changed", "_method", "_queue", "_queued_bytes", "_table")
 
     def __init__(self, context: Any, table: MethodTable, method: StreamMethod) -> None:
         super().__init__(context)
@@ -100,7 +100,7 @@ class _StreamCall(_GrpcioCall):
         self._method: Final = method
         self._queue: Final[deque[bytes]] = deque()
         self._queued_bytes = 0
-        self._something: Final = asyncio.Event()
+        self._changed: Final = asyncio.Event()
 
     def send(self, message: bytes) -> None:
         if self.is_done:
@@ -110,7 +110,7 @@ class _StreamCall(_GrpcioCall):
         self._method.sent_count += 1
         self._queued_bytes += len(message)
         self.is_writable = self._queued_bytes < STREAM_QUEUE_BYTES_HIGH
-        self._something.set()
+        self._changed.set()
 
     def reply(self, message: bytes) -> None:
         self.send(message)
@@ -118,7 +118,7 @@ class _StreamCall(_GrpcioCall):
 
     def finish(self) -> None:
         self.is_done = True
-        self._something.set()
+        self._changed.set()
 
     def note_received(self, message: bytes) -> None:
         self._table.received_bytes += len(message)
@@ -137,8 +137,8 @@ class _StreamCall(_GrpcioCall):
                         self.listener.writable()
             if self.is_done:
                 return
-            self._something.clear()
-            await self._something.wait()
+            self._changed.clear()
+            await self._changed.wait()
 
 
 @final

@@ -11,13 +11,13 @@ from aiohttp.http_exceptions import HttpProcessingError
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.peer_names import common_name_of, peer_of
-from etcdcore.rpc.websocket import carry_websocket, is_upgrade
+from etcdcore.rpc.websocket import is_upgrade, serve_websocket
 
 _log = get_logger()
 
 
 @final
-class _BugsOnly(logging.Filter):
+class _MalformedRequestFilter(logging.Filter):
     """Drops aiohttp's tracebacks for malformed requests, with which any client could fill the log."""
 
     def filter(self, record: logging.LogRecord) -> bool:
@@ -25,7 +25,7 @@ class _BugsOnly(logging.Filter):
 
 
 _library_log: Final = logging.getLogger(__name__)
-_library_log.addFilter(_BugsOnly())
+_library_log.addFilter(_MalformedRequestFilter())
 
 PIECE_BYTES_MAX: Final = 64 * 1024
 HALF_CLOSED_S_MAX: Final = 1.0
@@ -104,7 +104,7 @@ class Http1Server:
         try:
             as_http = _request_of(request)
             if is_upgrade(request) and self._handler.takes_websocket(as_http):
-                return await carry_websocket(request, as_http, self._handler)
+                return await serve_websocket(request, as_http, self._handler)
             response = await self._handler.handle(as_http)
         except Exception:
             _log.exception("http_request_failed", path=request.path)

@@ -56,7 +56,7 @@ CERTIFICATE_REFUSED: Final = b"BAD CERTIFICATE\n"
 """A dialing member sends this instead of a TLS alert if it does not allow the name in our certificate."""
 
 
-class Doorkeeper(HandshakeWitness):
+class ClientVerifier(HandshakeWitness):
     """Decides whether to admit a TLS client, after the handshake and before any data is read."""
 
     @abstractmethod
@@ -78,7 +78,7 @@ class Doorkeeper(HandshakeWitness):
         _log.warning(f"rejected connection on {self.endpoint} endpoint", **fields, error=reason)
 
 
-class GuestProtocol(Protocol):
+class SecondaryProtocol(Protocol):
     """A non-HTTP protocol that shares a listener's port and is recognized by its first bytes."""
 
     @property
@@ -88,7 +88,7 @@ class GuestProtocol(Protocol):
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
         """Takes over a connection. `data` is everything received so far, and may hold only part of the preface."""
 
-    def turn_away(self, data: bytes) -> bytes:
+    def encode_refusal(self, data: bytes) -> bytes:
         """Returns the reply to a connection that began with `data` and whose certificate was refused."""
 
 
@@ -105,13 +105,13 @@ class Listener(H2Owner):
         table: MethodTable,
         http_handler: HttpHandler,
         limits: RpcLimits,
-        guest: GuestProtocol | None = None,
+        secondary: SecondaryProtocol | None = None,
     ) -> None:
         self._group: Final = group
         self._table: Final = table
         self._handler: Final = http_handler
         self._limits: Final = limits
-        self.guest: Final = guest
+        self.secondary: Final = secondary
         self._http1: Http1Server | None = None
         self._waiting: Final[list[_Waiting]] = []
         self._servers: Final[list[asyncio.Server | SecurePort]] = []
@@ -126,7 +126,7 @@ class Listener(H2Owner):
         url: str,
         tls: ssl.SSLContext | None = None,
         *,
-        doorkeeper: "Doorkeeper | None" = None,
+        verifier: "ClientVerifier | None" = None,
         reuse_port: bool = False,
         is_mixed: bool = False,
     ) -> int:
@@ -139,12 +139,12 @@ class Listener(H2Owner):
         context = tls if address.is_secure else None
         assert context is not None or not address.is_secure, "a secure URL comes with a TLS context"
         loop = asyncio.get_running_loop()
-        new_sniffer = partial(_Sniffer, self, doorkeeper)
+        new_sniffer = partial(_Sniffer, self, verifier)
         assert context is not None or not is_mixed, "a mixed port is given by its secure URL"
         if context is not None:
             listening = _open_socket_at(address, reuse_port)
             new_plain = partial(_Sniffer, self, None) if is_mixed else None
-            secure = SecurePort(self._group, listening, context, new_plain, new_sniffer, doorkeeper, SNIFF_TIMEOUT_S)
+            secure = SecurePort(self._group, listening, context, new_plain, new_sniffer, verifier, SNIFF_TIMEOUT_S)
             secure.start()
             self._servers.append(secure)
             port = 0 if address.unix_path else listening.getsockname()[1]
@@ -263,9 +263,9 @@ class Listener(H2Owner):
 class _Sniffer(asyncio.Protocol):
     """Handles a new connection until its first bytes identify the protocol."""
 
-    def __init__(self, listener: Listener, doorkeeper: Doorkeeper | None) -> None:
+    def __init__(self, listener: Listener, verifier: ClientVerifier | None) -> None:
         self._listener: Final = listener
-        self._doorkeeper: Final = doorkeeper
+        self._verifier: Final = verifier
         self._transport: asyncio.Transport | None = None
         self._data = b""
         self._is_refused = False
@@ -274,14 +274,14 @@ class _Sniffer(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         self._listener.sniffing_began(self)
-        if self._doorkeeper is not None:
+        if self._verifier is not None:
             ssl_object = transport.get_extra_info("ssl_object")
-            refusal = self._doorkeeper.refusal(ssl_object)
+            refusal = self._verifier.refusal(ssl_object)
             if refusal:
-                name = self._doorkeeper.server_name(ssl_object)
-                self._doorkeeper.rejected(peer_of(transport), name, refusal)
+                name = self._verifier.server_name(ssl_object)
+                self._verifier.rejected(peer_of(transport), name, refusal)
                 self._is_refused = True
-                if self._listener.guest is None:
+                if self._listener.secondary is None:
                     self._transport.abort()
                     return
         self._timer = asyncio.get_running_loop().call_later(SNIFF_TIMEOUT_S, self.abort)
@@ -290,15 +290,15 @@ class _Sniffer(asyncio.Protocol):
         self._data += data
         if len(self._data) < SNIFF_BYTES:
             return
-        guest = self._listener.guest
-        if guest is not None and self._data.startswith(CERTIFICATE_REFUSED):
-            self._tell_refused()
+        secondary = self._listener.secondary
+        if secondary is not None and self._data.startswith(CERTIFICATE_REFUSED):
+            self._log_refused_by_peer()
             return
         if self._is_refused:
-            self._turn_away(guest)
+            self._send_refusal(secondary)
             return
-        if guest is not None and self._data[:SNIFF_BYTES] == guest.preface[:SNIFF_BYTES]:
-            self._hand_over(guest)
+        if secondary is not None and self._data[:SNIFF_BYTES] == secondary.preface[:SNIFF_BYTES]:
+            self._hand_over(secondary)
             return
         is_http2 = self._data[:SNIFF_BYTES] == PREFACE[:SNIFF_BYTES]
         # Wait here for the first request's headers, because aiohttp has no timeout for them.
@@ -311,24 +311,24 @@ class _Sniffer(asyncio.Protocol):
         self._end()
         self._listener.take_over(transport, self._data, is_http2)
 
-    def _tell_refused(self) -> None:
-        if self._doorkeeper is not None and self._transport is not None:
+    def _log_refused_by_peer(self) -> None:
+        if self._verifier is not None and self._transport is not None:
             reason = "remote error: tls: bad certificate: the peer does not allow the name in this member's certificate"
-            self._doorkeeper.rejected(peer_of(self._transport), "", reason)
+            self._verifier.rejected(peer_of(self._transport), "", reason)
         self.abort()
 
-    def _turn_away(self, guest: GuestProtocol | None) -> None:
+    def _send_refusal(self, secondary: SecondaryProtocol | None) -> None:
         """Sends the refusal in the secondary protocol, because it is too late for a TLS alert."""
         data, self._data = self._data, b""
-        if guest is not None and self._transport is not None and not self._transport.is_closing():
-            self._transport.write(guest.turn_away(data))
+        if secondary is not None and self._transport is not None and not self._transport.is_closing():
+            self._transport.write(secondary.encode_refusal(data))
             self._transport.close()
 
-    def _hand_over(self, guest: GuestProtocol) -> None:
+    def _hand_over(self, secondary: SecondaryProtocol) -> None:
         transport = self._transport
         if transport is not None and not transport.is_closing():
             self._end()
-            guest.take_over(transport, self._data)
+            secondary.take_over(transport, self._data)
 
     def connection_lost(self, error: Exception | None) -> None:
         self._end()

@@ -11,7 +11,7 @@ from etcdcore.config.settings import ConfigError, ServerConfig, TlsConfig, Url, 
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.limits import GRPC_OVERHEAD_BYTES, RpcLimits
-from etcdcore.rpc.listener import Doorkeeper, Listener
+from etcdcore.rpc.listener import ClientVerifier, Listener
 
 if TYPE_CHECKING:
     from etcdcore.tls.certificates import ServerTls  # Importing cryptography is slow, and only TLS needs it.
@@ -24,7 +24,7 @@ class StartError(Exception):
 
 
 @final
-class Guard(Doorkeeper):
+class CertificateVerifier(ClientVerifier):
     def __init__(self, tls: "ServerTls", endpoint: str) -> None:
         self._tls: Final = tls
         self._endpoint: Final = endpoint
@@ -50,7 +50,7 @@ class Guard(Doorkeeper):
 
 
 @final
-class NoPages(HttpHandler):
+class NotFoundHandler(HttpHandler):
     async def handle(self, request: HttpRequest) -> HttpResponse:
         return HttpResponse(404, {"Content-Type": "text/plain; charset=utf-8"}, b"404 page not found\n")
 
@@ -77,11 +77,11 @@ class OpenPorts:
             url = max(sharing, key=lambda one: one.is_secure)
             context = None if tls is None else tls.context
             endpoint = "peer" if flag == "listen-peer-urls" else "client"
-            guard = None if tls is None or not url.is_secure else Guard(tls, endpoint)
+            verifier = None if tls is None or not url.is_secure else CertificateVerifier(tls, endpoint)
             reuse_port = self._config.socket_reuse_port
             try:
                 port = await listener.start(
-                    str(url), context, doorkeeper=guard, reuse_port=reuse_port, is_mixed=len(sharing) > 1
+                    str(url), context, verifier=verifier, reuse_port=reuse_port, is_mixed=len(sharing) > 1
                 )
             except OSError as error:
                 raise StartError(_cannot_listen(url, flag, error)) from error

@@ -11,7 +11,7 @@ from typing import Final, final
 from etcdcore.errors import DEADLINE_EXCEEDED, UNIMPLEMENTED
 from etcdcore.rpc.calls import Call, MethodTable, StreamMethod, UnaryMethod
 from etcdcore.rpc.channel import Channel, Stream
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 
 MESSAGES_HIGH: Final = 256
 _PEER: Final = "in-process"
@@ -100,7 +100,7 @@ class LocalStream(Stream):
     async def send(self, message: bytes) -> None:
         call = self._call
         if call.is_done:
-            raise call.error or cut_off("the call has ended")
+            raise call.error or unavailable("the call has ended")
         assert call.listener is not None, "opened with a listener"
         call.listener.message_received(message)
 
@@ -122,7 +122,7 @@ class LocalStream(Stream):
     def cancel(self) -> None:
         call = self._call
         if not call.is_done:
-            call.error = cut_off("the call was cancelled")
+            call.error = unavailable("the call was cancelled")
             call.finish()
             if call.listener is not None:
                 call.listener.call_cancelled()
@@ -167,7 +167,7 @@ class LocalChannel(Channel):
 
     def _find(self, path: str) -> UnaryMethod | StreamMethod:
         if self._is_closed:
-            raise cut_off("the client is closed")
+            raise unavailable("the client is closed")
         method = self._table.methods.get(path)
         if method is None:
             raise EtcdError(UNIMPLEMENTED, f"unknown method {path}")

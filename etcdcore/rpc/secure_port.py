@@ -34,14 +34,14 @@ _log = get_logger()
 TLS_HANDSHAKE: Final = b"\x16"
 ACCEPTS_MAX: Final = 100
 """The number of connections accepted in one event-loop iteration."""
-HANDSHAKES_A_TURN: Final = 4
+HANDSHAKES_PER_ITERATION: Final = 4
 """Small, because the RSA signature of one handshake takes up to a millisecond."""
 WAITING_MAX: Final = 4096
-GOODBYE_S: Final = 5.0
+TLS_SHUTDOWN_S: Final = 5.0
 """How long to wait for the peer's TLS shutdown before closing the socket."""
 LINGER_S: Final = 0.5
 """How long the socket of a refused client stays open, so that the client can read the TLS alert."""
-REST_S: Final = 1.0
+ACCEPT_RETRY_S: Final = 1.0
 """How long to stop accepting after the process has run out of file descriptors or memory."""
 _TLS_TEXTS: Final = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "tls: client didn't provide a certificate",
@@ -71,7 +71,7 @@ class HandshakeWitness(ABC):
 
     def exceeded(self) -> None:
         """Reports that a connection was closed because more than `waiting_max` were pending."""
-        _log.debug("handshake_refused", reason="too many connections have not finished theirs")
+        _log.debug("handshake_refused", reason="too many pending handshakes")
 
 
 @final
@@ -97,8 +97,8 @@ class SecurePort:
         self._tls: Final = tls
         self._new_plain: Final = new_plain
         self._new_secure: Final = new_secure
-        self._witness: Final = witness
-        self._patience_s: Final = patience_s
+        self._observer: Final = witness
+        self._timeout_s: Final = patience_s
         self._waiting_max: Final = waiting_max
         self._loop: Final = asyncio.get_running_loop()
         self._silent: Final[dict[socket.socket, asyncio.TimerHandle]] = {}
@@ -143,23 +143,23 @@ class SecurePort:
             except OSError as error:
                 if error.errno not in _NO_RESOURCES:
                     raise
-                _log.warning("accept_failed", reason=error.strerror, again_s=REST_S)
+                _log.warning("accept_failed", reason=error.strerror, again_s=ACCEPT_RETRY_S)
                 self._loop.remove_reader(self._listening)
-                self._loop.call_later(REST_S, self._accept_again)
+                self._loop.call_later(ACCEPT_RETRY_S, self._accept_again)
                 return
-            if self._open_count >= self._waiting_max and not self._make_room():
+            if self._open_count >= self._waiting_max and not self._evict_silent():
                 connection.close()
                 continue
             connection.setblocking(False)
-            self._silent[connection] = self._loop.call_later(self._patience_s, self._cut, connection)
-            self._loop.add_reader(connection, self._first_byte_came, connection, address)
+            self._silent[connection] = self._loop.call_later(self._timeout_s, self._disconnect, connection)
+            self._loop.add_reader(connection, self._first_byte_received, connection, address)
 
-    def _make_room(self) -> bool:
+    def _evict_silent(self) -> bool:
         """Closes the connection that has been silent longest (I3). Returns False if there is none."""
-        if self._witness is not None:
-            self._witness.exceeded()
+        if self._observer is not None:
+            self._observer.exceeded()
         for oldest in self._silent:
-            self._cut(oldest)
+            self._disconnect(oldest)
             return True
         return False
 
@@ -167,7 +167,7 @@ class SecurePort:
         if not self._is_closed:
             self._loop.add_reader(self._listening, self._accept)
 
-    def _first_byte_came(self, connection: socket.socket, address: object) -> None:
+    def _first_byte_received(self, connection: socket.socket, address: object) -> None:
         try:
             first = connection.recv(1, socket.MSG_PEEK)
         except (BlockingIOError, InterruptedError):
@@ -175,7 +175,7 @@ class SecurePort:
         except OSError:
             first = b""
         if not first:
-            self._cut(connection)
+            self._disconnect(connection)
             return
         self._forget(connection)
         if first != TLS_HANDSHAKE and self._new_plain is not None:
@@ -186,8 +186,8 @@ class SecurePort:
             self._loop.call_soon(self._begin_due)
 
     def _begin_due(self) -> None:
-        for _ in range(min(HANDSHAKES_A_TURN, len(self._due))):  # I4
-            self._begin(self._shake_hands(*self._due.popleft()))
+        for _ in range(min(HANDSHAKES_PER_ITERATION, len(self._due))):  # I4
+            self._begin(self._handshake(*self._due.popleft()))
         if self._due:
             self._loop.call_soon(self._begin_due)
 
@@ -206,8 +206,8 @@ class SecurePort:
         finally:
             self._settled_count -= 1
 
-    async def _shake_hands(self, connection: socket.socket, address: object) -> None:
-        names = [] if self._witness is None else self._witness.handshake_began()
+    async def _handshake(self, connection: socket.socket, address: object) -> None:
+        names = [] if self._observer is None else self._observer.handshake_began()
         words = expect_last_words()
         # A failed handshake closes the transport's socket, so keep a duplicate for sending the alert.
         spare = connection.dup()
@@ -216,24 +216,24 @@ class SecurePort:
                 self._new_secure,
                 connection,
                 ssl=self._tls,
-                ssl_handshake_timeout=self._patience_s,
-                ssl_shutdown_timeout=GOODBYE_S,
+                ssl_handshake_timeout=self._timeout_s,
+                ssl_shutdown_timeout=TLS_SHUTDOWN_S,
             )
         except OSError as error:
             # ssl.SSLError is an OSError; the transport is closed by now.
             connection.close()
-            if self._witness is None:
+            if self._observer is None:
                 _log.debug("handshake_failed", reason=str(error) or type(error).__name__)
             elif isinstance(error, ssl.SSLError):
-                self._witness.rejected(peer_of_address(address), names[-1] if names else "", _reason(error))
+                self._observer.rejected(peer_of_address(address), names[-1] if names else "", _reason(error))
             else:
-                self._witness.broken_off(peer_of_address(address), str(error) or type(error).__name__)
+                self._observer.broken_off(peer_of_address(address), str(error) or type(error).__name__)
             if words.said:
-                await self._say(spare, words.said)
+                await self._send_alert(spare, words.said)
         finally:
             spare.close()
 
-    async def _say(self, connection: socket.socket, words: bytes) -> None:
+    async def _send_alert(self, connection: socket.socket, alert: bytes) -> None:
         """Sends a TLS alert and keeps the socket open briefly.
 
         The client keeps sending until it reads the alert. A closed socket would answer with a TCP reset, which discards
@@ -242,13 +242,13 @@ class SecurePort:
         self._settled_count += 1
         try:
             with contextlib.suppress(OSError):
-                connection.send(words)  # These few bytes always fit in the socket buffer.
+                connection.send(alert)  # These few bytes always fit in the socket buffer.
                 connection.shutdown(socket.SHUT_WR)
                 await asyncio.sleep(LINGER_S)
         finally:
             self._settled_count -= 1
 
-    def _cut(self, connection: socket.socket) -> None:
+    def _disconnect(self, connection: socket.socket) -> None:
         self._forget(connection)
         connection.close()
 

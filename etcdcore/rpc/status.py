@@ -93,6 +93,6 @@ class EtcdError(Exception):
         return self.text == kind.text
 
 
-def cut_off(text: str) -> EtcdError:
+def unavailable(text: str) -> EtcdError:
     """Returns the UNAVAILABLE error for a call whose connection or server is gone."""
     return EtcdError(UNAVAILABLE, text)

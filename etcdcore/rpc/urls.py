@@ -22,16 +22,16 @@ def parse_listen_url(url: str) -> ListenAddress:
     """Parses a listen URL, or raises ListenUrlError. As in etcd, `unix://host:port` is a relative file path."""
     scheme, separator, rest = url.partition("://")
     if not separator or scheme not in {"http", "https", "unix", "unixs"}:
-        raise ListenUrlError(f"a listen URL starts with http, https, unix or unixs and ://, got {url!r}")
+        raise ListenUrlError(f"a listen URL must start with http://, https://, unix:// or unixs://, got {url!r}")
     if scheme.startswith("unix"):
         if not rest:
-            raise ListenUrlError(f"a unix listen URL has a path, got {url!r}")
+            raise ListenUrlError(f"a unix listen URL must have a path, got {url!r}")
         return ListenAddress("", 0, rest, scheme == "unixs")
     parts = urlsplit(url)
     try:
         port = parts.port
     except ValueError as error:
-        raise ListenUrlError(f"the port of a listen URL is a number up to 65535, got {url!r}") from error
+        raise ListenUrlError(f"the port of a listen URL must be a number up to 65535, got {url!r}") from error
     if port is None:
-        raise ListenUrlError(f"a listen URL has a port, got {url!r}")
+        raise ListenUrlError(f"a listen URL must have a port, got {url!r}")
     return ListenAddress(parts.hostname or "", port, "", scheme == "https")

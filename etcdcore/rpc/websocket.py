@@ -27,7 +27,7 @@ def is_upgrade(request: web.BaseRequest) -> bool:
     return request.headers.get("Upgrade", "").lower() == "websocket"
 
 
-async def carry_websocket(request: web.BaseRequest, as_http: HttpRequest, handler: HttpHandler) -> web.StreamResponse:
+async def serve_websocket(request: web.BaseRequest, as_http: HttpRequest, handler: HttpHandler) -> web.StreamResponse:
     """Serves a websocket until the client closes it or the handler's response ends."""
     is_bearer = request.headers.get("Sec-WebSocket-Protocol", "").startswith(_BEARER)
     socket = web.WebSocketResponse(
@@ -39,9 +39,9 @@ async def carry_websocket(request: web.BaseRequest, as_http: HttpRequest, handle
     token = _token_of(request)
     if token:
         headers["authorization"] = token
-    request_of_all = replace(as_http, method="POST", headers=headers, body=_bodies(frames))
+    streaming_request = replace(as_http, method="POST", headers=headers, body=_bodies(frames))
     async with asyncio.TaskGroup() as group:
-        answering = group.create_task(_answer(socket, request_of_all, handler), name="websocket_answer")
+        answering = group.create_task(_answer(socket, streaming_request, handler), name="websocket_answer")
         reading = group.create_task(_read(socket, frames), name="websocket_read")
         await asyncio.wait((answering, reading), return_when=asyncio.FIRST_COMPLETED)
         answering.cancel()

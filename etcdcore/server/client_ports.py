@@ -15,7 +15,7 @@ from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.limits import RpcLimits
 from etcdcore.rpc.listener import Listener
 from etcdcore.rpc.listening import (
-    NoPages,
+    NotFoundHandler,
     OpenPorts,
     StartError,
     address_of,
@@ -48,7 +48,7 @@ class _MetricsPages(HttpHandler):
     async def handle(self, request: HttpRequest) -> HttpResponse:
         if any(request.path == path or request.path.startswith(path + "/") for path in _METRICS_PATHS):
             return await self._pages.handle(request)
-        return await NoPages().handle(request)
+        return await NotFoundHandler().handle(request)
 
 
 @final
@@ -77,7 +77,7 @@ class Ports:
                     "give --listen-client-http-urls to have them on a port of their own"
                 )
         else:
-            shared = Listener(group, table, NoPages() if apart else pages, limits)
+            shared = Listener(group, table, NotFoundHandler() if apart else pages, limits)
             self.client_urls = await self._open.listen(
                 shared, config.listen_client_urls, client_tls, "listen-client-urls"
             )

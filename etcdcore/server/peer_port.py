@@ -22,7 +22,7 @@ from etcdcore.member.ports import PeersPort
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.listener import Listener
-from etcdcore.rpc.listening import NoPages, OpenPorts, StartError, limits_of, peer_tls_of, port_tls
+from etcdcore.rpc.listening import NotFoundHandler, OpenPorts, StartError, limits_of, peer_tls_of, port_tls
 from etcdcore.server.corruption import CorruptionCheck
 from etcdcore.storage.errors import DataDirUnusable, StorageError
 from etcdcore.transport.dialer import Dialer
@@ -168,7 +168,7 @@ class _PeerPages(HttpHandler):
             return await self._hash(request)
         if request.path == PLACE_PATH and request.method == "POST" and self._admission is not None:
             return await answer(request, self._admission.give_place)
-        return await NoPages().handle(request)
+        return await NotFoundHandler().handle(request)
 
     async def _hash(self, request: HttpRequest) -> HttpResponse:
         revision = request.query.get("revision", ["0"])[0]

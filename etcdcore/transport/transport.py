@@ -40,7 +40,7 @@ _REASONS: Final = {
 class PeerTransport(PeersPort):
     """`silence_s`: a connection on which nothing was heard for so long is given up, and made anew.
 
-    It is also the peer port's `GuestProtocol` and the `Doorman` of incoming links, by its methods.
+    It is also the peer port's `SecondaryProtocol` and the `Doorman` of incoming links, by its methods.
     """
 
     def __init__(self, own: OwnMember, dialer: Dialer, silence_s: float, rng: Random, takes_peers: bool = True) -> None:
@@ -185,7 +185,7 @@ class PeerTransport(PeersPort):
             tune(transport)
         IncomingLink(self).begin(transport, data)
 
-    def turn_away(self, data: bytes) -> bytes:
+    def encode_refusal(self, data: bytes) -> bytes:
         return refuse_certificate(data)
 
     def greet(self, hello: Hello, address: str) -> Answer:

@@ -51,15 +51,15 @@ class ClusterService:
         identity = self._calls.identify(call)
         urls = _checked_urls(wanted.peerURLs)
         self._check_admin(identity.user)
-        with _telling("add"):
+        with _logging_rejection("add"):
             added = await self._calls.admin.add_member(urls, wanted.isLearner, int(time.time()))
-        response = rpc_pb2.MemberAddResponse(member=_shown(added), members=self._members())
+        response = rpc_pb2.MemberAddResponse(member=_to_message(added), members=self._members())
         return self._calls.answer(response, 0)
 
     async def remove(self, request: bytes, call: Call) -> bytes:
         wanted = parse(rpc_pb2.MemberRemoveRequest, request)
         self._calls.require_admin(call)
-        with _telling("remove"):
+        with _logging_rejection("remove"):
             await self._calls.admin.remove_member(wanted.ID)
         # A member that has removed itself may not have applied the removal yet.
         left = [member for member in self._members() if member.ID != wanted.ID]
@@ -78,7 +78,7 @@ class ClusterService:
     async def promote(self, request: bytes, call: Call) -> bytes:
         wanted = parse(rpc_pb2.MemberPromoteRequest, request)
         self._calls.require_admin(call)
-        with _telling("promote"):
+        with _logging_rejection("promote"):
             await self._calls.admin.promote_member(wanted.ID)
         return self._calls.answer(rpc_pb2.MemberPromoteResponse(members=self._members()), 0)
 
@@ -95,11 +95,11 @@ class ClusterService:
             raise error
 
     def _members(self) -> "Sequence[rpc_pb2.Member]":
-        return [_shown(member) for member in self._calls.admin.members()]
+        return [_to_message(member) for member in self._calls.admin.members()]
 
 
 @contextmanager
-def _telling(change: str) -> Iterator[None]:
+def _logging_rejection(change: str) -> Iterator[None]:
     """Logs a membership change that the strict reconfiguration check rejects, so that operators can see why."""
     try:
         yield
@@ -108,7 +108,7 @@ def _telling(change: str) -> Iterator[None]:
         raise
 
 
-def _shown(member: ClusterMember) -> rpc_pb2.Member:
+def _to_message(member: ClusterMember) -> rpc_pb2.Member:
     return rpc_pb2.Member(
         ID=member.member_id,
         name=member.name,

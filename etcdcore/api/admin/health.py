@@ -31,7 +31,7 @@ class HealthService:
     def set_serving(self, service: str, is_serving: bool) -> None:
         self._is_serving[service] = is_serving
         for watcher in list(self._watchers):
-            watcher.tell()
+            watcher.send_status()
 
     def response(self, service: str) -> bytes | None:
         """Returns the serialized status of a service, or None if the name is unknown."""
@@ -105,11 +105,11 @@ class _Watcher(CallListener):
         self._service: Final = service
         self._call: Final = call
         self._name: str | None = None
-        self._told: bytes | None = None
+        self._last_sent: bytes | None = None
 
     def message_received(self, message: bytes) -> None:
         if self._name is not None:
-            self._call.fail(INVALID_ARGUMENT, "a health watch has one request")
+            self._call.fail(INVALID_ARGUMENT, "a health watch takes only one request")
             self._service.remove_watcher(self)
             return
         wanted = _decode(HealthCheckRequest, message, self._call, _STREAM)
@@ -119,16 +119,16 @@ class _Watcher(CallListener):
         if not self._service.add_watcher(self):
             self._call.fail(RESOURCE_EXHAUSTED, "too many health watches")
             return
-        self.tell()
+        self.send_status()
 
-    def tell(self) -> None:
+    def send_status(self) -> None:
         assert self._name is not None
         response = self._service.response(self._name)
         if response is None:
             response = HealthCheckResponse(status=HealthCheckResponse.SERVICE_UNKNOWN).SerializeToString()
         # A client that is not reading skips intermediate statuses and gets the latest one in `writable`.
-        if response != self._told and self._call.is_writable:
-            self._told = response
+        if response != self._last_sent and self._call.is_writable:
+            self._last_sent = response
             self._call.send(response)
 
     def input_ended(self) -> None:
@@ -138,7 +138,7 @@ class _Watcher(CallListener):
         self._service.remove_watcher(self)
 
     def writable(self) -> None:
-        self.tell()
+        self.send_status()
 
 
 def _decode(kind: type[AnyMessage], request: bytes, call: Call, where: str) -> AnyMessage | None:

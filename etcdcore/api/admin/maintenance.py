@@ -64,7 +64,7 @@ class MaintenanceService:
             calls.require_user(call)
             await calls.admin.settle_alarm()
             await calls.admin.read_index()
-            return calls.answer(_shown(calls.member.admin_state.alarms.listed(wanted.alarm)))
+            return calls.answer(_to_message(calls.member.admin_state.alarms.listed(wanted.alarm)))
         identity = calls.require_admin(call)
         if wanted.action == _ACTIVATE:
             command = alarm_activate(wanted.memberID, wanted.alarm)
@@ -74,7 +74,7 @@ class MaintenanceService:
             return calls.answer(rpc_pb2.AlarmResponse())
         result = await calls.decide(identity, command)
         assert isinstance(result, AlarmResult), "an alarm command is answered by alarms"
-        return calls.answer(_shown(result.alarms), result.revision)
+        return calls.answer(_to_message(result.alarms), result.revision)
 
     async def status(self, request: bytes, call: Call) -> bytes:
         """Returns this member's local status. A learner answers too."""
@@ -165,7 +165,7 @@ class MaintenanceService:
         return self._calls.answer(rpc_pb2.DowngradeResponse(version=version))
 
 
-def _shown(alarms: Sequence[Alarm]) -> rpc_pb2.AlarmResponse:
+def _to_message(alarms: Sequence[Alarm]) -> rpc_pb2.AlarmResponse:
     response = rpc_pb2.AlarmResponse()
     for alarm in alarms:
         shown = response.alarms.add()

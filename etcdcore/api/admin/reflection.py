@@ -29,11 +29,11 @@ class _Info(StreamMethod):
         self._table: Final = table
 
     def open(self, call: Call) -> CallListener:
-        return _Asker(call, self._table)
+        return _ReflectionStream(call, self._table)
 
 
 @final
-class _Asker(CallListener):
+class _ReflectionStream(CallListener):
     """One reflection stream. It answers each request at once; the transport throttles a client that does not read."""
 
     def __init__(self, call: Call, table: MethodTable) -> None:
@@ -79,7 +79,7 @@ def _answer(table: MethodTable, request: ServerReflectionRequest, response: Serv
                 response.all_extension_numbers_response.base_type_name = name
         case _:
             response.error_response.error_code = INVALID_ARGUMENT
-            response.error_response.error_message = "the request asks for nothing"
+            response.error_response.error_message = "the request has no message_request"
 
 
 def _find_symbol(name: str) -> FileDescriptor | None:

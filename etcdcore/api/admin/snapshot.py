@@ -118,7 +118,7 @@ async def _send(thread: ThreadPoolExecutor, file: BinaryIO, size: int, stream: C
     while left:
         data = await _run(thread, read)
         if not data:
-            raise ExportFailed("the copy became shorter while it was read")
+            raise ExportFailed("the temporary file shrank while it was being read")
         for begin in range(0, len(data), BLOB_BYTES):
             blob = data[begin : begin + BLOB_BYTES]
             left -= len(blob)

@@ -52,7 +52,7 @@ class AdminCalls:
 
     async def decide(self, identity: Identity, command: AdminCommand) -> Outcome:
         """Proposes a command as the caller and returns its outcome. Permissions are checked when it is applied."""
-        if not self.gate.names_callers:
+        if not self.gate.commands_need_caller:
             return await self.admin.decide(command)
         return await self.admin.decide(AsUser(identity.user, identity.auth_revision, command))
 

@@ -61,7 +61,7 @@ class Identity:
         self.auth_revision: Final = auth_revision
 
 
-ANONYMOUS_REVISION: Final = Identity("", 0)
+ANONYMOUS: Final = Identity("", 0)
 """The identity of every caller while auth is disabled, and of a caller without credentials while it is enabled."""
 
 
@@ -106,7 +106,7 @@ class Gate:
             return identity
         if request_bytes + REQUEST_OVERHEAD_BYTES > self._settings.request_bytes_max:
             return RequestTooLarge()
-        return self.in_name_of(identity, command)
+        return self.attach_caller(identity, command)
 
     def check_call(self, call: Call, is_for_learners: bool = False) -> CoreError | None:
         """Runs the checks that do not depend on the request message.
@@ -134,15 +134,15 @@ class Gate:
         return self.check_call(call, True) is None
 
     def identify(self, call: Call) -> Identity | CoreError:
-        """Who is calling; `0` while authentication is off, or if he names nobody. Refuses InvalidAuthToken."""
+        """Returns the caller's identity or InvalidAuthToken. Without auth or credentials the identity is ANONYMOUS."""
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
-            return ANONYMOUS_REVISION
+            return ANONYMOUS
         token = _token_of(call)
         if token is None:
             if self._settings.client_cert_auth and call.common_name:
                 return Identity(call.common_name, auth.revision)
-            return ANONYMOUS_REVISION
+            return ANONYMOUS
         found = self._member.authentication.identify(token.removeprefix("Bearer "))
         return found if isinstance(found, CoreError) else Identity(found[0], found[1])
 
@@ -206,12 +206,12 @@ class Gate:
         return self._member.admin_state.auth.check_admin(identity.user)
 
     @property
-    def names_callers(self) -> bool:
+    def commands_need_caller(self) -> bool:
         """True if commands must carry their caller. In a cluster, auth may be enabled before this member knows."""
         state = self._member.admin_state
         return state.auth.is_enabled or len(state.members.members) > 1
 
-    def in_name_of(self, identity: Identity, command: Command) -> Command | CoreError:
+    def attach_caller(self, identity: Identity, command: Command) -> Command | CoreError:
         """Returns the command to propose, wrapped in `AsUser` if applying it may need the caller's identity.
 
         Returns TooManyRequests instead if applying lags, or the error of an alarm or a missing permission.
@@ -221,7 +221,7 @@ class Gate:
             return TooManyRequests()
         state = member.admin_state
         is_alarmed = state.alarms.is_active
-        if not is_alarmed and not self.names_callers:
+        if not is_alarmed and not self.commands_need_caller:
             return command
         assert not isinstance(command, AsUser), "a command has one caller"
         error: CoreError | None = None

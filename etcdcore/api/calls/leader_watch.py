@@ -18,10 +18,10 @@ class LeaderWatch:
     Example: with an election timeout of 1 s and a leader last seen at 10.0, the first `poll` after 13.0 ends them.
     """
 
-    __slots__ = ("_calls", "_last_seen_s", "_patience_s")
+    __slots__ = ("_calls", "_last_seen_s", "_timeout_s")
 
     def __init__(self, election_timeout_s: float) -> None:
-        self._patience_s: Final = ELECTION_TIMEOUTS * election_timeout_s
+        self._timeout_s: Final = ELECTION_TIMEOUTS * election_timeout_s
         self._last_seen_s = -1.0
         self._calls: Final[dict[Call, None]] = {}
 
@@ -34,11 +34,11 @@ class LeaderWatch:
         """Stops tracking a stream that has ended."""
         self._calls.pop(call, None)
 
-    def look(self, has_leader: bool, now_s: float) -> None:
+    def poll(self, has_leader: bool, now_s: float) -> None:
         """Records whether there is a leader, and ends the streams if it is overdue. Called periodically."""
         if has_leader or self._last_seen_s < 0:
             self._last_seen_s = now_s
-        elif now_s - self._last_seen_s > self._patience_s:
+        elif now_s - self._last_seen_s > self._timeout_s:
             calls = list(self._calls)
             self._calls.clear()
             for call in calls:

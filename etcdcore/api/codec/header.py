@@ -21,7 +21,7 @@ def encode_revision_header(revision: int) -> bytes:
 class Headers:
     """Encodes the response headers of one member, caching the fields that do not change within a term."""
 
-    __slots__ = ("_head", "_member", "_tail", "_term", "revision", "whole")
+    __slots__ = ("_encoded", "_head", "_member", "_tail", "_term", "revision")
 
     def __init__(self, member: Member) -> None:
         self._member: Final = member
@@ -29,7 +29,7 @@ class Headers:
         self._term = -1
         self._tail = b""
         self.revision = -1
-        self.whole = b""
+        self._encoded = b""
         """The most recently encoded header, cached because many responses share a revision."""
 
     def encode(self, revision: int) -> bytes:
@@ -39,11 +39,11 @@ class Headers:
             self._term = term
             self._tail = b"\x20" + encode_varint(term) if term else b""
         elif revision == self.revision:
-            return self.whole
+            return self._encoded
         body = self._head + (b"\x18" + encode_varint(revision) if revision else b"") + self._tail
         self.revision = revision
-        self.whole = _HEADER_TAG + encode_varint(len(body)) + body
-        return self.whole
+        self._encoded = _HEADER_TAG + encode_varint(len(body)) + body
+        return self._encoded
 
     def now(self) -> bytes:
         """Returns the header for the member's current revision."""

@@ -14,7 +14,7 @@ DEPTH_MAX: Final = 130
 
 _RANGE_END: Final = 0x50
 _ENUM_MAX: Final = 1 << 31
-_BEYOND: Final = Txn((), (EMPTY_OP,), ())
+_TOO_DEEP: Final = Txn((), (EMPTY_OP,), ())
 _UNUSUAL: Final = Compare(0, 0, b"", 0)
 
 
@@ -25,7 +25,7 @@ def decode_txn(data: bytes) -> Txn:
 
 def _decode(data: bytes, depth: int) -> Txn:
     if depth > DEPTH_MAX:
-        return _BEYOND
+        return _TOO_DEEP
     compares: list[Compare] = []
     success: list[Op] = []
     failure: list[Op] = []

@@ -29,11 +29,11 @@ class WireError(ValueError):
 
 def check_wire(kind: Descriptor, data: bytes) -> None:
     """Raises WireError if etcd 3.6 would refuse to parse `data` as a message of type `kind`."""
-    _Walk(data).check(kind, 0, len(data))
+    _Cursor(data).check(kind, 0, len(data))
 
 
 @final
-class _Walk:
+class _Cursor:
     """A cursor that validates the fields of one request. `_at` is the current offset."""
 
     def __init__(self, data: bytes) -> None:

@@ -15,7 +15,7 @@ from etcdcore.api.watch import WATCH
 from etcdcore.errors import UNAVAILABLE, UNKNOWN, RevisionCompacted
 from etcdcore.pb import kv_pb2, rpc_pb2
 from etcdcore.rpc.channel import Channel
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 from etcdcore.types import prefix_end
 
 LEASE_TTL_S: Final = 60
@@ -25,14 +25,14 @@ _PUT: Final = kv_pb2.Event.EventType.PUT
 _DELETE: Final = kv_pb2.Event.EventType.DELETE
 
 
-class ContestError(EtcdError):
+class ConcurrencyError(EtcdError):
     """A Lock or Election error. As with etcd, clients see its text with the status UNKNOWN."""
 
     def __init__(self, text: str) -> None:
         super().__init__(UNKNOWN, text)
 
 
-def is_untouched_since(key: bytes, create_revision: int) -> rpc_pb2.Compare:
+def created_at(key: bytes, create_revision: int) -> rpc_pb2.Compare:
     """Returns the compare that `key` was created at `create_revision`. With 0, the key must not exist."""
     return rpc_pb2.Compare(
         result=rpc_pb2.Compare.CompareResult.EQUAL,
@@ -54,7 +54,7 @@ def oldest_below(prefix: bytes) -> rpc_pb2.RangeRequest:
 
 
 @final
-class Contest:
+class Contenders:
     """Reads, writes and watches the contenders for one name, with the credentials of one caller."""
 
     def __init__(self, channel: Channel, metadata: Mapping[str, str], name: bytes) -> None:
@@ -83,7 +83,7 @@ class Contest:
         request = rpc_pb2.DeleteRangeRequest(key=key)
         return rpc_pb2.DeleteRangeResponse.FromString(await self._unary(DELETE_RANGE, request.SerializeToString()))
 
-    async def wait_alone(self, create_revision: int) -> None:
+    async def wait_predecessors_gone(self, create_revision: int) -> None:
         """Waits until all contenders created before `create_revision` are gone, by watching the newest one."""
         before = rpc_pb2.RangeRequest(
             key=self.prefix,
@@ -112,12 +112,12 @@ class Contest:
             while (message := await stream.receive()) is not None:
                 response = rpc_pb2.WatchResponse.FromString(message)
                 if response.canceled:
-                    raise ContestError(response.cancel_reason or RevisionCompacted.text)
+                    raise ConcurrencyError(response.cancel_reason or RevisionCompacted.text)
                 if response.events:
                     yield response
         finally:
             stream.cancel()
-        raise cut_off("etcdserver: server stopped")
+        raise unavailable("etcdserver: server stopped")
 
     async def _unary(self, path: str, request: bytes) -> bytes:
         try:
@@ -126,4 +126,4 @@ class Contest:
             if error.code == UNAVAILABLE:
                 raise
             # As in etcd, where these services are clients too, an error keeps its text but loses its status code.
-            raise ContestError(error.text) from error
+            raise ConcurrencyError(error.text) from error

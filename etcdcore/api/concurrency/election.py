@@ -11,9 +11,9 @@ from etcdcore.api.calls.tasks import CallStream
 from etcdcore.api.codec.generated import parse
 from etcdcore.api.concurrency.contenders import (
     CLEANUP_TIMEOUT_S,
-    Contest,
-    ContestError,
-    is_untouched_since,
+    ConcurrencyError,
+    Contenders,
+    created_at,
     oldest_below,
 )
 from etcdcore.pb import kv_pb2, rpc_pb2, v3election_pb2
@@ -39,13 +39,13 @@ class ElectionService:
     async def campaign(self, message: bytes, call: Call) -> bytes:
         """Waits until the caller is the leader, and returns the leader key needed to proclaim and to resign."""
         request = parse(v3election_pb2.CampaignRequest, message)
-        contest = Contest(self._channel, call.metadata, request.name)
-        lease_id = await contest.lease(request.lease)
-        key = contest.key_of(lease_id)
+        contenders = Contenders(self._channel, call.metadata, request.name)
+        lease_id = await contenders.lease(request.lease)
+        key = contenders.key_of(lease_id)
         put = rpc_pb2.RequestOp(request_put=rpc_pb2.PutRequest(key=key, value=request.value, lease=lease_id))
         own = rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=key))
-        answer = await contest.transact(
-            rpc_pb2.TxnRequest(compare=[is_untouched_since(key, 0)], success=[put], failure=[own])
+        answer = await contenders.transact(
+            rpc_pb2.TxnRequest(compare=[created_at(key, 0)], success=[put], failure=[own])
         )
         leader = v3election_pb2.LeaderKey(name=request.name, key=key, rev=answer.header.revision, lease=lease_id)
         try:
@@ -54,12 +54,12 @@ class ElectionService:
                 former = answer.responses[0].response_range.kvs[0]
                 leader.rev = former.create_revision
                 if former.value != request.value:
-                    await _proclaim(contest, leader, request.value)
-            await contest.wait_alone(leader.rev)
+                    await _proclaim(contenders, leader, request.value)
+            await contenders.wait_predecessors_gone(leader.rev)
         except (EtcdError, asyncio.CancelledError):
             with contextlib.suppress(EtcdError, TimeoutError):  # The key also ends with its lease.
                 async with asyncio.timeout(CLEANUP_TIMEOUT_S):
-                    await _resign(contest, leader)
+                    await _resign(contenders, leader)
             raise
         return v3election_pb2.CampaignResponse(header=answer.header, leader=leader).SerializeToString()
 
@@ -67,55 +67,55 @@ class ElectionService:
         """Sets a new value, provided that the caller is still the leader."""
         request = parse(v3election_pb2.ProclaimRequest, message)
         _check_leader(request.HasField("leader"))
-        contest = Contest(self._channel, call.metadata, request.leader.name)
-        answer = await _proclaim(contest, request.leader, request.value)
+        contenders = Contenders(self._channel, call.metadata, request.leader.name)
+        answer = await _proclaim(contenders, request.leader, request.value)
         return v3election_pb2.ProclaimResponse(header=answer.header).SerializeToString()
 
     async def resign(self, message: bytes, call: Call) -> bytes:
         """Deletes the caller's key, so that the next candidate leads. Does nothing if that key is already gone."""
         request = parse(v3election_pb2.ResignRequest, message)
         _check_leader(request.HasField("leader"))
-        contest = Contest(self._channel, call.metadata, request.leader.name)
-        answer = await _resign(contest, request.leader)
+        contenders = Contenders(self._channel, call.metadata, request.leader.name)
+        answer = await _resign(contenders, request.leader)
         return v3election_pb2.ResignResponse(header=answer.header).SerializeToString()
 
     async def leader(self, message: bytes, call: Call) -> bytes:
         """Returns the key and value of the current leader."""
         request = parse(v3election_pb2.LeaderRequest, message)
-        contest = Contest(self._channel, call.metadata, request.name)
-        found = await contest.read(oldest_below(contest.prefix))
+        contenders = Contenders(self._channel, call.metadata, request.name)
+        found = await contenders.read(oldest_below(contenders.prefix))
         if not found.kvs:
-            raise ContestError("election: no leader")
+            raise ConcurrencyError("election: no leader")
         return v3election_pb2.LeaderResponse(header=found.header, kv=found.kvs[0]).SerializeToString()
 
     async def observe(self, message: bytes, stream: CallStream) -> None:
         """Streams every value that the current and later leaders proclaim, until the client cancels."""
         request = parse(v3election_pb2.LeaderRequest, message)
-        contest = Contest(self._channel, stream.call.metadata, request.name)
+        contenders = Contenders(self._channel, stream.call.metadata, request.name)
         while True:
-            header, leader = await _wait_leader(contest)
+            header, leader = await _wait_leader(contenders)
             await stream.send(v3election_pb2.LeaderResponse(header=header, kv=leader).SerializeToString())
-            async for response in contest.watch(leader.key, b"", header.revision + 1):
-                if await _tell(stream, response):
+            async for response in contenders.watch(leader.key, b"", header.revision + 1):
+                if await _send_proclaimed(stream, response):
                     break
 
 
-async def _tell(stream: CallStream, response: rpc_pb2.WatchResponse) -> bool:
+async def _send_proclaimed(stream: CallStream, response: rpc_pb2.WatchResponse) -> bool:
     """Sends the values proclaimed in a watch response. Returns True if the leader's key was deleted."""
     for event in response.events:
         if event.type == kv_pb2.Event.EventType.DELETE:
             return True
-        said = v3election_pb2.LeaderResponse(header=response.header, kv=event.kv)
-        await stream.send(said.SerializeToString())
+        proclaimed = v3election_pb2.LeaderResponse(header=response.header, kv=event.kv)
+        await stream.send(proclaimed.SerializeToString())
     return False
 
 
-async def _wait_leader(contest: Contest) -> tuple[rpc_pb2.ResponseHeader, kv_pb2.KeyValue]:
+async def _wait_leader(contenders: Contenders) -> tuple[rpc_pb2.ResponseHeader, kv_pb2.KeyValue]:
     """Waits until there is a leader. Returns a header with the revision at which it was seen, and its key."""
-    found = await contest.read(oldest_below(contest.prefix))
+    found = await contenders.read(oldest_below(contenders.prefix))
     if found.kvs:
         return found.header, found.kvs[0]
-    async for response in contest.watch(contest.prefix, prefix_end(contest.prefix), found.header.revision):
+    async for response in contenders.watch(contenders.prefix, prefix_end(contenders.prefix), found.header.revision):
         for event in response.events:
             if event.type == kv_pb2.Event.EventType.PUT:
                 # The caller's next watch starts after this event, so it sees the rest of this response again.
@@ -126,23 +126,21 @@ async def _wait_leader(contest: Contest) -> tuple[rpc_pb2.ResponseHeader, kv_pb2
     raise AssertionError("a watch ends by an error only")
 
 
-async def _proclaim(contest: Contest, leader: v3election_pb2.LeaderKey, value: bytes) -> rpc_pb2.TxnResponse:
+async def _proclaim(contenders: Contenders, leader: v3election_pb2.LeaderKey, value: bytes) -> rpc_pb2.TxnResponse:
     put = rpc_pb2.PutRequest(key=leader.key, value=value, lease=leader.lease)
-    answer = await contest.transact(
-        rpc_pb2.TxnRequest(
-            compare=[is_untouched_since(leader.key, leader.rev)], success=[rpc_pb2.RequestOp(request_put=put)]
-        )
+    answer = await contenders.transact(
+        rpc_pb2.TxnRequest(compare=[created_at(leader.key, leader.rev)], success=[rpc_pb2.RequestOp(request_put=put)])
     )
     if not answer.succeeded:
-        raise ContestError("election: not leader")
+        raise ConcurrencyError("election: not leader")
     return answer
 
 
-async def _resign(contest: Contest, leader: v3election_pb2.LeaderKey) -> rpc_pb2.TxnResponse:
+async def _resign(contenders: Contenders, leader: v3election_pb2.LeaderKey) -> rpc_pb2.TxnResponse:
     delete = rpc_pb2.DeleteRangeRequest(key=leader.key)
-    return await contest.transact(
+    return await contenders.transact(
         rpc_pb2.TxnRequest(
-            compare=[is_untouched_since(leader.key, leader.rev)],
+            compare=[created_at(leader.key, leader.rev)],
             success=[rpc_pb2.RequestOp(request_delete_range=delete)],
         )
     )
@@ -150,4 +148,4 @@ async def _resign(contest: Contest, leader: v3election_pb2.LeaderKey) -> rpc_pb2
 
 def _check_leader(is_given: bool) -> None:
     if not is_given:
-        raise ContestError('"leader" field must be provided')
+        raise ConcurrencyError('"leader" field must be provided')

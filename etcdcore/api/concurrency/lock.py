@@ -10,9 +10,9 @@ from typing import Final, final
 from etcdcore.api.codec.generated import parse
 from etcdcore.api.concurrency.contenders import (
     CLEANUP_TIMEOUT_S,
-    Contest,
-    ContestError,
-    is_untouched_since,
+    ConcurrencyError,
+    Contenders,
+    created_at,
     oldest_below,
 )
 from etcdcore.pb import rpc_pb2, v3lock_pb2
@@ -34,24 +34,24 @@ class LockService:
     async def lock(self, message: bytes, call: Call) -> bytes:
         """Waits until the caller holds the lock, and returns the key to delete in order to release it."""
         request = parse(v3lock_pb2.LockRequest, message)
-        contest = Contest(self._channel, call.metadata, request.name)
-        lease_id = await contest.lease(request.lease)
-        key = contest.key_of(lease_id)
+        contenders = Contenders(self._channel, call.metadata, request.name)
+        lease_id = await contenders.lease(request.lease)
+        key = contenders.key_of(lease_id)
         try:
-            header = await self._acquire(contest, key, lease_id)
+            header = await self._acquire(contenders, key, lease_id)
         except (EtcdError, asyncio.CancelledError):
             with contextlib.suppress(EtcdError, TimeoutError):  # The key also ends with its lease.
                 async with asyncio.timeout(CLEANUP_TIMEOUT_S):
-                    await contest.delete(key)
+                    await contenders.delete(key)
             raise
         return v3lock_pb2.LockResponse(header=header, key=key).SerializeToString()
 
-    async def _acquire(self, contest: Contest, key: bytes, lease_id: int) -> rpc_pb2.ResponseHeader:
-        oldest = rpc_pb2.RequestOp(request_range=oldest_below(contest.prefix))
+    async def _acquire(self, contenders: Contenders, key: bytes, lease_id: int) -> rpc_pb2.ResponseHeader:
+        oldest = rpc_pb2.RequestOp(request_range=oldest_below(contenders.prefix))
         put = rpc_pb2.RequestOp(request_put=rpc_pb2.PutRequest(key=key, lease=lease_id))
         own = rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=key))
-        answer = await contest.transact(
-            rpc_pb2.TxnRequest(compare=[is_untouched_since(key, 0)], success=[put, oldest], failure=[own, oldest])
+        answer = await contenders.transact(
+            rpc_pb2.TxnRequest(compare=[created_at(key, 0)], success=[put, oldest], failure=[own, oldest])
         )
         created = answer.header.revision
         if not answer.succeeded:
@@ -59,14 +59,14 @@ class LockService:
         holders = answer.responses[1].response_range.kvs
         if not holders or holders[0].create_revision == created:
             return answer.header
-        await contest.wait_alone(created)
-        found = await contest.read(rpc_pb2.RangeRequest(key=key))
+        await contenders.wait_predecessors_gone(created)
+        found = await contenders.read(rpc_pb2.RangeRequest(key=key))
         if not found.kvs:
-            raise ContestError("mutex: session is expired")
+            raise ConcurrencyError("mutex: session is expired")
         return found.header
 
     async def unlock(self, message: bytes, call: Call) -> bytes:
         """Releases a lock by deleting its key, without checking that the caller holds it."""
         request = parse(v3lock_pb2.UnlockRequest, message)
-        answer = await Contest(self._channel, call.metadata, b"").delete(request.key)
+        answer = await Contenders(self._channel, call.metadata, b"").delete(request.key)
         return v3lock_pb2.UnlockResponse(header=answer.header).SerializeToString()

@@ -7,7 +7,7 @@ from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.channel import Channel
 
 
-def add_contests(table: MethodTable, tasks: CallTasks, channel: Channel) -> None:
+def add_lock_and_election(table: MethodTable, tasks: CallTasks, channel: Channel) -> None:
     locks = LockService(channel)
     elections = ElectionService(channel)
     for path, handler in (

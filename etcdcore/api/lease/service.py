@@ -104,14 +104,14 @@ class LeaseCall(WriteCall):
 class KeepAliveStream(CallListener):
     """One LeaseKeepAlive stream."""
 
-    __slots__ = ("_call", "_has_ended", "_is_asking", "_requests", "_service")
+    __slots__ = ("_call", "_has_ended", "_is_forwarding", "_requests", "_service")
 
     def __init__(self, service: LeaseService, call: Call) -> None:
         self._service: Final = service
         self._call: Final = call
         self._requests: Final[deque[int]] = deque()
         self._has_ended = False
-        self._is_asking = False
+        self._is_forwarding = False
         """True while requests from the front of the queue are forwarded to the leader."""
 
     def message_received(self, message: bytes) -> None:
@@ -129,7 +129,7 @@ class KeepAliveStream(CallListener):
 
     def step(self) -> None:
         """Answers the queued requests in order, until one has to wait (I1)."""
-        if self._is_asking:
+        if self._is_forwarding:
             return
         service = self._service
         member = service.member
@@ -141,7 +141,7 @@ class KeepAliveStream(CallListener):
                 self._fail_with(error)
                 return
             if not member.leader_calls.is_sure_of(lease_id):
-                self._ask_leader()  # I2
+                self._forward_to_leader()  # I2
                 return
             ttl_s = member.renew_lease(lease_id)
             if not ttl_s and member.is_lease_due(lease_id):
@@ -152,7 +152,7 @@ class KeepAliveStream(CallListener):
 
     def renewed(self, answers: list[int]) -> None:
         """Handles the leader's reply: a TTL in seconds for each forwarded request, or -1 for a lease being revoked."""
-        self._is_asking = False
+        self._is_forwarding = False
         for ttl_s in answers:
             if not self._requests or self._call.is_done:
                 return
@@ -165,7 +165,7 @@ class KeepAliveStream(CallListener):
 
     def not_renewed(self, error: CoreError) -> None:
         """Fails the stream because the request to the leader failed."""
-        self._is_asking = False
+        self._is_forwarding = False
         if not self._call.is_done:
             self._fail_with(error)
 
@@ -174,13 +174,13 @@ class KeepAliveStream(CallListener):
         identity = gate.identify(self._call)
         return gate.check_renewal(identity, lease_id) if isinstance(identity, Identity) else identity
 
-    def _ask_leader(self) -> None:
+    def _forward_to_leader(self) -> None:
         asked: list[int] = []
         for lease_id in self._requests:
             if self._check(lease_id) is not None:
                 break  # `step` refuses this request when it reaches the front.
             asked.append(lease_id)
-        self._is_asking = True
+        self._is_forwarding = True
         self._service.member.leader_calls.ask(RENEW, pack_numbers(asked), _Renewal(self))
 
     def _answer(self, ttl_s: int) -> None:
@@ -352,7 +352,7 @@ class _TimesLookup(Proposal):
         member = service.member
         reply = _TimesReply(service.context, call, lease_id, self._identity if self._wants_keys else None)
         if member.leader_calls.is_sure_of(lease_id):
-            reply.tell(*member.lease_time_to_live(lease_id))
+            reply.reply(*member.lease_time_to_live(lease_id))
         else:
             member.leader_calls.ask(LEASE_TIMES, pack_numbers([lease_id]), reply)
 
@@ -369,7 +369,7 @@ class _TimesReply(Reply):
         self._lease_id: Final = lease_id
         self._keys_reader: Final = keys_reader
 
-    def tell(self, left_s: int, granted_s: int) -> None:
+    def reply(self, left_s: int, granted_s: int) -> None:
         context, call = self._context, self._call
         if call.is_done:
             return
@@ -381,7 +381,7 @@ class _TimesReply(Reply):
 
     def answered(self, body: bytes) -> None:
         left_s, granted_s = unpack_numbers(body)
-        self.tell(left_s, granted_s)
+        self.reply(left_s, granted_s)
 
     def refused(self, error: CoreError) -> None:
         if not self._call.is_done:

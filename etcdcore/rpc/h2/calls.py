@@ -49,11 +49,11 @@ class CallHost(ConnectionListener):
         """Schedules a write of the queued output."""
 
     @abstractmethod
-    def keep(self, count: int) -> None:
+    def add_buffered(self, count: int) -> None:
         """Adds `count`, which may be negative, to the connection's total of buffered request bytes."""
 
     @abstractmethod
-    def keeps_too_much(self) -> bool:
+    def is_buffer_full(self) -> bool:
         """Returns whether the connection buffers too many request bytes, so that an incomplete call must fail."""
 
     @abstractmethod
@@ -75,17 +75,17 @@ class H2Call(Call):
 
     __slots__ = (
         "_began_s",
+        "_buffered_bytes",
         "_connection",
         "_host",
         "_is_complete",
-        "_kept_bytes",
         "_message",
         "_plan",
         "_reader",
         "_started_s",
         "_stream",
         "_timer",
-        "_untaken_bytes",
+        "_unconsumed_bytes",
     )
 
     def __init__(
@@ -111,9 +111,9 @@ class H2Call(Call):
         """True once the request of a unary call is complete."""
         self._began_s = 0.0
         """The monotonic time at which the request became complete."""
-        self._kept_bytes = 0
+        self._buffered_bytes = 0
         """The bytes buffered in `_reader` and `_message` (I2)."""
-        self._untaken_bytes = 0
+        self._unconsumed_bytes = 0
         """The bytes received while the stream is throttled. They return to the window when the client reads again."""
         self._timer: asyncio.TimerHandle | None = None
         self._started_s = 0.0
@@ -138,7 +138,7 @@ class H2Call(Call):
             try:
                 self.listener = plan.stream_method.open(self)
             except Exception:
-                self._raised()
+                self._service_raised()
         if self._stream.is_request_ended:
             self.input_ended()
 
@@ -146,7 +146,7 @@ class H2Call(Call):
         size = len(data)
         reader = self._reader
         if (
-            (reader is None or reader.kept_bytes == 0)
+            (reader is None or reader.buffered_bytes == 0)
             and size >= PREFIX_BYTES
             and data[0] == 0
             and u32(data, 1) == size - PREFIX_BYTES
@@ -159,7 +159,7 @@ class H2Call(Call):
         if stream.is_request_ended:
             return
         if stream.is_throttled:
-            self._untaken_bytes += size
+            self._unconsumed_bytes += size
         else:
             self._connection.consume(stream, size)
 
@@ -168,16 +168,16 @@ class H2Call(Call):
         reader = self._reader
         if reader is None:
             reader = self._reader = MessageReader(self._host.message_bytes_max, self._plan.encoding)
-        before = reader.kept_bytes
+        before = reader.buffered_bytes
         messages = reader.receive(data)
-        self._keep(reader.kept_bytes - before)
+        self._add_buffered(reader.buffered_bytes - before)
         for message in messages:
             if self.is_done:
                 return
             self._message_received(message)
         if reader.fault is not None:
             self._end(reader.fault.code, reader.fault.text)
-        elif self._host.keeps_too_much():
+        elif self._host.is_buffer_full():
             self._end(RESOURCE_EXHAUSTED, "too many bytes of unfinished messages on one connection")
 
     def _message_received(self, message: bytes) -> None:
@@ -192,7 +192,7 @@ class H2Call(Call):
         try:
             listener.message_received(message)
         except Exception:
-            self._raised()
+            self._service_raised()
 
     def _request_received(self, message: bytes) -> None:
         """Stores the request of a unary call. The method is called only when the client has ended its stream."""
@@ -203,13 +203,13 @@ class H2Call(Call):
         if self._stream.is_request_ended:
             self._complete()
         else:
-            self._keep(len(message))
+            self._add_buffered(len(message))
 
     def input_ended(self) -> None:
         """Handles the end of the client's stream."""
         if self.is_done:
             return
-        if self._reader is not None and self._reader.kept_bytes:
+        if self._reader is not None and self._reader.buffered_bytes:
             self._end(INTERNAL, "unexpected EOF")
         elif self._plan.unary_method is not None:
             if self._is_complete:
@@ -222,42 +222,42 @@ class H2Call(Call):
             try:
                 self.listener.input_ended()
             except Exception:
-                self._raised()
+                self._service_raised()
 
     def _complete(self) -> None:
         self._is_complete = True
         self._began_s = monotonic()
         if not self._host.hold(self):
             self.begin()
-        elif not self._kept_bytes and self._message is not None:
-            self._keep(len(self._message))
+        elif not self._buffered_bytes and self._message is not None:
+            self._add_buffered(len(self._message))
 
     def begin(self) -> None:
         """Passes the request of a unary call to its method."""
         method = self._plan.unary_method
         message = self._message
         assert method is not None and message is not None
-        if self._kept_bytes:
+        if self._buffered_bytes:
             self._release()
         self._message = None
         try:
             method.call(message, self)
         except Exception:
-            self._raised()
+            self._service_raised()
 
     def drained(self) -> None:
         """Makes the call writable again after the client has read most of the pending data."""
         if self.is_done:
             return
         self.is_writable = True
-        if self._untaken_bytes:
-            self._connection.consume(self._stream, self._untaken_bytes)
-            self._untaken_bytes = 0
+        if self._unconsumed_bytes:
+            self._connection.consume(self._stream, self._unconsumed_bytes)
+            self._unconsumed_bytes = 0
         if self.listener is not None:
             try:
                 self.listener.writable()
             except Exception:
-                self._raised()
+                self._service_raised()
 
     def cancel(self) -> None:
         """Ends the call because its stream was reset or its connection closed."""
@@ -266,7 +266,7 @@ class H2Call(Call):
         self.is_done = True
         listener = self.listener
         self._ended(CANCELED)
-        self._tell_cancelled(listener)
+        self._notify_cancelled(listener)
 
     # Responses of the service
 
@@ -344,7 +344,7 @@ class H2Call(Call):
     def _deadline_passed(self) -> None:
         self._end(DEADLINE_EXCEEDED, "context deadline exceeded")
 
-    def _raised(self) -> None:
+    def _service_raised(self) -> None:
         """Logs an exception raised by the service and ends the call with INTERNAL (`rpc.calls`, I2)."""
         _log.exception("call_failed", path=self._plan.path)
         self._end(INTERNAL, "internal error")
@@ -354,9 +354,9 @@ class H2Call(Call):
         listener = self.listener
         if not self.is_done:
             self.fail(code, text)
-            self._tell_cancelled(listener)
+            self._notify_cancelled(listener)
 
-    def _tell_cancelled(self, listener: CallListener | None) -> None:
+    def _notify_cancelled(self, listener: CallListener | None) -> None:
         if listener is not None:
             try:
                 listener.call_cancelled()
@@ -380,7 +380,7 @@ class H2Call(Call):
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        if self._kept_bytes:
+        if self._buffered_bytes:
             self._release()
         self._reader = None
         self._message = None
@@ -388,10 +388,10 @@ class H2Call(Call):
         self._stream.user = None
         host.flush_soon()
 
-    def _keep(self, count: int) -> None:
-        self._kept_bytes += count
-        self._host.keep(count)
+    def _add_buffered(self, count: int) -> None:
+        self._buffered_bytes += count
+        self._host.add_buffered(count)
 
     def _release(self) -> None:
-        self._host.keep(-self._kept_bytes)
-        self._kept_bytes = 0
+        self._host.add_buffered(-self._buffered_bytes)
+        self._buffered_bytes = 0

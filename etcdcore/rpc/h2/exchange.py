@@ -17,8 +17,8 @@ from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 
 _log = get_logger()
 
-REQUEST_REST_S_MAX: Final = 0.5
-REQUEST_REST_BYTES_MAX: Final = 256 * 1024
+DRAIN_S_MAX: Final = 0.5
+DRAIN_BYTES_MAX: Final = 256 * 1024
 """Before a response ends, the unread rest of the request is drained, up to this time and size. A client that is still
 sending then gets RST_STREAM with NO_ERROR, which curl reports as a failure.
 """
@@ -34,27 +34,27 @@ class RequestBody(AsyncIterator[bytes]):
         self._protocol: Final = protocol
         self._stream: Final = stream
         self._pieces: Final[deque[bytes]] = deque()
-        self._something: Final = asyncio.Event()
+        self._changed: Final = asyncio.Event()
         self._has_ended = False
-        self.kept_bytes = 0
+        self.buffered_bytes = 0
 
     def put(self, data: bytes) -> None:
         self._pieces.append(data)
-        self.kept_bytes += len(data)
-        self._something.set()
+        self.buffered_bytes += len(data)
+        self._changed.set()
 
     def end(self) -> None:
         self._has_ended = True
-        self._something.set()
+        self._changed.set()
 
     async def __anext__(self) -> bytes:
         while not self._pieces:
             if self._has_ended:
                 raise StopAsyncIteration
-            self._something.clear()
-            await self._something.wait()
+            self._changed.clear()
+            await self._changed.wait()
         data = self._pieces.popleft()
-        self.kept_bytes -= len(data)
+        self.buffered_bytes -= len(data)
         self._protocol.body_taken(self._stream, len(data))
         return data
 
@@ -114,7 +114,7 @@ class H2Exchange(PlainExchange):
 
     def ended(self, task: asyncio.Task[None]) -> None:
         """Releases the exchange. As the task's done callback, it also runs if the task never started."""
-        self._protocol.exchange_ended(self._stream, self._body.kept_bytes)
+        self._protocol.exchange_ended(self._stream, self._body.buffered_bytes)
 
     async def _send(self, response: HttpResponse) -> None:
         output, stream = self._protocol.connection.output, self._stream
@@ -131,7 +131,7 @@ class H2Exchange(PlainExchange):
         if not is_head:
             await self._send_body(body)
         if not stream.is_request_ended:
-            await self._take_rest()
+            await self._drain_request()
         output.send_end(stream)
 
     async def _send_body(self, body: bytes | AsyncIterator[bytes]) -> None:
@@ -140,15 +140,15 @@ class H2Exchange(PlainExchange):
         else:
             await self._send_pieces(body)
 
-    async def _take_rest(self) -> None:
+    async def _drain_request(self) -> None:
         """Reads and discards the rest of a request that has already been answered."""
         self._protocol.flush_soon()
         count = 0
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(REQUEST_REST_S_MAX):
+            async with asyncio.timeout(DRAIN_S_MAX):
                 async for piece in self._body:
                     count += len(piece)
-                    if count > REQUEST_REST_BYTES_MAX:
+                    if count > DRAIN_BYTES_MAX:
                         return
 
     async def _send_pieces(self, pieces: AsyncIterator[bytes]) -> None:

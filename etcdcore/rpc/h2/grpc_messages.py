@@ -69,7 +69,7 @@ class MessageReader:
         self.fault: MessageFault | None = None
 
     @property
-    def kept_bytes(self) -> int:
+    def buffered_bytes(self) -> int:
         return len(self._buffer)
 
     def receive(self, data: bytes) -> list[bytes]:

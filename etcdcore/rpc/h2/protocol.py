@@ -6,7 +6,7 @@ It runs no task, because waking one for each call would cost more than the call 
 Invariants:
 1. Reading pauses while the socket's write buffer is full, and no unary call begins while the connection is backlogged.
    The server's `ResponseMemory` counts the unsent responses.
-2. At most KEPT_BYTES_MAX of incomplete or waiting requests are buffered.
+2. At most BUFFERED_BYTES_MAX of incomplete or waiting requests are buffered.
 3. When the connection ends, the call or exchange of every open stream is cancelled once.
 4. A ping is acknowledged within PING_ACK_DELAY_S.
 5. A large read is processed in steps, in order. Steps after the first may wait for the slicer, with reading paused.
@@ -48,7 +48,7 @@ INPUT_STEP_BYTES: Final = 4096
 CALLS_PER_STEP: Final = 64
 """The number of held calls begun, or of streams cancelled, before the slicer's time budget is checked."""
 
-KEPT_BYTES_MAX: Final = 64 << 20
+BUFFERED_BYTES_MAX: Final = 64 << 20
 """The limit on buffered request bytes per connection. The request that exceeds it fails (I2)."""
 
 EXCHANGES_MAX: Final = 256
@@ -109,6 +109,7 @@ class H2Protocol(CallHost):
     """One HTTP/2 connection. It has the methods of `asyncio.Protocol` without inheriting from it."""
 
     __slots__ = (
+        "_buffered_bytes",
         "_closing_since_ms",
         "_exchange_count",
         "_held",
@@ -119,7 +120,6 @@ class H2Protocol(CallHost):
         "_is_full",
         "_is_ping_ack_due",
         "_is_receiving",
-        "_kept_bytes",
         "_last_received_ms",
         "_owner",
         "_ping_interval_ms",
@@ -150,7 +150,7 @@ class H2Protocol(CallHost):
         self._is_flush_due = False
         self._is_ping_ack_due = False
         self._is_full = False
-        self._kept_bytes = 0
+        self._buffered_bytes = 0
         self._exchange_count = 0
         self._held: Final[deque[H2Call]] = deque()
         """The unary calls that wait until the response backlog has shrunk (I1)."""
@@ -170,7 +170,7 @@ class H2Protocol(CallHost):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(WRITE_BUFFER_BYTES_HIGH)
-        self._holder.disconnect = self._cut_stalled
+        self._holder.disconnect = self._disconnect_stalled
         self._owner.connection_opened(self)
         self.flush()
 
@@ -253,8 +253,8 @@ class H2Protocol(CallHost):
         if (output.pending_bytes or self._holder.held_bytes) and self._transport is not None:
             self._holder.hold(output.pending_bytes, output.pumped_bytes)
 
-    def _cut_stalled(self) -> None:
-        self._cut("client does not read its responses, and others wait for the memory")
+    def _disconnect_stalled(self) -> None:
+        self._disconnect("client does not read its responses, and other calls need the memory")
 
     def flush_soon(self) -> None:
         self._count_backlog()
@@ -316,16 +316,16 @@ class H2Protocol(CallHost):
             if now_ms - self._closing_since_ms > 5 * LINGER_MS:
                 transport.abort()
         elif since_ms >= 0 and now_ms - since_ms > UNFINISHED_MS_MAX and not self._is_full:
-            self._cut("unfinished for too long")
+            self._disconnect("preface, frame or header block not completed in time")
         elif self._ping_sent_ms >= 0:
             if now_ms - self._ping_sent_ms >= self._ping_timeout_ms:
-                self._cut("ping not answered")
+                self._disconnect("ping not answered")
         elif self._ping_interval_ms and now_ms - self._last_received_ms >= self._ping_interval_ms:
             self._ping_sent_ms = now_ms
             self.connection.ping(b"etcdcore")
             self.flush()
 
-    def _cut(self, reason: str) -> None:
+    def _disconnect(self, reason: str) -> None:
         _log.info("connection_cut", peer=self.peer, reason=reason)
         if self._transport is not None:
             self._transport.abort()
@@ -395,9 +395,9 @@ class H2Protocol(CallHost):
         if isinstance(user, H2Call):
             user.data_received(data)
         elif isinstance(user, PlainExchange):
-            self._kept_bytes += len(data)
+            self._buffered_bytes += len(data)
             user.data_received(data)
-            if self.keeps_too_much():
+            if self.is_buffer_full():
                 self.connection.output.reset(stream, ENHANCE_YOUR_CALM)
                 user.cancel()
         else:
@@ -428,15 +428,15 @@ class H2Protocol(CallHost):
         if self.connection.output.take_has_answered():
             self._pings.has_responded = True
         if not self._pings.ping_received(self._last_received_ms, len(self.connection.streams) > 0):
-            self.connection.break_off(ENHANCE_YOUR_CALM, TOO_MANY_PINGS)
+            self.connection.abort(ENHANCE_YOUR_CALM, TOO_MANY_PINGS)
 
     # Callbacks of calls and exchanges
 
-    def keep(self, count: int) -> None:
-        self._kept_bytes += count
+    def add_buffered(self, count: int) -> None:
+        self._buffered_bytes += count
 
-    def keeps_too_much(self) -> bool:
-        return self._kept_bytes > KEPT_BYTES_MAX
+    def is_buffer_full(self) -> bool:
+        return self._buffered_bytes > BUFFERED_BYTES_MAX
 
     def unsent_bytes(self) -> int:
         return self.connection.output.pending_bytes
@@ -455,13 +455,13 @@ class H2Protocol(CallHost):
 
     def body_taken(self, stream: Stream, count: int) -> None:
         """Records that the handler of a plain request has read `count` bytes of its body."""
-        self._kept_bytes -= count
+        self._buffered_bytes -= count
         self.connection.consume(stream, count)
         self.flush_soon()
 
-    def exchange_ended(self, stream: Stream, kept_bytes: int) -> None:
-        """Releases a finished plain request. `kept_bytes` is the part of its body that was never read."""
+    def exchange_ended(self, stream: Stream, buffered_bytes: int) -> None:
+        """Releases a finished plain request. `buffered_bytes` is the part of its body that was never read."""
         stream.user = None
         self._exchange_count -= 1
-        self._kept_bytes -= kept_bytes
+        self._buffered_bytes -= buffered_bytes
         self.flush_soon()

@@ -13,7 +13,7 @@ from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Entry, Message
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.limits import RpcLimits
-from etcdcore.rpc.listener import Doorkeeper, Listener
+from etcdcore.rpc.listener import ClientVerifier, Listener
 from etcdcore.snapshot.ports import SnapshotPort
 from etcdcore.tls.certificates import ServerTls
 from etcdcore.transport.dialer import Dialer
@@ -26,7 +26,7 @@ from integration.peers.process import free_port
 SILENCE_S = 20.0
 
 
-class NoPages(HttpHandler):
+class NotFoundHandler(HttpHandler):
     async def handle(self, request: HttpRequest) -> HttpResponse:
         return HttpResponse(404)
 
@@ -102,12 +102,12 @@ class Endpoint(OwnMember):
         self.transport.members_changed()
 
     @asynccontextmanager
-    async def served(self, doorkeeper: Doorkeeper | None = None) -> AsyncIterator[None]:
+    async def served(self, verifier: ClientVerifier | None = None) -> AsyncIterator[None]:
         """Its port is open and its transport at work."""
         async with asyncio.TaskGroup() as group:
-            listener = Listener(group, MethodTable(), NoPages(), RpcLimits(1 << 20), guest=self.transport)
+            listener = Listener(group, MethodTable(), NotFoundHandler(), RpcLimits(1 << 20), secondary=self.transport)
             context = ServerTls(self.tls).context if self.tls.is_set else None
-            await listener.start(self.url, context, doorkeeper=doorkeeper)
+            await listener.start(self.url, context, verifier=verifier)
             serving = group.create_task(self.transport.serve(), name=f"transport {self.member_id}")
             try:
                 yield

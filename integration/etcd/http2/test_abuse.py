@@ -121,7 +121,7 @@ def test_a_flood_of_frames_is_ended(server: EchoProcess, frame: bytes) -> None:
     with RawConnection(server.port) as connection:
         assert flood(connection, lambda number: frame) in (
             None,
-            (ENHANCE_YOUR_CALM, "too many frames that bring nothing"),
+            (ENHANCE_YOUR_CALM, "too many control or empty frames"),
         )
 
 
@@ -151,7 +151,7 @@ def test_rapid_resets_are_ended(server: EchoProcess) -> None:
                 + encode_rst_stream(2 * number + 1, CANCEL)
             ),
         )
-        assert ended in (None, (ENHANCE_YOUR_CALM, "too many frames that bring nothing"))
+        assert ended in (None, (ENHANCE_YOUR_CALM, "too many control or empty frames"))
 
 
 def test_empty_data_frames_are_ended(server: EchoProcess) -> None:
@@ -159,7 +159,7 @@ def test_empty_data_frames_are_ended(server: EchoProcess) -> None:
         connection.send(connection.call_head(1, "Collect"))
         assert flood(connection, lambda number: encode_frame(DATA, 0, 1, b"")) in (
             None,
-            (ENHANCE_YOUR_CALM, "too many frames that bring nothing"),
+            (ENHANCE_YOUR_CALM, "too many control or empty frames"),
         )
 
 

@@ -16,7 +16,7 @@ from etcdcore.errors import (
     NotSupportedForLearner,
 )
 from etcdcore.pb import rpc_pb2
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 from tests.unit.etcdcore.client.fakes import Answer, ScriptedChannel
 
 RANGE = rpc_pb2.RangeRequest(key=b"k")
@@ -44,20 +44,20 @@ async def _write(caller: Caller) -> None:
 
 
 def test_a_read_is_tried_again_elsewhere_while_nobody_is_available() -> None:
-    channel = ScriptedChannel([cut_off("gone"), cut_off("gone"), FOUND])
+    channel = ScriptedChannel([unavailable("gone"), unavailable("gone"), FOUND])
     assert asyncio.run(_read(Caller(channel))) == 1
     assert (len(channel.calls), channel.turns) == (3, 2)
 
 
 def test_a_read_gives_up_in_the_end() -> None:
-    channel = ScriptedChannel([cut_off("gone") for _ in range(ATTEMPTS_MAX + 1)])
+    channel = ScriptedChannel([unavailable("gone") for _ in range(ATTEMPTS_MAX + 1)])
     with pytest.raises(EtcdError, match="gone"):
         asyncio.run(_read(Caller(channel)))
     assert len(channel.calls) == ATTEMPTS_MAX
 
 
 def test_a_write_that_a_server_may_have_seen_is_not_tried_again() -> None:
-    channel = ScriptedChannel([cut_off("gone"), PUT_DONE])
+    channel = ScriptedChannel([unavailable("gone"), PUT_DONE])
     with pytest.raises(EtcdError, match="gone"):
         asyncio.run(_write(Caller(channel)))
     assert len(channel.calls) == 1
@@ -130,7 +130,7 @@ def test_a_token_that_is_no_longer_good_is_renewed_once_also_for_writes(
 
 def test_a_token_is_renewed_at_the_last_attempt_too() -> None:
     """A server that has restarted knows no token."""
-    away = [cut_off("gone") for _ in range(ATTEMPTS_MAX - 1)]
+    away = [unavailable("gone") for _ in range(ATTEMPTS_MAX - 1)]
     channel = ScriptedChannel([_token("one"), *away, _error(InvalidAuthToken), _token("two"), FOUND])
     assert asyncio.run(_read(Caller(channel, "ann", "secret"))) == 1
 

@@ -10,7 +10,7 @@ from etcdcore.client.requests import watch
 from etcdcore.client.watch import Watch
 from etcdcore.errors import NotSupportedForLearner
 from etcdcore.pb import kv_pb2, rpc_pb2
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 from tests.unit.etcdcore.client.fakes import ScriptedChannel, ScriptedStream
 
 
@@ -38,8 +38,8 @@ async def _revisions(watching: Watch, count: int) -> list[list[int]]:
 
 
 def test_after_a_break_it_goes_on_behind_the_last_event() -> None:
-    first = ScriptedStream([_created(7), _events(8, 9), cut_off("gone")])
-    second = ScriptedStream([cut_off("still gone")])
+    first = ScriptedStream([_created(7), _events(8, 9), unavailable("gone")])
+    second = ScriptedStream([unavailable("still gone")])
     third = ScriptedStream([_created(12), _events(10, 11)])
     channel = ScriptedChannel(streams=[first, second, third])
     watching = Watch(Caller(channel), watch("k"), False)

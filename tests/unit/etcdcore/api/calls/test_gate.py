@@ -107,16 +107,16 @@ async def test_commands_are_put_in_the_callers_name_only_when_somebody_will_ask(
     async with running(quick_config(tmp_path)) as (member, _):
         gate = Gate(member, ApiSettings())
         put, nobody = Put(b"a", b""), Identity("", 0)
-        assert gate.in_name_of(nobody, put) is put
+        assert gate.attach_caller(nobody, put) is put
         await enable(member)
         user = Identity("u", member.admin_state.auth.revision)
-        admitted = gate.in_name_of(user, put)
+        admitted = gate.attach_caller(user, put)
         assert isinstance(admitted, AsUser) and admitted.command is put
         assert (admitted.user_name, admitted.auth_revision) == ("u", user.auth_revision)
-        assert isinstance(gate.in_name_of(nobody, put), AsUser), "he is refused when it is applied, as by etcd"
-        assert gate.in_name_of(nobody, LeaseGrant(1, 5)) == UserNameEmpty()
-        assert gate.in_name_of(user, Compaction(1)) == PermissionDenied()
-        assert isinstance(gate.in_name_of(Identity("root", 9), Compaction(1)), AsUser)
+        assert isinstance(gate.attach_caller(nobody, put), AsUser), "he is refused when it is applied, as by etcd"
+        assert gate.attach_caller(nobody, LeaseGrant(1, 5)) == UserNameEmpty()
+        assert gate.attach_caller(user, Compaction(1)) == PermissionDenied()
+        assert isinstance(gate.attach_caller(Identity("root", 9), Compaction(1)), AsUser)
 
 
 @on_loop
@@ -124,7 +124,7 @@ async def test_beside_other_members_every_command_is_in_somebodys_name(tmp_path:
     """They may have seen authentication enabled that this one has not."""
     async with running(quick_config(tmp_path)) as (member, _):
         member.admin_state.members.add(ClusterMember(7, "", ("http://127.0.0.1:1",), (), False))
-        admitted = Gate(member, ApiSettings()).in_name_of(Identity("", 0), Put(b"a", b""))
+        admitted = Gate(member, ApiSettings()).attach_caller(Identity("", 0), Put(b"a", b""))
         assert isinstance(admitted, AsUser) and (admitted.user_name, admitted.auth_revision) == ("", 0)
 
 
@@ -133,11 +133,11 @@ async def test_alarms_refuse_before_the_log(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         gate, nobody = Gate(member, ApiSettings()), Identity("", 0)
         await member.admin.activate_alarm(member.member_id, ALARM_NOSPACE)
-        assert gate.in_name_of(nobody, Put(b"a", b"")) == NoSpace()
-        assert gate.in_name_of(nobody, Txn((), (), (Put(b"a", b""),))) == NoSpace()
-        assert isinstance(gate.in_name_of(nobody, DeleteRange(b"a")), AsUser)
+        assert gate.attach_caller(nobody, Put(b"a", b"")) == NoSpace()
+        assert gate.attach_caller(nobody, Txn((), (), (Put(b"a", b""),))) == NoSpace()
+        assert isinstance(gate.attach_caller(nobody, DeleteRange(b"a")), AsUser)
         await member.admin.activate_alarm(member.member_id, ALARM_CORRUPT)
-        assert gate.in_name_of(nobody, DeleteRange(b"a")) == ClusterCorrupt()
+        assert gate.attach_caller(nobody, DeleteRange(b"a")) == ClusterCorrupt()
 
 
 @on_loop

@@ -1,11 +1,11 @@
-"""etcdcore.api.codec.txn and convert_kv: the codecs by hand say what the generated classes say."""
+"""etcdcore.api.codec.txn and codec.kv: the codecs by hand say what the generated classes say."""
 
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from etcdcore.api.codec import generated as convert_slow
-from etcdcore.api.codec import kv as convert_kv
-from etcdcore.api.codec import txn as convert_txn
+from etcdcore.api.codec import generated
+from etcdcore.api.codec import kv as kv_codec
+from etcdcore.api.codec.txn import decode_txn
 from etcdcore.apply.checks import EMPTY_OP
 from etcdcore.apply.commands import Command, Txn
 from etcdcore.apply.results import DeleteRangeResult, OpResult, PutResult, RangeResult, TxnResult
@@ -93,32 +93,32 @@ def _fields(command: Command) -> object:
 @given(_RANGES)
 def test_ranges_are_read_as_by_the_generated_classes(request: rpc_pb2.RangeRequest) -> None:
     data = request.SerializeToString()
-    assert _fields(convert_kv.decode_range(data)) == _fields(convert_slow.slow_range(data))
+    assert _fields(kv_codec.decode_range(data)) == _fields(generated.slow_range(data))
 
 
 @given(_PUTS)
 def test_puts_are_read_as_by_the_generated_classes(request: rpc_pb2.PutRequest) -> None:
     data = request.SerializeToString()
-    assert _fields(convert_kv.decode_put(data)) == _fields(convert_slow.slow_put(data))
+    assert _fields(kv_codec.decode_put(data)) == _fields(generated.slow_put(data))
 
 
 @given(_DELETES)
 def test_deletes_are_read_as_by_the_generated_classes(request: rpc_pb2.DeleteRangeRequest) -> None:
     data = request.SerializeToString()
-    assert _fields(convert_kv.decode_delete_range(data)) == _fields(convert_slow.slow_delete_range(data))
+    assert _fields(kv_codec.decode_delete_range(data)) == _fields(generated.slow_delete_range(data))
 
 
 @given(_TXNS)
 def test_transactions_are_read_as_by_the_generated_classes(request: rpc_pb2.TxnRequest) -> None:
     data = request.SerializeToString()
-    assert _fields(convert_txn.decode_txn(data)) == _fields(convert_slow.slow_txn(data))
+    assert _fields(decode_txn(data)) == _fields(generated.slow_txn(data))
 
 
 def _outcome(decode: object, data: bytes) -> object:
     assert callable(decode)
     try:
         return _fields(decode(data))
-    except convert_slow.MessageInvalid:
+    except generated.MessageInvalid:
         return "invalid"
 
 
@@ -137,10 +137,10 @@ _DAMAGED = st.binary(max_size=40) | st.builds(
 @example(b"\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x7f")
 def test_whatever_the_bytes_both_ways_say_the_same(data: bytes) -> None:
     for fast, slow in (
-        (convert_kv.decode_put, convert_slow.slow_put),
-        (convert_kv.decode_range, convert_slow.slow_range),
-        (convert_kv.decode_delete_range, convert_slow.slow_delete_range),
-        (convert_txn.decode_txn, convert_slow.slow_txn),
+        (kv_codec.decode_put, generated.slow_put),
+        (kv_codec.decode_range, generated.slow_range),
+        (kv_codec.decode_delete_range, generated.slow_delete_range),
+        (decode_txn, generated.slow_txn),
     ):
         assert _outcome(fast, data) == _outcome(slow, data)
 
@@ -150,7 +150,7 @@ def test_nesting_past_every_limit_is_a_transaction_that_no_check_lets_pass() -> 
     for _ in range(400):
         data = rpc_pb2.RequestOp().SerializeToString() + b"\x22" + encode_varint(len(data)) + data
         data = b"\x12" + encode_varint(len(data)) + data
-    txn = convert_txn.decode_txn(data)
+    txn = decode_txn(data)
     depth = 0
     while isinstance(txn, Txn) and isinstance(txn.success[0], Txn):
         txn = txn.success[0]
@@ -217,4 +217,4 @@ def test_results_are_written_as_by_the_generated_classes(result: TxnResult) -> N
     expected = _txn_response(header, result).SerializeToString()
     encoded = header.SerializeToString()
     encoded_header = b"\n" + encode_varint(len(encoded)) + encoded
-    assert convert_kv.encode_txn(encoded_header, result) == expected
+    assert kv_codec.encode_txn(encoded_header, result) == expected

@@ -104,9 +104,9 @@ def test_a_request_in_pieces_is_handed_over_once_and_nothing_of_it_stays_counted
         message = encode_message(b"request")
         protocol.data_received(encode_frame(DATA, 0, 1, message[:3]))
         protocol.data_received(encode_frame(DATA, 0, 1, message[3:]))
-        assert method.requests == [] and protocol._kept_bytes == len(b"request")
+        assert method.requests == [] and protocol._buffered_bytes == len(b"request")
         protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, b""))
-        assert method.requests == [b"request"] and protocol._kept_bytes == 0
+        assert method.requests == [b"request"] and protocol._buffered_bytes == 0
         method.calls[0].reply(b"answer")
         assert status(protocol) == str(OK) and not protocol.connection.streams
 

@@ -16,7 +16,7 @@ def test_messages_come_out_whole_however_they_were_cut() -> None:
         reader, received = MessageReader(1000, ""), list[bytes]()
         for at in range(0, len(data), size):
             received += reader.receive(data[at : at + size])
-        assert received == messages and reader.kept_bytes == 0 and reader.fault is None
+        assert received == messages and reader.buffered_bytes == 0 and reader.fault is None
 
 
 def _fault(reader: MessageReader, data: bytes) -> tuple[int, str]:
@@ -31,7 +31,7 @@ def test_a_message_past_the_limit_is_refused_by_its_length_alone() -> None:
         RESOURCE_EXHAUSTED,
         "grpc: received message larger than max (11 vs. 10)",
     )
-    assert reader.kept_bytes == 0
+    assert reader.buffered_bytes == 0
 
 
 def test_gzip_is_unpacked_up_to_the_limit() -> None:

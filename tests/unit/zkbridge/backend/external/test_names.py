@@ -7,7 +7,7 @@ from etcdcore.client.caller import Caller
 from etcdcore.client.client import Client
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Channel, Stream
-from etcdcore.rpc.status import cut_off
+from etcdcore.rpc.status import unavailable
 from tests.simulation.harness.loop import SimLoop
 from tests.simulation.harness.world import World
 from tests.unit.zkbridge.backend.external.test_arrivals import Listener
@@ -69,7 +69,7 @@ class Etcd(Channel):
             self.keys[put.key] = put.lease
         if breaks:
             self.breaks.popleft()
-            raise cut_off("the connection is lost")
+            raise unavailable("the connection is lost")
         answer = rpc_pb2.TxnResponse(succeeded=is_free)
         if not is_free and request.failure:
             answer.responses.add().response_range.kvs.add(key=put.key, lease=self.keys[put.key])

@@ -14,7 +14,7 @@ from etcdcore.client.h2_link import SWEEP_S
 from etcdcore.errors import CANCELED, INTERNAL, OUT_OF_RANGE, UNAVAILABLE, AuthRevisionOld, NoSpace, RevisionCompacted
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Channel, Stream
-from etcdcore.rpc.status import EtcdError, cut_off
+from etcdcore.rpc.status import EtcdError, unavailable
 from tests.unit.zkbridge.backend.external.test_arrivals import Listener
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.external.interface import GuardedWrite
@@ -118,7 +118,7 @@ class Lagging(Watched):
     async def receive(self) -> bytes | None:
         answer = await super().receive()
         if not answer:
-            raise cut_off("the call was cancelled")
+            raise unavailable("the call was cancelled")
         return answer
 
     def cancel(self) -> None:
