@@ -1,4 +1,4 @@
-"""A store without disk, raft or loop: the `FencedBackend` ABC over a dictionary, decided when the test says so."""
+"""A `FencedBackend` over a dictionary, without disk or Raft. The test decides when each command is applied."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from zkbridge.backend.interface import (
 
 @final
 class MemoryBackend(FencedBackend):
-    """`apply_one` decides the oldest write; with `is_automatic` a write is decided when the loop comes round."""
+    """An in-memory store. `apply_one` applies the oldest command. With `is_automatic`, the loop applies them."""
 
     def __init__(self, is_automatic: bool = True) -> None:
         self.keys: Final[dict[bytes, tuple[bytes, int, int, int]]] = {}
@@ -30,9 +30,11 @@ class MemoryBackend(FencedBackend):
         self.renewed: Final[list[int]] = []
         self.tokens: Final[list[WriteToken]] = []
         self.late_barriers: list[BarrierToken] | None = None
-        """What waits for `reach_barriers`; None: barriers stand in the queue of commands."""
+        """The barriers that wait for `reach_barriers`. If None, barriers are queued with the other commands."""
         self.meanwhile: list[Callable[[], None]] = []
-        """Each of the next loads breaks off in the middle: this happens, and its revision is compacted."""
+        """Functions that interrupt the next loads, one each. The load calls its function halfway and raises
+        RevisionGone.
+        """
         self._revision = 1
         self._queue: Final[deque[Callable[[], None]]] = deque()
         self._is_automatic: Final = is_automatic
@@ -99,40 +101,40 @@ class MemoryBackend(FencedBackend):
         else:
             self.late_barriers.append(token)
 
-    # The test's side
+    # The test calls the following methods.
 
     def put(self, pair: StoreEvent) -> None:
-        """By somebody else, as the next revision."""
+        """Applies a foreign put as the next revision."""
         self._revision += 1
         assert pair.mod_revision == self._revision
         self.sink.revision_applied(self._revision, [self._put(pair.key, pair.value, pair.lease)])
 
     def delete(self, key: bytes) -> None:
-        """The same."""
+        """Applies a foreign delete as the next revision."""
         self._revision += 1
         del self.keys[key]
         self.sink.revision_applied(self._revision, [StoreEvent(False, key, b"", 0, self._revision, 0)])
 
     def reach_barriers(self) -> None:
-        """As in an ensemble, where the leader is asked while writes go on."""
+        """Completes the waiting barriers late, as in an ensemble, where writes continue while the leader is asked."""
         assert self.late_barriers is not None
         barriers, self.late_barriers = self.late_barriers, []
         for token in barriers:
             token.barrier_reached(self._revision)
 
     def apply_one(self) -> bool:
-        """Decides the oldest command; False if there is none."""
+        """Applies the oldest command. Returns False if there is none."""
         if not self._queue:
             return False
         self._queue.popleft()()
         return True
 
     def drop_newest(self) -> None:
-        """Forgets the newest command, as a store does that can't take it."""
+        """Discards the newest command, as a store does that cannot accept it."""
         self._queue.pop()
 
     def apply_all(self) -> None:
-        """Decides everything and says that the batch is over."""
+        """Applies all commands and reports the end of the batch."""
         self._is_scheduled = False
         while self.apply_one():
             pass

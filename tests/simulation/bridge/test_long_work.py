@@ -41,7 +41,9 @@ def run_sliced(script, tmp_path):
 
 
 async def replies_by_iteration(world, peers, count):
-    """Runs the loop and the store until the peers have `count` replies, and checks that a ping never waits."""
+    """Runs the loop and the store until the peers have `count` replies. Checks that pings are answered at once
+    meanwhile.
+    """
     other = world.open_session()
     iterations = []
     while sum(map(len, iterations)) < count:

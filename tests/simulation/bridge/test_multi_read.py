@@ -1,4 +1,4 @@
-"""A multiRead that is none: what its refusal carries depends on how far ZooKeeper gets."""
+"""An invalid multiRead: whether the error reply has a body depends on how much of the request ZooKeeper can parse."""
 
 from __future__ import annotations
 

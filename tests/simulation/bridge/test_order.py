@@ -32,8 +32,9 @@ def test_a_read_waits_for_its_own_sessions_write_and_for_nobody_elses(tmp_path: 
 
 
 def test_a_client_who_comes_back_sees_what_its_last_connection_has_asked_for(tmp_path: Path) -> None:
-    """Else it asks for it again, and has two ephemerals where it wanted one. In ZooKeeper both connections' requests
-    go through one queue."""
+    """Otherwise the client would repeat the request and get two ephemerals. ZooKeeper has one queue for both
+    connections.
+    """
 
     async def script(world: World) -> None:
         last = world.open_session()
@@ -123,7 +124,7 @@ def test_the_event_of_a_write_leaves_before_its_answer(tmp_path: Path) -> None:
 def test_a_write_of_a_session_whose_key_is_gone_fails_and_those_behind_it_are_planned_again(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         dead, alive = world.open_session(), world.open_session()
-        # Behind the bridge's back, as when the store itself ends the lease of a bridge that it lost.
+        # The store revokes the lease without the bridge knowing, as it does when it has lost contact with a bridge.
         world.backend.revoke_lease(dead.session_id)
         dead.create("/a")
         child = alive.create("/a/b")
@@ -131,7 +132,7 @@ def test_a_write_of_a_session_whose_key_is_gone_fails_and_those_behind_it_are_pl
         world.backend.apply_all()
         assert dead.codes() == [] and dead.transport.is_closed
         world.backend.apply_all()
-        # /a/b was planned on /a, which never came to be.
+        # /a/b was planned on /a, which was never created.
         assert alive.codes() == [(child, -101), (other, OK)]
         assert "/a" not in world.bridge.replica.znodes
 
@@ -143,7 +144,7 @@ def test_an_error_about_a_write_that_came_to_nothing_is_not_told(tmp_path: Path)
         dead, alive, other = world.open_session(), world.open_session(), world.open_session()
         world.backend.revoke_lease(dead.session_id)
         dead.create("/a")
-        # Both are planned on /a: one is an error about it, the other one waits behind that.
+        # Both clients' replies depend on the plan for /a: one is an error about /a, and the other waits for that plan.
         exists = alive.create("/a")
         missing = other.set_data("/none")
         behind = other.get_data("/a")
@@ -163,7 +164,7 @@ def test_an_answer_that_waits_for_a_write_is_given_though_that_comes_to_nothing(
         dead.create("/a")
         missing = alive.set_data("/none")
         world.backend.apply_all()
-        # No write follows that could wake it.
+        # No later write follows that could trigger the reply.
         assert alive.codes() == [(missing, -101)]
 
     run_world(script, tmp_path)
@@ -193,7 +194,7 @@ def test_an_acl_change_of_a_node_in_flight_waits_until_its_revision_is_known(tmp
 
 
 def test_an_error_is_not_told_before_its_time_to_whom_an_older_write_has_held_up(tmp_path: Path) -> None:
-    """That one is decided before the one that the error is about."""
+    """The older write is decided before the write on which the error depends."""
 
     async def script(world: World) -> None:
         admin, other, dead = world.open_session(), world.open_session(), world.open_session()
@@ -236,7 +237,7 @@ def test_an_acl_change_of_a_node_that_is_always_in_flight_has_its_turn(tmp_path:
 
 
 def test_who_can_not_be_planned_yet_is_woken_once(tmp_path: Path) -> None:
-    """However often it was tried: each time it would be once more."""
+    """Otherwise every failed attempt to plan the request would add another wake-up."""
 
     async def script(world: World) -> None:
         busy, admin = world.open_session(), world.open_session()
@@ -315,7 +316,7 @@ def test_a_fence_that_could_not_be_taken_back_is_taken_when_writes_go_through_ag
         assert isinstance(committer, OrderedCommitter)
         fence_key = committer.fence_key
         value, created, modified, lease = world.backend.keys[fence_key]
-        # An etcd client has written it, and then the disk is full when it is to be taken back.
+        # An etcd client has overwritten the fence, and the disk is full when the bridge tries to take it back.
         world.backend.keys[fence_key] = (value, created, modified + 1, lease)
         waiting = peer.create("/a")
         world.backend.apply_one()

@@ -1,4 +1,4 @@
-"""The whole bridge without sockets or disk: connections are scripts, and the store decides when the test says so."""
+"""A scripted setup of one bridge without sockets or disk. The test decides when the store applies each write."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ OPEN = [ACL(31, Id("world", "anyone"))]
 
 
 class FakeTransport(asyncio.Transport):
-    """Keeps what is written."""
+    """A transport that collects the written bytes."""
 
     def __init__(self, host: str = "127.0.0.1") -> None:
         super().__init__()
@@ -42,7 +42,7 @@ class FakeTransport(asyncio.Transport):
         self.is_closed = True
 
     def can_write_eof(self) -> bool:
-        """No, as over TLS: there is no peer here who could be reset."""
+        """Returns False, as a TLS transport does. There is no peer here that a full close could reset."""
         return False
 
     def pause_reading(self) -> None:
@@ -70,7 +70,7 @@ class Reply:
 
 
 class Peer:
-    """One client connection."""
+    """One scripted client connection, which calls the server's protocol object directly."""
 
     def __init__(self, bridge: Bridge, host: str = "127.0.0.1") -> None:
         self.transport = FakeTransport(host)
@@ -105,7 +105,7 @@ class Peer:
         return self.send(opcodes.GET_DATA, GetDataRequest(path, watch).encode())
 
     def take(self) -> list[Reply]:
-        """Frames that came since the last take; the handshake's answer sets `session_id` and isn't among them."""
+        """Returns the frames received since the last call. The connect response is left out, and sets `session_id`."""
         data = bytes(self.transport.written)
         self.transport.written.clear()
         replies: list[Reply] = []
@@ -121,7 +121,7 @@ class Peer:
         return replies
 
     def codes(self) -> list[tuple[int, int]]:
-        """(xid, error code) of the frames since the last take."""
+        """Returns the xid and the error code of each frame received since the last `take`."""
         return [(reply.xid, reply.code) for reply in self.take()]
 
 

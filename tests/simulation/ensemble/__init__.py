@@ -1,6 +1,9 @@
-"""Three and five of the product's members on simulated machines, with a network between them that fails.
+"""Simulates ensembles of three and five members, with and without bridges, over a network that fails.
 
-World, loops, threads, disks and engines are those of `tests.simulation.system`. `links` is the members' way to each
-other, `machine` one member on its machine, `client` puts, reads and transactions with their history, `judge` what must
-hold, `scenario` load and faults from one seed, `far_behind` the same with many snapshots.
+Start with `scenario` (members with etcd clients) and `bridged` (the same with bridges and ZooKeeper clients). `machine`
+runs one member, `links` is the network between members, `client` is the etcd client, and `checker` and `votes` check
+the run. The other modules are scenarios for one kind of fault each, and `planted` has the bugs that the checks must
+catch.
+
+This package imports the harness and no other simulator.
 """

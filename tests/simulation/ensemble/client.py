@@ -1,4 +1,4 @@
-"""Puts, transactions and linearizable reads at one machine, each with its place in the history."""
+"""An etcd client that sends puts, transactions and linearizable reads to one member, and records them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.simulation.ensemble.machine import MemberMachine, MemberProcess
 
 
 class _Answer(Proposal):
-    """Notes what became of one operation."""
+    """Records the outcome of one operation."""
 
     def __init__(self, process: MemberProcess, operation: Operation) -> None:
         self._process: Final = process
@@ -47,7 +47,7 @@ class _Answer(Proposal):
 
 
 class Client:
-    """Sits at a machine and sends without waiting; what its process takes along when it dies is unknown."""
+    """Submits operations to one machine's member without waiting. If the member dies, their outcome stays unknown."""
 
     def __init__(self, judge: Judge, machine: MemberMachine) -> None:
         self._judge: Final = judge
@@ -61,7 +61,7 @@ class Client:
         return _Answer(process, operation)
 
     def put(self, key: bytes) -> None:
-        """A value that nobody else writes."""
+        """Puts a unique value."""
         process = self._machine.process
         if process is None or process.member is None or process.outcome is not None:
             return
@@ -69,7 +69,7 @@ class Client:
         process.member.submit(Put(key, value), self._begin(process, key, value))
 
     def swap(self, key: bytes) -> None:
-        """A put that holds only if the key is still what this member shows."""
+        """Puts a unique value if the key still has the value that this member currently shows."""
         process = self._machine.process
         if process is None or process.member is None or process.outcome is not None:
             return
@@ -81,7 +81,7 @@ class Client:
         process.member.submit(txn, self._begin(process, key, value))
 
     def read(self, key: bytes) -> None:
-        """Linearizable."""
+        """Reads the key linearizably."""
         process = self._machine.process
         if process is not None and process.member is not None and process.outcome is None:
             process.member.read_index(self._begin(process, key, b""))

@@ -1,6 +1,6 @@
-"""Members that fall behind what the others' logs hold, again and again, and die while a snapshot comes to them.
+"""Scenarios in which members repeatedly fall behind the others' logs, and die while they receive a snapshot.
 
-Logs are cut at once, history is compacted, engines are rewritten and disks fill up meanwhile.
+Meanwhile logs are truncated early, history is compacted, engines are defragmented and disks fill up.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from tests.simulation.ensemble.scenario import LOAD_S, Scenario
 
 FAULTS: Final = 10
 WATCH_S: Final = 2.0
-"""For so long a fault waits for a snapshot that it could hit."""
+"""How long a fault waits for a snapshot transfer that it can interrupt."""
 WATCH_STEP_S: Final = 0.0002
 COMPACTION_S: Final = 0.3
 COMING, READY, INSTALLING = "comes in", "is read into memory", "is being installed"
 
 
 def stage_of(member: Member) -> str:
-    """How far the snapshot is that this member is getting; empty if there is none."""
+    """Returns the stage of the snapshot that the member is receiving, or an empty string if there is none."""
     snapshots = member.snapshots
     if snapshots.is_installing:
         return INSTALLING
@@ -31,13 +31,13 @@ def stage_of(member: Member) -> str:
 
 
 class FarBehind(Scenario):
-    """As any other run, but for the faults."""
+    """An ensemble run whose faults force snapshot transfers and interrupt them."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None) -> None:
         super().__init__(seed, FAULTS if faults_wanted is None else faults_wanted)
         rng = self.world.rng
         self.hits: Final[list[str]] = []
-        """At which stage of a snapshot its receiver died."""
+        """The stage of the snapshot each time that its receiver was killed."""
         for machine in self.machines:
             machine.checkpoint_interval_s = rng.choice((0.05, 0.2))
             machine.kept_entries = rng.choice((0, 0, 4))
@@ -104,13 +104,15 @@ class FarBehind(Scenario):
 
 
 class BridgedFarBehind(FarBehind, BridgedScenario):
-    """The same of members with bridges: each of them skips a part of the log that others have asked it about."""
+    """`FarBehind` with bridges. A snapshot makes a bridge skip log entries that its requests are waiting for."""
 
 
 class FullLeader(Scenario):
-    """Under no load, so that no write is stuck, the leader's disk is full. `successor` leads a while later.
+    """Fills the leader's disk after the load has ended, so that no write is stuck. `successor` is the leader some time
+    later.
 
-    `has_noticed`: something was left to be written to that disk. Without that a leader can't know, and goes on.
+    `has_noticed` is True if the old leader still had something to write. Otherwise it cannot notice the full disk and
+    keeps leading.
     """
 
     def __init__(self, seed: int) -> None:

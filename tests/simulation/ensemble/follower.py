@@ -1,4 +1,6 @@
-"""One client writes, another one reads on a follower to which something happens: how old is what it reads?"""
+"""A scenario that measures how stale a follower's reads get during a fault, while a client writes through another
+server.
+"""
 
 from __future__ import annotations
 
@@ -10,21 +12,21 @@ from tests.simulation.harness.zookeeper.client import SimClient
 from tests.simulation.harness.zookeeper.history import Kind
 
 SESSION_MS: Final = 20_000
-"""So long that nobody is cut for his silence."""
+"""The session timeout, long enough that no client is disconnected for its silence."""
 PAUSE_S: Final = 0.1
 BEFORE_S: Final = 1.0
 LIMIT_S: Final = 30.0
 
 
 class WatchedFollower(BridgedScenario):
-    """`befall` is something that ends by itself after `lasting_s` at the latest."""
+    """Calls `fault` with the reader's follower. The fault must end by itself within `duration_s`."""
 
     def __init__(self, seed: int, befall: Callable[[BridgedMachine], None], lasting_s: float) -> None:
         super().__init__(seed, faults_wanted=0, members=3)
         self._befall: Final = befall
         self._lasting_s: Final = lasting_s
         self.connections = 0
-        """How many the reader has had."""
+        """The number of connections that the reader has made."""
 
     def _load(self) -> None:
         world = self.world
@@ -58,7 +60,9 @@ class WatchedFollower(BridgedScenario):
             self.world.after(PAUSE_S, lambda: self._write_and_read(writer, reader, number + 1))
 
     def oldest_read_s(self) -> float:
-        """For how long the writer had known of a write that the reader was not shown, at the worst."""
+        """Returns the greatest staleness of a read: the time since the acknowledgement of the oldest write that it
+        missed.
+        """
         writes = [write for write in self.history.acknowledged_writes() if write.kind is Kind.SET]
         ages = [0.0]
         for read in self.history.operations:

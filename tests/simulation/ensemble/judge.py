@@ -1,8 +1,7 @@
-"""What must hold of an ensemble: Raft's promises, one history on all members, and what clients were told of it.
+"""Checks an ensemble run: Raft's safety properties, one history on all members, and linearizability for etcd clients.
 
-Revisions are the witness of the order in which things happened. If each write is in the history at the revision that
-its client was told, each read shows the history at its revision, and revisions respect who was answered before who
-asked, then the history is linearizable.
+Revisions give the order of operations. The history is linearizable if each write is at the revision that its client
+got, each read returns the state at its revision, and the revisions agree with real-time order.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from tests.simulation.harness.raft_checks import Checkers
 
 @dataclass(slots=True)
 class Operation:
-    """One request of a client. `revision` is 0 until it is answered; a put of an empty value is a read."""
+    """One request of an etcd client. `revision` is 0 until the request succeeds, and `written` is empty for a read."""
 
     process: str
     number: int
@@ -38,7 +37,7 @@ class Operation:
 
 
 class _Witness(RevisionListener):
-    """Tells the judge what one process was told."""
+    """Compares the revisions that one member applies with those of the other members."""
 
     def __init__(self, judge: Judge, member: Member) -> None:
         self._judge: Final = judge
@@ -76,7 +75,9 @@ def _entry_at(log: MemoryStorage, index: LogIndex) -> Entry:
 
 
 class Judge:
-    """`history`: every revision with what it wrote, as the first member that applied it tells."""
+    """Collects and checks a run's operations. `history` maps each revision to its writes, as first applied by any
+    member.
+    """
 
     def __init__(self) -> None:
         self.checkers: Final = Checkers()
@@ -84,17 +85,17 @@ class Judge:
         self.operations: Final[list[Operation]] = []
         self.snapshots_installed = 0
         self.skipped: Final[list[tuple[int, int]]] = []
-        """Revisions that a member has only as part of a snapshot: above the first, up to the second."""
+        """The revision ranges (exclusive start, inclusive end) that some member received only as part of a snapshot."""
         self._seen: Final[dict[MemberId, Entry]] = {}
-        """The last entry of each member's log that was looked at."""
+        """The last checked entry of each member's log."""
 
     def witness(self, member: Member) -> RevisionListener:
-        """For a process that begins."""
+        """Returns the listener to subscribe to a member that has just started."""
         return _Witness(self, member)
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Every entry that a member applies comes by here."""
+        """Checks every entry that any member applies within the block."""
         apply_entry = CommittedEntries._apply_entry
         checkers = self.checkers
 
@@ -106,7 +107,7 @@ class Judge:
             yield
 
     def look(self, member: Member) -> None:
-        """At a member's log, now and then."""
+        """Checks a member's invariants and its new log entries. The scenario calls this periodically."""
         raft = member._raft
         raft.check_invariants()
         log = member._log
@@ -127,14 +128,14 @@ class Judge:
     # --- at the end ---
 
     def check(self) -> None:
-        """Raises AssertionError."""
+        """Runs the final checks. Raises AssertionError on a violation."""
         self.checkers.check_all_kept()
         self._check_writes()
         self._check_reads()
         self._check_order()
 
     def _check_writes(self) -> None:
-        """Acknowledged writes are where their clients were told; refused ones are nowhere; the rest once or never."""
+        """Checks that acknowledged writes are at their revision, refused ones are absent, and none is applied twice."""
         found: dict[bytes, int] = {}
         for revision in sorted(self.history):
             for key, value in self.history[revision]:
@@ -159,7 +160,7 @@ class Judge:
                 latest[operation.process] = (operation.number, revision)
 
     def _check_reads(self) -> None:
-        """Each shows its key as it was at its revision."""
+        """Checks that each read returned its key's value at the read's revision."""
         reads = sorted(
             (operation for operation in self.operations if not operation.written and operation.revision),
             key=lambda operation: operation.revision,
@@ -174,7 +175,7 @@ class Judge:
             assert state.get(read.key, b"") == read.read, f"{read}: it was {state.get(read.key)!r}"
 
     def _check_order(self) -> None:
-        """Who asks after another was answered comes after him."""
+        """Checks that an operation that began after another one was answered is ordered after it."""
         answered = sorted((one for one in self.operations if one.revision), key=lambda one: one.answered_s)
         asked = sorted(answered, key=lambda one: one.asked_s)
         highest = 0

@@ -1,4 +1,4 @@
-"""A client takes its session to another server just in time, while no write can be committed."""
+"""A client moves its session to another server just before the timeout, while no write can commit."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from tests.simulation.harness.zookeeper.client import SimClient
 
 LIMIT_S: Final = 30.0
 EARLY_S: Final = 0.4
-"""The client comes so long before its session's timeout."""
+"""How long before its session's timeout the client reconnects."""
 STALL_S: Final = 1.5
-"""The followers' disks rest from then on, until well after the timeout."""
+"""How long the followers' disks stall from that moment, which is until well after the timeout."""
 
 
 class LateMove(BridgedScenario):
-    """The client goes from a follower to the leader, or to the other follower."""
+    """Moves a client from a follower to the leader, or to the other follower."""
 
     def __init__(self, seed: int, goes_to_leader: bool) -> None:
         super().__init__(seed, faults_wanted=0, members=3)

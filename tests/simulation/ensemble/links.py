@@ -1,4 +1,4 @@
-"""What members send each other: messages that are lost, late, repeated or overtaken, and links that are cut one way."""
+"""The network between members. It loses, delays, duplicates and reorders messages, and has one-way partitions."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ TRANSFER_TIMEOUT_S: Final = 1.0
 
 
 class Links:
-    """All of them. `cut` holds pairs of sender and target."""
+    """The links between all members. `blocked` holds the (sender, target) pairs that are partitioned."""
 
     def __init__(self, world: World) -> None:
         self.world: Final = world
@@ -42,7 +42,7 @@ class Links:
         self.loss = self.repetition = self.lateness = 0.0
 
     def isolate(self, group: set[MemberId], is_one_way: bool) -> None:
-        """Nothing of the group gets out; unless it is one way, nothing gets in either."""
+        """Blocks all messages from the group to the other members and, unless `is_one_way`, also those to the group."""
         for member_id in group:
             for other in set(self.processes) - group:
                 self.cut.add((member_id, other))
@@ -53,12 +53,14 @@ class Links:
         return (sender, target) in self.cut
 
     def is_away(self, member_id: MemberId) -> bool:
-        """Whether the member has no process."""
+        """Returns True if the member has no running process."""
         process = self.processes.get(member_id)
         return process is None or process.loop.is_dead or process.outcome is not None
 
     def deliver(self, sender: MemberId, target: MemberId, act: Callable[[MemberProcess], None]) -> bool:
-        """Some time later on the target's loop, if it is there then. False: it is lost."""
+        """Schedules `act` on the target's loop, if the target is alive by then. Returns False if the message is lost
+        now.
+        """
         rng = self.world.rng
         if self.is_cut(sender, target) or (self.loss and rng.random() < self.loss):
             self.disturbed_count += 1
@@ -89,10 +91,11 @@ class Links:
 
 
 class Streams:
-    """The bridges' way to each other: bytes in order and once between two breaks, of which both sides hear first.
+    """The byte streams between bridges. Bytes arrive in order and once, and both sides learn of a break before later
+    bytes.
 
-    A link that is cut, also one way, breaks it, and so does the death of a process; a message that the links would lose
-    is late here, as on a connection that repeats it.
+    A partition in either direction breaks a stream, and so does the death of a process. Packet loss only delays bytes
+    here, as with TCP retransmission.
     """
 
     def __init__(self, links: Links) -> None:
@@ -100,7 +103,9 @@ class Streams:
         self._due_s: Final[dict[tuple[MemberId, MemberId], float]] = {}
         self._breaks: Final[dict[frozenset[MemberId], int]] = {}
         self._heard: Final[dict[tuple[MemberId, MemberId], int]] = {}
-        """Of how many breaks a member has heard: what it sends before it hears of the last one is lost, too."""
+        """The number of breaks that each side has been notified of. Bytes sent before the latest notification are lost
+        too.
+        """
 
     def send(self, sender: MemberId, target: MemberId, data: bytes) -> bool:
         links, world = self._links, self._links.world
@@ -130,7 +135,7 @@ class Streams:
         return True
 
     def break_all(self) -> None:
-        """Each connection once; new ones are there at once."""
+        """Breaks every stream once. New streams are available immediately."""
         for pair in combinations(sorted(self._links.processes), 2):
             self._break(frozenset(pair))
 
@@ -139,7 +144,7 @@ class Streams:
         return links.is_away(target) or links.is_cut(sender, target) or links.is_cut(target, sender)
 
     def _break(self, pair: frozenset[MemberId]) -> None:
-        """Both sides hear of it before whatever comes later."""
+        """Breaks one stream, and notifies both sides before any later bytes arrive."""
         number = self._breaks[pair] = self._breaks.get(pair, 0) + 1
         for member_id in pair:
             process = self._links.processes.get(member_id)
@@ -154,14 +159,14 @@ class Streams:
         process.inbox.peer_lost(other)
 
     def process_died(self, member_id: MemberId) -> None:
-        """Its connections break at once."""
+        """Breaks all streams of a member whose process has died."""
         for other in self._links.processes:
             if other != member_id:
                 self._break(frozenset((member_id, other)))
 
 
 class SimPeers(PeersPort):
-    """One process's way to the others."""
+    """One member's peer transport over the simulated links."""
 
     def __init__(self, links: Links, process: MemberProcess) -> None:
         self._links: Final = links
@@ -176,7 +181,7 @@ class SimPeers(PeersPort):
                 process.loop.call_soon(process.inbox.peer_unreachable, message.target)
 
     def connected_s(self, member_id: MemberId) -> float:
-        """The end of a process ends its connections. A link that is cut only falls silent."""
+        """Reports a member as disconnected only if its process has ended. A partitioned link merely falls silent."""
         return -1.0 if self._links.is_away(member_id) else float("inf")
 
     def send_data(self, member_id: MemberId, data: bytes) -> bool:
@@ -185,7 +190,7 @@ class SimPeers(PeersPort):
 
 
 class _Receipt:
-    """The receiver's end of one transfer: what arrives is worked off in a task, and each piece is acknowledged."""
+    """The receiving end of one snapshot transfer. A task writes each piece and acknowledges it."""
 
     def __init__(self, links: Links, process: MemberProcess, message: Message, tell: Callable[[int], None]) -> None:
         self._links: Final = links
@@ -221,7 +226,7 @@ class _Receipt:
 
 
 async def _send_snapshot(links: Links, process: MemberProcess, message: Message) -> None:
-    """Piece by piece; a piece that is lost breaks the transfer off."""
+    """Sends a snapshot piece by piece. A lost piece aborts the transfer."""
     assert process.member is not None
     source = process.member.snapshots.open_source(message)
     is_delivered = False

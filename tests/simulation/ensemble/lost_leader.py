@@ -1,4 +1,4 @@
-"""The leader goes away under the pipelined writes of the other servers' clients: what do they notice?"""
+"""A scenario that records what the followers' clients notice when the leader is lost during their pipelined writes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LIMIT_S: Final = 30.0
 
 
 class LostLeader(BridgedScenario):
-    """`happens` is one of `kill`, `stop` and `break_streams`, and comes when others' requests are with the leader."""
+    """Injects `fault` (`kill`, `stop` or `break_streams`) while every follower has requests pending at the leader."""
 
     def __init__(self, seed: int, happens: Callable[[LostLeader], None], members: int) -> None:
         super().__init__(seed, faults_wanted=0, members=members)
@@ -29,21 +29,21 @@ class LostLeader(BridgedScenario):
         self._writers: Final[list[SimClient]] = []
         self.at_s = 0.0
         self.connections: Final[list[int]] = []
-        """How many each client has had."""
+        """The number of connections that each client has made."""
 
     def _some(self) -> MemberMachine | None:
         return self._led
 
     def kill(self) -> None:
-        """As kill -9 does it."""
+        """Kills the leader, as kill -9 does."""
         self._kill()
 
     def stop(self) -> None:
-        """As SIGTERM does it."""
+        """Stops the leader, as SIGTERM does."""
         self._stop()
 
     def break_streams(self) -> None:
-        """The bridges' connections to each other, a few times; nobody goes away."""
+        """Breaks the connections between the bridges several times. All servers keep running."""
         for number in range(BREAKS):
             self.world.after(number * PAUSE_S, self.links.streams.break_all)
 
@@ -72,7 +72,7 @@ class LostLeader(BridgedScenario):
             self._let_leave(client)
 
     def _write(self, client: SimClient, number: int) -> None:
-        """Of three writes in one go the second is refused."""
+        """Pipelines three writes, of which the second fails, and schedules the next three."""
         if self._is_loading:
             path = self._traffic.registers[number % 2]
             client.set(path, f"{client.name} {number}".encode())
@@ -81,12 +81,12 @@ class LostLeader(BridgedScenario):
             self.world.after(PAUSE_S, lambda: self._write(client, number + 1))
 
     def asked(self, kind: Kind) -> list[Operation]:
-        """What the clients asked for, answered or not."""
+        """Returns the writing clients' requests of one kind, answered or not."""
         names = {client.name for client in self._writers}
         return [asked for asked in self.history.operations if asked.kind is kind and asked.client in names]
 
     def longest_gap_s(self) -> float:
-        """For how long a client saw no write of its own done, from when it happened."""
+        """Returns the longest time after the fault during which a client had no write answered."""
         answers_s = {client.name: [self.at_s] for client in self._writers}
         for write in self.asked(Kind.SET):
             if write.returned_s > self.at_s:

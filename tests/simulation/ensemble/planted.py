@@ -1,4 +1,4 @@
-"""Bugs that this simulator must find: each is planted by patching a method of the product for the time of a run."""
+"""Bugs that the ensemble simulator must catch. Each is a context manager that patches the product."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from zkbridge.server.sessions.touches import TouchReporter
 
 @contextmanager
 def vote_before_its_sync() -> Iterator[None]:
-    """What may only be said once it is on the disk is said at once."""
+    """Sends the messages that must wait for the log's sync, such as votes, before that sync."""
     perform = Driver._perform
 
     def hasty(self: Driver, ready: Ready) -> None:
@@ -39,7 +39,7 @@ def vote_before_its_sync() -> Iterator[None]:
 
 @contextmanager
 def stale_read_served() -> Iterator[None]:
-    """A barrier is answered with what is applied here."""
+    """Answers a linearizable read from the local state, without asking the leader."""
 
     def at_once(self: Driver, proposal: Proposal) -> None:
         proposal.applied(self.state.store.current_revision)
@@ -50,7 +50,7 @@ def stale_read_served() -> Iterator[None]:
 
 @contextmanager
 def forwarded_write_applied_twice() -> Iterator[None]:
-    """The leader takes every message of a follower for a new one."""
+    """Makes the leader accept every forwarded write as new, even a duplicate."""
     forwarded = Submissions.forwarded
 
     def forgetful(self: Submissions, message: Message) -> None:
@@ -65,7 +65,7 @@ def forwarded_write_applied_twice() -> Iterator[None]:
 
 @contextmanager
 def snapshot_without_its_last_revision() -> Iterator[None]:
-    """The newest key is left out of the copy that another member gets."""
+    """Omits the newest key from a snapshot that is sent to another member."""
     encode = BlockWriter.encode
 
     def short(self: BlockWriter, table: int, pairs: list[tuple[bytes, bytes]]) -> bytes:
@@ -77,7 +77,7 @@ def snapshot_without_its_last_revision() -> Iterator[None]:
 
 @contextmanager
 def undecided_write_refused() -> Iterator[None]:
-    """The writes that a snapshot may contain are answered "leader changed"."""
+    """Answers "leader changed" for writes that an installed snapshot may contain."""
     state_replaced = Submissions.state_replaced
 
     def refusing(self: Submissions, term: Term, error: CoreError) -> None:
@@ -89,7 +89,7 @@ def undecided_write_refused() -> Iterator[None]:
 
 @contextmanager
 def fence_forgotten() -> Iterator[None]:
-    """A bridge's writes take effect whoever is the writer by then."""
+    """Lets a bridge's writes take effect even after another bridge has become the writer."""
     submit = Submissions.submit
 
     def always(self: FencedWrites, fence: Fence) -> None:
@@ -108,7 +108,7 @@ def fence_forgotten() -> Iterator[None]:
 
 @contextmanager
 def session_expired_by_two() -> Iterator[None]:
-    """The writer ends sessions by what it has heard itself, though another bridge hears their clients."""
+    """Makes the writer ignore the session touches that other bridges report, so that it expires active sessions."""
 
     def noted_only(self: TouchReporter, member_id: int, report: SessionTouches) -> None:
         if self._is_writer and self._ensemble is not None:

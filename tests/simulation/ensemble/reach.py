@@ -1,4 +1,4 @@
-"""A client writes on each server while something happens: when does each server refuse newcomers, and cut clients?"""
+"""A scenario that records when, during a fault, each server refuses new connections and disconnects its client."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ LOOK_S: Final = ELECTION_S / 100
 
 
 class WatchedServers(BridgedScenario):
-    """`befall` is given the servers, the leader first. Results name a server by its place in that list.
+    """Runs one writing client on each server, and calls `fault` with the list of servers, leader first.
 
-    All times are election timeouts since it happened.
+    The results identify a server by its index in that list. All times are in election timeouts since the fault.
     """
 
     def __init__(self, seed: int, members: int, befall: Callable[[list[BridgedMachine]], None], lasting: int) -> None:

@@ -1,4 +1,4 @@
-"""Members are replaced under load: one is lost for good and removed, and an empty one takes its place."""
+"""Scenarios that replace members under load: one is lost for good and removed, and an empty one joins."""
 
 from __future__ import annotations
 
@@ -12,11 +12,13 @@ from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.scenario import Scenario
 
 REPLACED_MAX: Final = 2
-"""In a run. One whose answer was lost may leave a voter that never starts; the others are a quorum without it."""
+"""The most replacements in one run. Each may leave a voter that never starts if its reply is lost, and the others must
+remain a quorum.
+"""
 
 
 class ReplacingScenario(Scenario):
-    """`replaced_count` new members have come up to date."""
+    """An ensemble run that also replaces members. `replaced_count` is the number of new members that were started."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None) -> None:
         super().__init__(seed, faults_wanted, members=5)
@@ -40,7 +42,7 @@ class ReplacingScenario(Scenario):
         leader.process.spawn(self._operate(leader, member_id, f"{lost.name}{self._tried_count}"))
 
     async def _operate(self, leader: MemberMachine, lost_id: int, name: str) -> None:
-        """What an operator does."""
+        """Removes the lost member and adds a new one, as an operator would."""
         admin = leader.member().admin
         url = f"http://{name}:2380"
         try:
@@ -67,4 +69,6 @@ class ReplacingScenario(Scenario):
 
 
 class BridgedReplacing(ReplacingScenario, BridgedScenario):
-    """The same with bridges: the clients of a lost server move, and a new one gets its tree from a snapshot."""
+    """`ReplacingScenario` with bridges. A lost server's clients move, and the new server loads its tree from a
+    snapshot.
+    """

@@ -1,5 +1,4 @@
-"""Bridges beside members under faults, from seeds: what ZooKeeper's clients are told is one history, whoever told
-them."""
+"""Under seeded faults, the ZooKeeper clients of an ensemble see one consistent history on all servers."""
 
 from __future__ import annotations
 
@@ -29,7 +28,7 @@ CHUNKS = scaled(14)
 FAR_BEHIND_SEEDS = scaled(10, minimum=3)
 REPLACING_SEEDS = scaled(6, minimum=2)
 CAUGHT_BY = {"fence forgotten": 51, "session expired by two": 2}
-"""A seed that finds each planted bug."""
+"""A seed that catches each planted bug."""
 
 
 @pytest.fixture(autouse=True)
@@ -69,7 +68,7 @@ def test_servers_are_replaced_under_their_clients() -> None:
 def test_clients_of_other_servers_notice_nothing_of_a_lost_leader(
     happens: Callable[[LostLeader], None], gap_s: float, terms: int, members: int
 ) -> None:
-    """But for a pause while nobody leads: writes on their way are answered as ever, those that are refused too."""
+    """They see only a pause during the election. Writes in flight get their normal replies, error replies included."""
     scenario = LostLeader(1, happens, members)
     assert scenario.run().terms >= terms, "another one leads"
     assert set(scenario.connections) == {1}, "nobody had to connect again"
@@ -88,7 +87,7 @@ def test_a_session_whose_client_is_back_in_time_does_not_expire_while_that_is_wr
 
 
 def test_servers_whose_session_ids_begin_alike_never_give_out_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    """All member ids give one first byte here, and all servers start together. The clients fail on a repeated id."""
+    """All member ids map to one first byte here, and all servers start together. The clients fail on a repeated id."""
     monkeypatch.setattr(write_sides, "SERVER_ID_MAX", 0)
     scenario = BridgedScenario(1, faults_wanted=0)
     scenario.run()
@@ -98,7 +97,7 @@ def test_servers_whose_session_ids_begin_alike_never_give_out_the_same(monkeypat
 
 
 def test_servers_that_were_given_the_same_server_id_never_give_out_the_same_session_id() -> None:
-    """One file of settings may serve all servers, and they start together. The clients fail if they get an id twice."""
+    """All servers may share one configuration file and start together. The clients fail if they get an id twice."""
     scenario = BridgedScenario(1, faults_wanted=0)
     for server in scenario.servers:
         server.config = replace(server.config, server_id=7)
@@ -117,7 +116,7 @@ def test_an_error_code_for_an_applied_write_is_caught() -> None:
 
 
 def test_a_run_leaves_nothing_in_memory() -> None:
-    """Thousands of seeds run in one process."""
+    """A leak would add up, because thousands of seeds run in one process."""
     scenario = BridgedScenario(1)
     scenario.run()
     world = weakref.ref(scenario.world)
@@ -128,5 +127,5 @@ def test_a_run_leaves_nothing_in_memory() -> None:
 
 @pytest.mark.parametrize("name", CAUGHT_BY)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    """The same seed passes without it: it is among those above."""
+    """The same seed passes without the bug, in the first test of this file."""
     assert finds(PLANTED_IN_BRIDGES[name], lambda seed: BridgedScenario(seed).run(), CAUGHT_BY[name])

@@ -1,4 +1,4 @@
-"""Members under faults, from seeds: one log, one state, and a history that clients can't tell from one machine's."""
+"""Under seeded faults, members keep one log and one state, and etcd clients see a linearizable history."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ CAUGHT_BY = {
     "snapshot without its last revision": 1,
     "undecided write refused": 4,
 }
-"""The first seed that finds each planted bug."""
+"""The first seed that catches each planted bug."""
 
 
 @pytest.fixture(autouse=True)
@@ -35,7 +35,6 @@ def _quiet() -> Iterator[None]:
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_no_seed_breaks_a_promise(chunk: int) -> None:
-    """Three or five members; a failing seed tells its story."""
     summaries = [Scenario(seed).run() for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK)]
     assert sum(len(summary.faults) for summary in summaries) > 2 * len(summaries), "faults take effect"
     assert sum(summary.writes for summary in summaries) > 100 * len(summaries), "clients get on"
@@ -61,7 +60,7 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 
 def test_members_are_replaced_under_load() -> None:
-    """The new ones begin with nothing but a place in the cluster."""
+    """A new member starts with an empty disk and knows only the cluster's membership."""
     scenarios = [ReplacingScenario(seed) for seed in range(1, 1 + scaled(8, minimum=2))]
     assert sum(scenario.run().snapshots for scenario in scenarios) > 0
     assert sum(scenario.replaced_count for scenario in scenarios) > len(scenarios) // 2

@@ -1,6 +1,6 @@
-"""An etcd client changes the tree's keys while ZooKeeper's clients write to the same znodes.
+"""An etcd client changes the tree's keys while ZooKeeper clients write to the same znodes.
 
-No plan may be made on the tree as it was before such a write and take effect behind it.
+A plan that was made before such a foreign write must not take effect after it.
 """
 
 from __future__ import annotations
@@ -29,11 +29,13 @@ PAUSE_S: Final = 0.001
 LIMIT_S: Final = 30.0
 
 Removal = Callable[[bytes, int], Command]
-"""Makes the command that takes a znode away, from its key and its owner's session."""
+"""A function that builds the etcd command that deletes a znode, given the znode's key and its owner's session id."""
 
 
 class ForeignWrites(BridgedScenario):
-    """Each round an ephemeral is made, written to at all servers, and removed through the next member meanwhile."""
+    """In each round, clients of all servers write to an ephemeral while an etcd client deletes it through another
+    member.
+    """
 
     def __init__(self, members: int, removal: Removal) -> None:
         super().__init__(1, faults_wanted=0, members=members)
@@ -71,7 +73,9 @@ class ForeignWrites(BridgedScenario):
         owner.stop()
 
     def _judge_clients(self) -> None:
-        """The checkers of histories know no foreign writes. Each server has the tree that a start would load."""
+        """Checks that each server has the tree that a restart would load. The history checkers cannot handle foreign
+        writes.
+        """
         for server in self.servers:
             loaded = Replica()
             loader = ReplicaLoader(loaded, KEYSPACE)
@@ -99,7 +103,7 @@ def test_writes_to_a_znode_that_an_etcd_client_removes_succeed_or_find_no_node(m
 
 
 class HeldUp(BridgedScenario):
-    """All faults and checkers, and foreign writes that hold up the writer though they change nothing."""
+    """A normal run with all faults and checks, plus foreign writes that change nothing but make the writer wait."""
 
     def _ask(self, client: RoamingClient) -> None:
         machine = self._some()

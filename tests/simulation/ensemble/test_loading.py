@@ -1,4 +1,4 @@
-"""A server that still loads its tree leaves the lead to one that can write at once."""
+"""A server that is still loading its tree leaves the leadership to a server that can write immediately."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def load_slowly(*arguments: Any) -> ReplicaLoader | None:
 
 
 class RollingRestart(BridgedScenario):
-    """The followers at these places restart, and the leader goes away while they load."""
+    """Restarts the followers with the given indexes, and stops or kills the leader while they load their trees."""
 
     def __init__(self, places: tuple[int, ...], is_killed: bool) -> None:
         super().__init__(1, faults_wanted=0, members=3)

@@ -1,4 +1,4 @@
-"""An entry that takes seconds to apply costs no leader, no session and no lease."""
+"""An entry that takes seconds to apply causes no election, and no session or lease expires because of it."""
 
 import asyncio
 
@@ -23,7 +23,7 @@ ABANDONED_LEASE = 99
 
 
 class LongSteps(BridgedScenario):
-    """Each server has a client with a short session, and one that renews a short lease. `script` does the rest."""
+    """Gives each server a client with a short session and a task that renews a short lease, and then runs `script`."""
 
     def __init__(self, seed, monkeypatch, script, members=3):
         super().__init__(seed, faults_wanted=0, members=members)
@@ -88,7 +88,7 @@ class LongSteps(BridgedScenario):
         leader.process.loop.call_soon(leader.member()._driver.submit, LeaseGrant(lease_id, TTL_S), None)
 
     def take_long(self, steps_s):
-        """The next entry takes so long on each server, the leader first."""
+        """Makes the next entry take `steps_s` to apply: one duration for each server, leader first."""
         self._long_index = self.ranked[0].member()._state.applied_index + 1
         self._next_step_s = {one.process.loop: step_s for one, step_s in zip(self.ranked, steps_s, strict=True)}
         self.grant(ABANDONED_LEASE)

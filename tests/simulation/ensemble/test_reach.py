@@ -1,4 +1,4 @@
-"""A server that can't follow its leader sends its clients away in time, and one that is only slow does not."""
+"""A server that cannot follow its leader disconnects its clients in time, and a server that is only slow does not."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.simulation.system.run import quiet
 from zkbridge.server.ensemble.quorum_monitor import PATIENCE_ELECTIONS
 
 BOUND_S = 9 * ELECTION_S
-"""As docs/members.md says it."""
+"""The documented bound on the staleness of a read."""
 LONG_S = 1.2 * BOUND_S
 SEEDS = range(1, 1 + scaled(2))
 
@@ -27,7 +27,7 @@ def _quiet() -> Iterator[None]:
 
 
 def test_a_server_whose_disk_stands_still_stops_reads() -> None:
-    """It hears its leader all the time. As soon as it has caught up, it serves again."""
+    """The server stays in contact with its leader, and serves again as soon as it has caught up."""
 
     def stall(follower: BridgedMachine) -> None:
         follower.disk.stalled_until_s = follower.world.now_s + LONG_S
@@ -66,7 +66,9 @@ def test_a_server_that_is_cut_off_stops_reads() -> None:
     ids=["the leader", "a follower", "two followers", "a follower with its leader"],
 )
 def test_a_minority_refuses_newcomers_and_writes_within_one_timeout(members: int, delays: dict[int, int]) -> None:
-    """`delays` has the minority. A follower believes its leader, which steps down within two election timeouts."""
+    """`delays` maps each minority server to its extra timeouts. A follower trusts its leader, which steps down within
+    two.
+    """
 
     def cut_off(servers: list[BridgedMachine]) -> None:
         servers[0].links.isolate({servers[place].member_id for place in delays}, False)
@@ -93,7 +95,7 @@ def test_the_last_server_of_three_refuses_writes_within_one_timeout() -> None:
 
 
 def test_a_server_that_is_cut_off_beside_a_dead_one_refuses_writes_within_three_timeouts() -> None:
-    """It can't tell this from a busy survivor."""
+    """The server cannot distinguish this from a surviving peer that is merely busy."""
 
     def befall(servers: list[BridgedMachine]) -> None:
         _leader_dies(servers)
@@ -155,7 +157,7 @@ def test_an_election_refuses_no_newcomer(members: int) -> None:
 
 
 def test_a_server_that_was_paused_or_has_a_slow_disk_keeps_its_clients() -> None:
-    """As SIGSTOP does it, or a machine that is far too busy."""
+    """The pause is like SIGSTOP, or like a badly overloaded machine."""
 
     def pause(follower: BridgedMachine) -> None:
         assert follower.process is not None
@@ -172,7 +174,7 @@ def test_a_server_that_was_paused_or_has_a_slow_disk_keeps_its_clients() -> None
 
 
 def test_a_server_with_a_very_slow_disk_cuts_its_clients_only_when_their_reads_are_too_old() -> None:
-    """Each step of this disk takes up to an election timeout, and some writes of the log need several."""
+    """Each disk operation takes up to an election timeout, and some log writes need several operations."""
 
     def be_slow(follower: BridgedMachine) -> None:
         follower.disk.latency_s = (ELECTION_S / 5, ELECTION_S)
@@ -185,6 +187,6 @@ def test_a_server_with_a_very_slow_disk_cuts_its_clients_only_when_their_reads_a
         were_cut.add(scenario.connections > 1)
         assert scenario.oldest_read_s() < BOUND_S
         if scenario.connections > 1:
-            # The reader and the writer each act once in a pause.
+            # The margin allows for the reader and the writer each acting only once in PAUSE_S.
             assert scenario.oldest_read_s() > PATIENCE_ELECTIONS * ELECTION_S - 2 * PAUSE_S
     assert were_cut == {False, True}, "the seeds fall on both sides of the limit"

@@ -15,7 +15,7 @@ ELECTION_S = ELECTION_MS / 1000
 
 
 class Shutdown(Scenario):
-    """Under load, `who` of the members get SIGTERM, and the others are killed. `took_s` is simulated time."""
+    """Under load, sends SIGTERM to the members that `who` selects and kills the others. `took_s` is virtual time."""
 
     who = "all"
     took_s = None
@@ -51,7 +51,7 @@ class Shutdown(Scenario):
 
 
 class BridgedShutdown(Shutdown, BridgedScenario):
-    """The same with a bridge beside each member."""
+    """`Shutdown` with a bridge beside each member."""
 
 
 @pytest.mark.parametrize("who", ["all", "leader", "follower"])

@@ -1,6 +1,6 @@
-"""Votes that left a member, so that one who forgets his is found, and power fails where it would hurt most.
+"""Checks that a restarted member remembers every vote that it has sent.
 
-A vote counts with whoever hears it. So the voter must know of it for ever: else two leaders may come of one term.
+A vote counts as soon as the candidate receives it. If the voter forgets it, one term can get two leaders.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.simulation.ensemble.links import SimPeers
 
 
 class Votes:
-    """`when_voted` is called once, when the next vote has left; it gets to know whose that was."""
+    """Records the votes that members send. `when_voted`, if set, is called once with the sender of the next vote."""
 
     def __init__(self) -> None:
         self._given: Final[dict[MemberId, tuple[Term, MemberId]]] = {}
@@ -44,7 +44,7 @@ class Votes:
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Every message and every start of a member come by here."""
+        """Records every vote and checks every start of a member within the block."""
         send, begin = SimPeers.send, RawNode.__init__
 
         def watched_send(peers: SimPeers, messages: Sequence[Message]) -> None:

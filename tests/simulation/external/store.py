@@ -1,6 +1,6 @@
-"""An etcd without network or disk, to which several bridges write. The test says who hears what and when.
+"""An in-memory etcd that several bridges write to. The test decides when each request, response and event is delivered.
 
-The bridges' side is the product's own `Outbox` and `Arrivals`; here are etcd's transactions, its watch and its leases.
+This module implements etcd's transactions, watch and leases. The bridges' side uses the product's own classes.
 """
 
 from __future__ import annotations
@@ -21,24 +21,26 @@ LIMITS: Final = Limits(128, 1 << 20, True)
 
 @final
 class SharedStore:
-    """Keys, and every revision since the beginning."""
+    """The keys, the leases and the full revision history of the simulated etcd."""
 
     def __init__(self) -> None:
         self.keys: Final[dict[bytes, StoreEvent]] = {}
         self.log: Final[list[tuple[int, list[StoreEvent]]]] = []
         self.leases: Final[set[int]] = set()
         self.ttls_s: Final[dict[int, int]] = {}
-        """What each lease was granted for. None runs out by itself."""
+        """The TTL that each lease was granted with. No lease expires by itself."""
         self.revision = 1
         self.bridges: Final[dict[str, StepBackend]] = {}
 
     def tell_bridges(self) -> None:
-        """Who lives, to all that do."""
+        """Sends the names of all live bridges to each of them."""
         for backend in self.bridges.values():
             backend.hear_bridges(frozenset(self.bridges))
 
     def decide(self, chains: list[Chain]) -> list[int]:
-        """One transaction: how many of each chain took effect. All guards look at the state before it."""
+        """Applies one transaction and returns how many writes of each chain took effect. All guards see the state
+        before it.
+        """
         counts = [self._holding(chain) for chain in chains]
         puts: list[tuple[bytes, bytes, int]] = []
         deletes: list[bytes] = []
@@ -60,7 +62,7 @@ class SharedStore:
         return len(chain)
 
     def change(self, puts: Sequence[tuple[bytes, bytes, int]], deletes: Sequence[bytes]) -> None:
-        """One revision, if anything changes."""
+        """Applies the puts and deletes as one revision, if they change anything."""
         revision = self.revision + 1
         events = [StoreEvent(False, key, b"", 0, revision, 0) for key in deletes if self.keys.pop(key, None)]
         for key, value, lease in puts:
@@ -74,7 +76,7 @@ class SharedStore:
             self.log.append((revision, events))
 
     def revoke(self, lease_id: int) -> None:
-        """Its keys go in one revision."""
+        """Revokes a lease and deletes its keys in one revision."""
         self.leases.discard(lease_id)
         self.change((), [key for key, pair in self.keys.items() if pair.lease == lease_id])
 
@@ -89,7 +91,7 @@ class _Reached(RevisionWaiter):
 
 
 class StepBackend(ExternalBackend):
-    """One bridge's way to the store."""
+    """One bridge's backend on a `SharedStore`. The test drives it with `send`, `answer` and `watch`."""
 
     def __init__(self, store: SharedStore, limits: Limits = LIMITS) -> None:
         self.store: Final = store
@@ -102,7 +104,7 @@ class StepBackend(ExternalBackend):
         self.arrivals: Arrivals
         self.batch_sizes: Final[list[int]] = []
         self.is_dropping_events = False
-        """The watch reports progress past a revision instead of its events."""
+        """If True, the watch reports progress past a revision but omits the revision's events."""
         self.reload_count = 0
 
     async def serve(self) -> None:
@@ -138,11 +140,11 @@ class StepBackend(ExternalBackend):
         return name
 
     def hear_bridges(self, live: frozenset[str]) -> None:
-        """Who lives."""
+        """Passes the names of the live bridges to this bridge."""
         self.sink.bridges_changed(live)
 
     def die(self) -> None:
-        """Its key has gone with its lease."""
+        """Removes this bridge from the live ones, as the expiry of its lease does."""
         for name in [name for name, backend in self.store.bridges.items() if backend is self]:
             del self.store.bridges[name]
         self.store.tell_bridges()
@@ -163,13 +165,13 @@ class StepBackend(ExternalBackend):
     def renew_leases(self, lease_ids: Sequence[int]) -> None: ...
 
     def request_barrier(self, token: BarrierToken) -> None:
-        """Never reached from within this call, as in the product."""
+        """Queues the barrier. As in the product, it is never reached within this call."""
         self._barriers.append(token)
 
-    # The test's side. Each says whether there was anything to do.
+    # The test calls the following steps. Each returns False if it had nothing to do.
 
     def send(self) -> bool:
-        """The next transaction reaches the store."""
+        """Delivers the bridge's next transaction to the store."""
         chains = self.outbox.take()
         if chains:
             self.batch_sizes.append(sum(map(len, chains)))
@@ -178,7 +180,7 @@ class StepBackend(ExternalBackend):
         return bool(chains)
 
     def answer(self) -> bool:
-        """The oldest answer arrives."""
+        """Delivers the oldest transaction response to the bridge."""
         if not self._answers:
             return False
         for write in self.outbox.answered(*self._answers.popleft()):
@@ -187,7 +189,7 @@ class StepBackend(ExternalBackend):
         return True
 
     def lose_answer(self) -> bool:
-        """The oldest answer does not arrive, and its transaction is sent again."""
+        """Loses the oldest response, so that its transaction is sent again."""
         if not self._answers:
             return False
         chains, _, _ = self._answers.popleft()
@@ -197,7 +199,7 @@ class StepBackend(ExternalBackend):
         return True
 
     def watch(self) -> bool:
-        """The next revision arrives, or the answer to who waits for all that there is."""
+        """Performs the watch's next step: a pending reload, or else the pending barriers, or else the next revision."""
         if not self.arrivals.has_history:
             self._read_state()
             return True

@@ -1,4 +1,4 @@
-"""Clients of two bridges write the same few znodes, end their sessions, and now and then an answer of etcd is lost."""
+"""Clients of two bridges write the same few znodes and close their sessions, while some etcd responses are lost."""
 
 from pathlib import Path
 
@@ -18,7 +18,7 @@ WRITES = 250
 
 
 class Clients:
-    """Those of one world. `done` and `unknown` count sets of the one znode that nobody deletes, by their outcome."""
+    """Four clients for each bridge. `done` and `unknown` count the sets of the `COUNTED` znode by their outcome."""
 
     def __init__(self, world: SharedWorld) -> None:
         self._world = world
@@ -29,7 +29,7 @@ class Clients:
         self.unknown = 0
 
     def write(self) -> None:
-        """One of them does something."""
+        """Makes a random client send a random write."""
         random = self._random
         _, peer = random.choice(self._peers)
         path = random.choice(PATHS)
@@ -65,7 +65,7 @@ class Clients:
         return self._random.choice(operations)
 
     def read(self) -> None:
-        """They take their answers. Who was cut off, or has ended its session, comes anew."""
+        """Collects all replies, and replaces each client whose connection is closed with a new one."""
         for index, (bridge, peer) in enumerate(self._peers):
             for reply in peer.take():
                 if (peer, reply.xid) in self._waiting:

@@ -1,4 +1,6 @@
-"""etcd's watch loses events while its progress goes on: no write wins on the stale replica, and the bridge reloads."""
+"""etcd's watch loses events but keeps reporting progress: no write succeeds on the stale replica, and the bridge
+reloads.
+"""
 
 from pathlib import Path
 
@@ -46,7 +48,7 @@ class TwoBridges:
 
 
 def run_two(tmp_path, story, reload_count=1):
-    """The world's final check also finds that the replicas are equal again."""
+    """Runs `script` on two bridges and expects `reload_count` reloads. The replicas must be equal afterwards."""
 
     async def script(world):
         for _ in range(2):
@@ -67,7 +69,7 @@ def set_acl(peer: Peer, path, acl):
 
 
 def multi_codes(reply):
-    """The codes of a multi that failed."""
+    """Returns the error code of each operation in the reply to a failed multi."""
     return [
         int.from_bytes(reply.body[at + 9 : at + 13], "big", signed=True) for at in range(0, len(reply.body) - 9, 13)
     ]

@@ -1,4 +1,4 @@
-"""Bridges that share a store under faults, from seeds: what their clients are told is one history."""
+"""Under seeded faults, the clients of several bridges on an external etcd see one consistent history."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from zkbridge.backend.external.outbox import Outbox
 SEEDS_PER_CHUNK = 12
 CHUNKS = scaled(2)
 CAUGHT_BY = 1
-"""The first seed that finds the planted bug."""
+"""The first seed that catches the planted bug."""
 
 
 @pytest.fixture(autouse=True)
@@ -40,7 +40,7 @@ def test_no_seed_breaks_a_promise_to_a_client(chunk: int) -> None:
 
 @contextmanager
 def _guards_forgotten() -> Iterator[None]:
-    """Writes take effect whatever has become of that on which they were planned."""
+    """Drops the guards of every write, so that it takes effect even if the znodes it was planned on have changed."""
     submit = Outbox.submit
 
     def careless(self: Outbox, write: GuardedWrite) -> None:
@@ -52,5 +52,5 @@ def _guards_forgotten() -> Iterator[None]:
 
 
 def test_a_write_without_its_guards_is_caught() -> None:
-    """The same seed passes with them: it is among those above."""
+    """The same seed passes with the guards, in the first test of this file."""
     assert finds(_guards_forgotten, lambda seed: SharedScenario(seed).run(), CAUGHT_BY)

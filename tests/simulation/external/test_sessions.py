@@ -1,4 +1,4 @@
-"""Sessions on several bridges: who holds them, who ends them."""
+"""Sessions on several bridges: which bridge holds a session, and which one expires it."""
 
 from pathlib import Path
 
@@ -22,7 +22,7 @@ def password_of(bridge: Bridge, session_id: int) -> bytes:
 
 
 def pass_time(bridge: Bridge, from_ms: int, ms: int) -> None:
-    """The bridge's clock goes on, and nobody speaks to it."""
+    """Advances the bridge's session clock by `ms`, without any client activity."""
     for now_ms in range(from_ms, from_ms + ms + 1, TICK_MS // 2):
         bridge.closer.expire(now_ms)
 
@@ -35,7 +35,7 @@ def test_a_client_that_comes_to_another_bridge_takes_its_session_along(tmp_path:
         world.settle()
         new = Peer(second)
         new.connect(old.session_id, password_of(first, old.session_id))
-        # The old connection's last wish comes too late: the session's key has moved by then.
+        # The old connection's last write comes too late, because the session's key has moved by then.
         assert world.backends[1].send()
         old.create("/late")
         world.settle()
@@ -135,8 +135,11 @@ def test_a_dead_bridges_sessions_get_a_whole_timeout_and_one_heir(tmp_path: Path
 
 
 def test_a_lease_outlives_the_longest_that_its_session_may_last_without_a_word(tmp_path: Path) -> None:
-    """It is renewed when the client speaks. That may be a third of the timeout before its bridge dies, which the others
-    see after 12 s; then it has a whole timeout, which may be longer than when the session was opened."""
+    """The lease is renewed when the client sends something, which may be a third of the timeout before its bridge dies.
+
+    The other bridges notice the death after 12 s. Then the session gets a full timeout, which may have grown since it
+    was opened.
+    """
 
     async def script(world: SharedWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
@@ -157,7 +160,7 @@ def test_a_lease_outlives_the_longest_that_its_session_may_last_without_a_word(t
 
 
 def test_a_session_whose_client_has_come_back_elsewhere_is_not_ended(tmp_path: Path) -> None:
-    """Its old bridge was cut off, heard nothing of it for a whole timeout, and hears of the move with its lost race."""
+    """The old bridge is partitioned for a full timeout, and learns of the move only when its expiry loses the race."""
 
     async def script(world: SharedWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
@@ -199,7 +202,9 @@ def test_silent_sessions_end_together_though_they_have_one_busy_parent(tmp_path:
 
 @pytest.mark.parametrize("loses_race", [False, True])
 def test_who_ends_its_session_need_not_wait_for_the_answer(tmp_path: Path, loses_race: bool) -> None:
-    """As ZooKeeper's C client: it sends the request and closes the socket. Somebody writes the same parent then."""
+    """ZooKeeper's C client sends the request and closes the socket at once. Another client writes to the same parent
+    meanwhile.
+    """
 
     async def script(world: SharedWorld) -> None:
         bridges = [await world.start_bridge(tmp_path) for _ in range(2)]
@@ -223,7 +228,7 @@ def test_who_ends_its_session_need_not_wait_for_the_answer(tmp_path: Path, loses
 def test_a_session_ends_though_somebody_has_just_deleted_its_ephemeral_and_the_parent(
     tmp_path: Path, is_made_again: bool
 ) -> None:
-    """The bridge that ends it has heard of neither: what it has planned must not take effect."""
+    """The bridge that ends the session has received neither delete, so its first plan must not take effect."""
 
     async def script(world: SharedWorld) -> None:
         bridges = [await world.start_bridge(tmp_path) for _ in range(2)]

@@ -1,4 +1,4 @@
-"""Two bridges write to one tree: what clients see, whoever wins the races."""
+"""Two bridges write to one tree, and their clients see consistent results whichever bridge wins a race."""
 
 from pathlib import Path
 
@@ -117,7 +117,7 @@ def test_what_a_session_wrote_behind_a_lost_race_waits_for_it(tmp_path: Path) ->
 
 
 def test_behind_a_write_of_unknown_fate_nothing_of_its_session_follows(tmp_path: Path) -> None:
-    """A client that writes a configuration, then that it is ready, must not be found ready without it."""
+    """A client writes a configuration and then a ready flag. The flag must never be set without the configuration."""
 
     async def script(world: SharedWorld) -> None:
         writer, rival = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
@@ -176,7 +176,7 @@ def test_unrelated_writes_of_one_moment_share_a_revision_and_siblings_never_do(t
 
 
 def test_a_refusal_is_confirmed_by_the_store_before_it_is_told(tmp_path: Path) -> None:
-    """The other bridge has deleted the child already; this one has not heard of it."""
+    """The other bridge has already deleted the child, but this bridge has not received the event."""
 
     async def script(world: SharedWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
@@ -205,7 +205,7 @@ def test_a_refusal_is_confirmed_by_the_store_before_it_is_told(tmp_path: Path) -
 
 
 def test_who_asks_for_a_znode_whose_key_an_etcd_client_deleted_is_answered(tmp_path: Path) -> None:
-    """It stays in the tree for its children's sake, though the store knows nothing of it."""
+    """The znode stays in the tree because it has children, although its key is gone from the store."""
 
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
@@ -233,7 +233,7 @@ def test_a_failed_multi_that_read_more_than_a_transaction_compares_is_answered(t
         operations: list[tuple[int, MultiOperation]] = [
             (opcodes.CREATE, CreateRequest(f"/n{number}", b"", OPEN, 0)) for number in range(200)
         ]
-        # Of which this bridge has not heard yet.
+        # This bridge has not received the creation of /late yet.
         operations.append((opcodes.CREATE, CreateRequest("/late", b"", OPEN, 0)))
         operations.append((opcodes.DELETE, DeleteRequest("/missing", -1)))
         xid = here.send(opcodes.MULTI, MultiRequest(operations).encode())
@@ -293,7 +293,7 @@ def test_a_session_with_a_thousand_ephemerals_ends_in_one_revision(tmp_path: Pat
 
 
 def test_the_end_of_a_lease_is_written_down_for_all_parents_though_one_is_busy(tmp_path: Path) -> None:
-    """A bridge that starts later shows the same Stats, which the check at the end compares."""
+    """A bridge that starts later must show the same Stats. The final check of `run_shared` compares them."""
 
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
@@ -316,7 +316,7 @@ def test_the_end_of_a_lease_is_written_down_for_all_parents_though_one_is_busy(t
 
 
 def test_the_end_of_a_lease_is_written_down_for_many_parents_with_acls(tmp_path: Path) -> None:
-    """Each costs more compares, and a transaction has its limit."""
+    """A parent with an ACL needs more compares, and etcd limits the compares of one transaction."""
 
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
@@ -357,7 +357,9 @@ def test_a_session_ends_on_a_store_that_takes_less_at_once(tmp_path: Path) -> No
 
 
 def test_what_the_server_looked_at_for_itself_is_no_burden_to_the_next_write(tmp_path: Path) -> None:
-    """More than a transaction compares: parents that are gone, and containers that another bridge has reaped."""
+    """The server reads more keys than one transaction can compare: deleted parents, and containers that are already
+    reaped.
+    """
 
     async def script(world: SharedWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]

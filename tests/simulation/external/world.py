@@ -1,4 +1,4 @@
-"""Several bridges on one store, each started and stepped by the test."""
+"""A scripted setup of several bridges on one store. The test starts the bridges and runs their steps."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from zkbridge.server.app import Bridge
 
 
 class SharedWorld:
-    """`seed` decides the order of everything."""
+    """Several bridges on one `SharedStore`. The seed decides the order of their steps."""
 
     def __init__(self, seed: int) -> None:
         self.random: Final = Random(seed)
@@ -36,13 +36,13 @@ class SharedWorld:
         return bridge
 
     def step(self) -> bool:
-        """One thing happens somewhere; False if nothing is left to happen."""
+        """Runs one randomly chosen step of one backend. Returns False if no backend has anything to do."""
         steps = [step for backend in self.backends for step in (backend.send, backend.answer, backend.watch)]
         self.random.shuffle(steps)
         return any(step() for step in steps)
 
     def settle(self) -> None:
-        """Until everybody knows everything."""
+        """Runs steps until all transactions, responses and events are delivered."""
         while self.step():
             pass
 
@@ -55,7 +55,7 @@ class SharedWorld:
         return peer
 
     def check(self) -> None:
-        """Every replica is sound, and they are equal."""
+        """Checks that every replica's invariants hold and that all replicas are equal."""
         for bridge in self.bridges:
             bridge.replica.check_invariants()
             assert bridge.committer.in_flight_count == 0
@@ -67,7 +67,7 @@ class SharedWorld:
 
 
 def run_shared(script: Callable[[SharedWorld], Awaitable[None]], seed: int = 0) -> None:
-    """Runs the script, then everything to its end, and checks."""
+    """Runs the script, delivers everything that is still in flight, and checks the replicas."""
 
     async def main() -> None:
         world = SharedWorld(seed)

@@ -1,14 +1,14 @@
-"""A disk: files whose writes are in the page cache until they are synced, and the engine's pages beside them.
+"""A simulated disk with a page cache, and the storage engine on that disk.
 
-A killed process leaves the page cache as it is; of the write that was under way any prefix may have got there. A power
-failure leaves what was synced, of later writes any sectors, and of names those that a synced directory holds.
+A killed process leaves the page cache as it is, and any prefix of the write in flight may have reached it. A power
+failure keeps the synced data, a random subset of the sectors written since, and the names in synced directories.
 
 A failed sync behaves as on Linux. Its sectors stay readable and count as clean, so no later sync writes them unless
 they are written again. They vanish when the power fails or they are evicted.
 
-Worked example, a file of 8 synced bytes to which `write_synced(b"xyz", 8)` is under way:
+Worked example, a file of 8 synced bytes with `write_synced(b"xyz", 8)` in flight:
     killed          8 bytes, and 0 to 3 more
-    power failure   8 bytes, and each unsynced sector with a chance of a half
+    power failure   8 bytes, and each unsynced sector with a probability of one half
     completed       11 bytes whatever happens
     failed          11 bytes, also after another sync; 8 bytes after a power failure or an eviction
 """
@@ -30,11 +30,11 @@ from tests.simulation.harness.world import World
 SECTOR_BYTES: Final = 512
 ROOM_BYTES: Final = 1 << 40
 LATENCY_S: Final = (0.0001, 0.002)
-"""Of one operation on a healthy disk, least and most."""
+"""The latency of one operation on a healthy disk: minimum and maximum."""
 
 
 class _File:
-    """What readers see, and what a power failure leaves of it."""
+    """One file: `data` is its content in the page cache, and `synced` is its content on the disk."""
 
     def __init__(self) -> None:
         self.data = bytearray()
@@ -72,7 +72,7 @@ class _File:
 
 
 class SimDisk:
-    """One machine's disk. It outlives processes; faults are its attributes."""
+    """One machine's disk, which outlives the machine's processes. A scenario injects faults by setting attributes."""
 
     def __init__(self, world: World) -> None:
         self.world: Final = world
@@ -85,14 +85,16 @@ class SimDisk:
         self.is_full = False
         self.is_failing = False
         self.has_lost_engine_pages = False
-        """A write-back of the engine has failed, and commits that it covered are still in use."""
+        """True if a write-back of the engine's pages has failed and the affected commits are still in use."""
         self.is_engine_corrupt = False
-        """Such commits are part of the synced state."""
+        """True if the engine's synced state includes commits whose pages were never written."""
         self.refused_count = 0
         self.delayed_count = 0
 
     def rest(self) -> None:
-        """How long one operation takes: only threads wait for it, as the loop never touches a disk while it serves."""
+        """Delays the calling thread by one operation's latency. The event loop is not delayed, as it does no disk I/O
+        while it serves.
+        """
         threads = current_threads()
         if threads is not None:
             stall_s = max(self.stalled_until_s - self.world.now_s, 0.0)
@@ -101,7 +103,7 @@ class SimDisk:
             threads.rest(stall_s + self.world.rng.uniform(*self.latency_s))
 
     def kill(self) -> None:
-        """The process has died: the page cache stays, and of writes under way some of the bytes."""
+        """Simulates the death of the process: the page cache stays, with a random prefix of each write in flight."""
         for file in self.files.values():
             if file.under_way is not None:
                 data, offset = file.under_way
@@ -112,19 +114,22 @@ class SimDisk:
             self.fail_write_back()
 
     def fail_write_back(self) -> None:
-        """The kernel's own flush fails for all dirty pages, and no process is told."""
+        """Makes the kernel's background flush fail for all dirty pages. No process gets an error."""
         for file in self.files.values():
             file.fail_sync()
         self.has_lost_engine_pages = True
 
     def open_engine(self) -> None:
-        """As `LmdbEngine` does, a new process goes back to the last synced state."""
+        """Rolls the engine back to its last synced state, as `LmdbEngine` does when a new process opens it."""
         self.engine.crash()
         self.has_lost_engine_pages = False
 
     def lose_power(self) -> None:
-        """The machine has died: what was not synced is lost, in sectors; of the engine all of it, as LMDB's meta page
-        that was put back says."""
+        """Simulates a power failure.
+
+        Each file loses a random subset of its unsynced sectors. The engine loses all unsynced commits, as LMDB does
+        once its last synced meta page is restored.
+        """
         assert not self.is_engine_corrupt, "the engine's synced state has pages that were never written"
         self.has_lost_engine_pages = False
         for file in self.files.values():
@@ -152,7 +157,7 @@ class SimDisk:
         file.synced = bytes(kept)
 
     def flip_bit(self, path: Path, offset: int, bit: int) -> None:
-        """One bit of what is on the disk. Once more, and it is as before."""
+        """Flips one bit of a file on the disk. A second call undoes the first."""
         file = self.files[path]
         file.data[offset] ^= 1 << bit
         file.synced = bytes(file.data)
@@ -165,7 +170,7 @@ def _put(target: bytearray, data: bytes, offset: int) -> None:
 
 
 class SimFileOps(FileOps):
-    """One process's way to the disk. `is_dead`: nothing reaches it any more."""
+    """One process's file operations on a `SimDisk`. They fail once `is_dead` is set."""
 
     def __init__(self, disk: SimDisk) -> None:
         self._disk: Final = disk
@@ -307,7 +312,7 @@ class SimFileOps(FileOps):
 
 
 class _SimIncoming(IncomingEngine):
-    """A successor that is being filled; it takes as long as the disk does."""
+    """An engine that is being filled from a snapshot. Each operation has the disk's latency."""
 
     def __init__(self, disk: SimDisk, engine: SimEngine) -> None:
         self._disk: Final = disk
@@ -334,10 +339,10 @@ class _SimIncoming(IncomingEngine):
 
 
 class SimEngine(Engine):
-    """The machine's engine, as one process has it open; its sync takes as long as the disk does."""
+    """The machine's storage engine as one process has opened it. Its sync has the disk's latency."""
 
     def __init__(self, disk: SimDisk, beside: SimEngine | None = None) -> None:
-        """`beside`: this is the successor of that one."""
+        """Opens the disk's engine or, if `predecessor` is given, the engine that is to replace `predecessor`."""
         self._disk: Final = disk
         self._beside: Final = beside
         if beside is None:
@@ -348,7 +353,7 @@ class SimEngine(Engine):
 
     @property
     def is_dead(self) -> bool:
-        """Whether the process is; then nothing reaches the disk any more."""
+        """True once the process has died. From then on its operations do not reach the disk."""
         return self._is_dead if self._beside is None else self._beside.is_dead
 
     @is_dead.setter
@@ -356,7 +361,7 @@ class SimEngine(Engine):
         self._is_dead = is_dead
 
     def check_alive(self) -> None:
-        """Raises EngineError."""
+        """Raises EngineError if the process has died."""
         self._alive()
 
     def _alive(self) -> MemoryEngine:

@@ -1,5 +1,8 @@
-"""An asyncio event loop of one simulated process. Each callback is one event of the world, so a crash or a pause can
-come between any two; timers count the world's time."""
+"""The asyncio event loop of one simulated process.
+
+Each callback is one event of the world, so a crash or a pause can come between any two callbacks. Timers use virtual
+time.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +20,20 @@ if TYPE_CHECKING:
     from tests.simulation.harness.network import SimServer
 
 TURN_S: Final = (1e-6, 30e-6)
-"""How long one callback keeps the loop, least and most."""
+"""The virtual time that one callback takes: minimum and maximum."""
 CLOSE_TRIES: Final = 50
-"""A coroutine awaits something at its end a few times at most."""
+"""How often `_close` retries. A coroutine awaits at most a few times while it cleans up."""
 
 
 class _Timer(asyncio.TimerHandle):
-    """Knows nothing of a heap: a canceled one does nothing when its time comes."""
+    """A timer that stays in the world's event queue when it is cancelled, and then does nothing when it is due."""
 
     def cancel(self) -> None:
         asyncio.Handle.cancel(self)
 
 
 class SimLoop(asyncio.AbstractEventLoop):
-    """`network` opens ports and connections; `errors` gets what no task has caught."""
+    """An event loop on virtual time. `listen` opens ports, and `errors` collects the exceptions that no task caught."""
 
     def __init__(self, world: World, name: str) -> None:
         self.world: Final = world
@@ -44,7 +47,7 @@ class SimLoop(asyncio.AbstractEventLoop):
         self._is_paused = False
         self.is_dead = False
         self.wall_offset_s = 0.0
-        """What the process's wall clock shows beyond the world's time; people set it."""
+        """The difference between this process's wall clock and the world's time. A fault can change it."""
 
     # --- running ---
 
@@ -61,24 +64,26 @@ class SimLoop(asyncio.AbstractEventLoop):
         return self.is_dead
 
     def pause(self) -> None:
-        """The process is stopped, as by SIGSTOP."""
+        """Suspends the process, as SIGSTOP does."""
         self._is_paused = True
         self.threads.pause()
 
     def resume(self) -> None:
-        """It goes on."""
+        """Continues a paused process, as SIGCONT does."""
         self._is_paused = False
         self.threads.resume()
         self._step_soon()
 
     def kill(self) -> None:
-        """Nothing of the process runs any more."""
+        """Stops all callbacks and threads of the process for good."""
         self.is_dead = True
         self._ready.clear()
         self.threads.kill()
 
     def bury(self) -> None:
-        """Ends the dead process's threads and coroutines, which would otherwise complain when they are collected."""
+        """Unwinds the dead process's threads and coroutines, which would otherwise warn when they are
+        garbage-collected.
+        """
         self.threads.bury()
         for task in self.tasks:
             _close(task.get_coro())
@@ -101,7 +106,7 @@ class SimLoop(asyncio.AbstractEventLoop):
         self._step_soon()
 
     def run(self, act: Callable[[], None]) -> None:
-        """Runs something as one callback of this loop, now."""
+        """Calls `act` immediately, with this loop as the running loop."""
         asyncio._set_running_loop(self)
         try:
             act()
@@ -157,7 +162,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def run_in_executor(  # type: ignore[override]  # a future is awaitable
         self, executor: object, func: Callable[..., Any], *args: Any
     ) -> asyncio.Future[Any]:
-        """In a simulated thread."""
+        """Runs `func` in a simulated thread."""
         future = self.create_future()
 
         def work() -> None:
@@ -195,7 +200,9 @@ def _succeed(future: asyncio.Future[Any], result: object) -> None:
 
 
 def _close(coro: object) -> None:
-    """The innermost first: one whose end awaits something would be left behind by those around it."""
+    """Closes a coroutine chain from the inside out. An inner coroutine that awaits during cleanup would otherwise stay
+    open.
+    """
     if not isinstance(coro, CoroutineType):
         return
     _close(coro.cr_await)

@@ -1,7 +1,7 @@
-"""Connections between simulated processes and clients: bytes in order, late, in pieces, or cut.
+"""Simulated TCP connections between clients and server processes, with delays, short reads and partitions.
 
-A connection is two transports. The product's side is an asyncio transport on its process's loop; a client has one too,
-though it has no loop: its protocol is called by the world directly.
+A connection has two asyncio transports. The server's transport calls its protocol on the server's event loop. A client
+has no loop, so the world calls its protocol directly.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from tests.simulation.harness.world import World
 
 DELAY_S: Final = (0.00005, 0.002)
 BUFFER_BYTES_MAX: Final = 1 << 16
-"""What a peer that does not read may be sent before writing is paused."""
+"""The number of unread bytes above which the sender's `pause_writing` is called."""
 
 
 class SimServer:
-    """In the place of `asyncio.Server`."""
+    """Replaces `asyncio.Server`."""
 
     def __init__(self, network: SimNetwork, loop: SimLoop, host: str, port: int) -> None:
         self._network: Final = network
@@ -48,7 +48,7 @@ class SimNetwork:
         self._client_port = 40_000
 
     def listen(self, loop: SimLoop) -> Callable[[Callable[[], asyncio.Protocol], str, int], SimServer]:
-        """How a loop opens a port."""
+        """Returns the function with which `loop` opens a listening port."""
 
         def open_port(factory: Callable[[], asyncio.Protocol], host: str, port: int) -> SimServer:
             self._ports[port] = (loop, factory)
@@ -57,12 +57,14 @@ class SimNetwork:
         return open_port
 
     def close_port(self, port: int, loop: SimLoop) -> None:
-        """Nobody can connect there any more."""
+        """Stops accepting connections on the port, if `loop` still owns it."""
         if port in self._ports and self._ports[port][0] is loop:
             del self._ports[port]
 
     def connect(self, name: str, port: int, client: asyncio.Protocol) -> None:
-        """A client knocks; it is told `connection_made`, or `connection_lost` if nobody is there."""
+        """Connects a client. Its protocol later gets `connection_made`, or `connection_lost` if the connection is
+        refused.
+        """
         self.world.after(self.world.rng.uniform(*DELAY_S), lambda: self._accept(name, port, client))
 
     def _accept(self, name: str, port: int, client: asyncio.Protocol) -> None:
@@ -77,7 +79,7 @@ class SimNetwork:
         connection.open(factory, client)
 
     def cut(self, name: str) -> bool:
-        """From now on nothing gets through between a client and any server. Whether there was a connection."""
+        """Blocks all traffic between a client and the servers. Returns True if the client had a connection."""
         self._cut.add(name)
         found = [connection for connection in self.connections if connection.name == name]
         for connection in found:
@@ -85,8 +87,11 @@ class SimNetwork:
         return bool(found)
 
     def heal(self, name: str) -> None:
-        """Clients can connect again. A connection that broke stays dead until somebody notices; of others all arrives
-        that was held up."""
+        """Ends a client's partition.
+
+        An intact connection delivers the delayed bytes. A connection that lost bytes stays silent until one side closes
+        it.
+        """
         if name in self._cut:
             self._cut.discard(name)
             for connection in [connection for connection in self.connections if connection.name == name]:
@@ -96,18 +101,18 @@ class SimNetwork:
         return name in self._cut
 
     def is_delivering(self, transport: asyncio.BaseTransport | None) -> bool:
-        """Whether what is written now gets to the other end, soon."""
+        """Returns True if bytes written to the transport now will reach the other end soon."""
         return isinstance(transport, SimTransport) and transport.is_delivering
 
     def reset(self, name: str) -> int:
-        """Ends a client's connections at once, for both sides; how many there were."""
+        """Resets a client's connections on both sides, and returns their number."""
         found = [connection for connection in self.connections if connection.name == name]
         for connection in found:
             connection.end(ConnectionResetError("reset by the network"))
         return len(found)
 
     def process_died(self, loop: SimLoop) -> None:
-        """The system closes what the process had open."""
+        """Closes the ports and connections of a dead process, as the kernel does."""
         for port in [port for port, (owner, _) in self._ports.items() if owner is loop]:
             del self._ports[port]
         for connection in [connection for connection in self.connections if connection.loop is loop]:
@@ -115,7 +120,7 @@ class SimNetwork:
 
 
 class Connection:
-    """Between one client and one process."""
+    """A connection between one client and one server process."""
 
     def __init__(self, network: SimNetwork, name: str, loop: SimLoop, client_port: int) -> None:
         self.network: Final = network
@@ -123,7 +128,7 @@ class Connection:
         self.loop: Final = loop
         self.is_open = True
         self.is_broken = False
-        """Bytes were lost on it, so none behind them will ever be delivered."""
+        """True if the connection has lost bytes, so that it never delivers later ones."""
         self._held: Final[list[tuple[SimTransport, bytes]]] = []
         self.server_side: Final = SimTransport(self, True, client_port)
         self.client_side: Final = SimTransport(self, False, client_port)
@@ -139,17 +144,17 @@ class Connection:
         client.connection_made(self.client_side)
 
     def hold(self, side: SimTransport, data: bytes) -> None:
-        """Sent while the network was cut."""
+        """Keeps bytes that were sent during a partition."""
         self._held.append((side, data))
 
     def release(self) -> None:
-        """The network is whole again: what was sent meanwhile arrives, late."""
+        """Sends the bytes that were held during the partition."""
         held, self._held[:] = list(self._held), []
         for side, data in held:
             side.write(data)
 
     def end(self, error: Exception | None) -> None:
-        """Both sides hear of it; a side that is dead or cut off hears nothing."""
+        """Closes the connection and notifies both sides, except a side that is dead or partitioned."""
         if not self.is_open:
             return
         self.is_open = False
@@ -159,7 +164,7 @@ class Connection:
 
 
 class SimTransport(asyncio.Transport):
-    """One end. Bytes on their way are kept by the receiving end, in order."""
+    """One end of a connection. The receiving end keeps count of the bytes in flight and delivers them in order."""
 
     def __init__(self, connection: Connection, is_server: bool, client_port: int) -> None:
         super().__init__()
@@ -185,7 +190,7 @@ class SimTransport(asyncio.Transport):
 
     @property
     def is_delivering(self) -> bool:
-        """Whether what is written now gets to the other end, soon."""
+        """True if bytes written now will reach the other end soon."""
         connection = self._connection
         return connection.is_open and not connection.is_broken and not connection.network.is_cut(connection.name)
 
@@ -215,14 +220,14 @@ class SimTransport(asyncio.Transport):
             self._call(self.protocol.pause_writing)
 
     def unread_bytes(self) -> int:
-        """For this end: what is on its way and what waits to be read."""
+        """Returns the number of bytes for this end that are in flight or not read yet."""
         return self._on_way_bytes + len(self._arrived)
 
     def get_write_buffer_size(self) -> int:
         return self._other.unread_bytes()
 
     def arrive(self, data: bytes) -> None:
-        """Bytes have come to this end."""
+        """Receives bytes from the other end."""
         if self._connection.is_open and not self._connection.is_broken:
             self._arrived += data
             self._read()
@@ -270,7 +275,7 @@ class SimTransport(asyncio.Transport):
         return False
 
     def close(self) -> None:
-        """What was written before still arrives."""
+        """Closes the connection after the bytes written so far have arrived."""
         if not self._is_closing:
             self._is_closing = True
             self._send(lambda: self._connection.end(None), 0)
@@ -280,7 +285,7 @@ class SimTransport(asyncio.Transport):
         self._connection.end(None)
 
     def lost_soon(self, error: Exception | None) -> None:
-        """Tells the protocol, once."""
+        """Schedules the protocol's `connection_lost`, at most once."""
         if self._is_end_due or self.protocol is None:
             return
         self._is_end_due = True

@@ -1,5 +1,6 @@
-"""What the Raft paper promises (figure 3), each watched over the whole run. Violations are collected, not raised,
-so that each test can ask for its own promise, and say how often it was put to the test.
+"""Checks the safety properties of the Raft paper (figure 3) throughout a run.
+
+Violations are collected, not raised, so that each test can assert on one property and on how often it was checked.
 """
 
 from etcdcore.raft.log import RaftLog
@@ -8,7 +9,7 @@ from etcdcore.types import LogIndex, MemberId, Term
 
 
 class Promise:
-    """One promise: how often it was checked, and when it was broken."""
+    """One safety property, with the number of times it was checked and its violations."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -22,7 +23,7 @@ class Promise:
 
 
 class Checkers:
-    """Sees every leader, every entry written, every entry applied and every read of the cluster."""
+    """Checks every leader, written entry, applied entry and read that the simulator reports."""
 
     def __init__(self) -> None:
         self.election_safety = Promise("election safety")
@@ -53,7 +54,7 @@ class Checkers:
             assert not promise.violations, f"{promise.name}: {promise.violations[:3]}"
 
     def leader_seen(self, member_id: MemberId, term: Term, log: RaftLog) -> None:
-        """After every step, for every member that believes to lead."""
+        """Checks a member that considers itself the leader. The simulator calls this repeatedly during a run."""
         known = self.leaders.setdefault(term, member_id)
         self.election_safety.check(known == member_id, f"{known} and {member_id} lead in term {term}")
         terms = {LogIndex(index): log.term(LogIndex(index)) for index in range(log.first_index(), log.last_index() + 1)}
@@ -72,7 +73,9 @@ class Checkers:
         self._leader_logs.pop(member_id, None)
 
     def entry_written(self, entry: Entry, previous_term: Term) -> None:
-        """Every entry of every log. Same position, same entry and same predecessor: by induction, the same log."""
+        """Checks log matching: an index and a term always have the same entry and predecessor, so by induction the same
+        log.
+        """
         key = (entry.index, entry.term)
         value = (previous_term, entry.kind, entry.data)
         known = self._entries.setdefault(key, value)
@@ -90,7 +93,7 @@ class Checkers:
             self.state_machine_safety.check(index == entry.index, f"{entry.data!r} is at {index} and {entry.index}")
 
     def snapshot_installed(self, member_id: MemberId, values: list[bytes], expected: list[bytes]) -> None:
-        """The state of a snapshot is that of the entries it stands for."""
+        """Checks that a snapshot's state equals the result of the entries that it replaces."""
         self.state_machine_safety.check(values == expected, f"a snapshot at {member_id}: {values} != {expected}")
 
     def read_answered(self, revision: int, floor: int) -> None:
@@ -98,7 +101,7 @@ class Checkers:
 
     def _check_complete(self, member_id: MemberId, term: Term, log: RaftLog, terms: dict[LogIndex, Term]) -> None:
         for index, (entry_term, _) in self.committed.items():
-            # A late leader of an earlier term need not have what a later one has committed.
+            # A stale leader of an earlier term need not have the entries that a later leader has committed.
             if self._committed_in[index] < term and index >= log.first_index():
                 self.leader_completeness.check(
                     terms.get(index) == entry_term, f"leader {member_id} of {term} lacks {index}"

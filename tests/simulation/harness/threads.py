@@ -1,7 +1,7 @@
-"""Threads of a simulated process: greenlets, which run until they rest, wait for a queue or come to their end.
+"""The threads of a simulated process, implemented as greenlets.
 
-The product's thread code runs here as it is. Other threads and the loop go on whenever one rests, and it rests wherever
-it touches a disk; so every interleaving that the disk's slowness can bring about comes up from some seed.
+The product's thread code runs unchanged. A thread sleeps at every disk operation, and the other threads and the event
+loop run meanwhile. So every interleaving that disk latency can cause occurs with some seed.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from tests.simulation.harness.world import World
 
 START_S: Final = (5e-6, 200e-6)
-"""From a thread's start, or from the moment that it may go on, until the system lets it run: least and most."""
+"""The scheduling delay between a thread becoming runnable and running: minimum and maximum."""
 _current: list[SimThreads | None] = [None]
 
 
 def current_threads() -> SimThreads | None:
-    """Whose thread runs now; None on a loop and in the world itself."""
+    """Returns the threads of the process whose thread is running, or None if no simulated thread is running."""
     return _current[0]
 
 
@@ -46,37 +46,39 @@ class SimThreads:
         return thread
 
     def rest(self, duration_s: float) -> None:
-        """The running thread does nothing for so long."""
+        """Suspends the calling thread for `duration_s` of virtual time."""
         thread = getcurrent()
         self.world.after(duration_s, lambda: self._enter(thread))
         self._leave()
 
     def wait(self) -> None:
-        """The running thread waits until somebody wakes it."""
+        """Suspends the calling thread until `wake` is called for it."""
         self._leave()
 
     def wake(self, thread: greenlet) -> None:
-        """A thread that waits may go on."""
+        """Makes a waiting thread runnable."""
         self._go_on(thread)
 
     def pause(self) -> None:
-        """No thread runs until `resume`."""
+        """Keeps all threads from running until `resume` is called."""
         self._is_paused = True
 
     def resume(self) -> None:
-        """They go on."""
+        """Lets the threads run again after `pause`."""
         self._is_paused = False
         held, self._held[:] = list(self._held), []
         for thread in held:
             self._go_on(thread)
 
     def kill(self) -> None:
-        """No thread runs any more."""
+        """Keeps all threads from ever running again."""
         self._is_dead = True
 
     def bury(self) -> None:
-        """Unwinds the dead process's threads. Python's collector passes over a greenlet that rests, and so over all
-        that its frames hold: the whole process."""
+        """Unwinds the dead process's threads.
+
+        Python's garbage collector skips a suspended greenlet, so its frames would keep the whole process in memory.
+        """
         assert self._is_dead, "only a dead process is buried"
         for thread in self._begun:
             thread.parent = getcurrent()
@@ -113,7 +115,7 @@ class SimThreads:
 
 
 class SimThread:
-    """In the place of `threading.Thread`."""
+    """Replaces `threading.Thread`."""
 
     def __init__(self, threads: SimThreads, target: Callable[[], None]) -> None:
         self._threads: Final = threads
@@ -123,11 +125,11 @@ class SimThread:
         self._threads.spawn(self._target)
 
     def join(self) -> None:
-        """Its work is over when the product joins it."""
+        """Returns at once, because the product joins a thread only after the thread has finished its work."""
 
 
 class SimpleQueue:
-    """In the place of `queue.SimpleQueue`: one thread waits, others put."""
+    """Replaces `queue.SimpleQueue`, for one consumer thread."""
 
     def __init__(self, threads: SimThreads) -> None:
         self._threads: Final = threads
@@ -158,7 +160,7 @@ class SimpleQueue:
 
 
 class SimExecutor:
-    """In the place of `ThreadPoolExecutor(1)`: one piece of work after the other."""
+    """Replaces `ThreadPoolExecutor(1)`: runs the submitted functions one after another."""
 
     def __init__(self, threads: SimThreads) -> None:
         self._threads: Final = threads
@@ -177,4 +179,4 @@ class SimExecutor:
         self._is_busy = False
 
     def shutdown(self, wait: bool = True, cancel_futures: bool = False) -> None:
-        """What was submitted before is still done, as the product wants it."""
+        """Does nothing. Functions that were already submitted still run, as the product expects."""

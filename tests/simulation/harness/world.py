@@ -1,4 +1,4 @@
-"""Time and chance. Everything that happens is an event, in order of its time; of equal times the earlier made first."""
+"""Virtual time and seeded randomness. Events run in order of their time, and in order of creation at equal times."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ TOLD_LINES: Final = 60
 
 
 class SimulationStuck(AssertionError):
-    """Nothing is left to happen, but something was waited for."""
+    """An awaited condition did not become true in time, or no event is left that could make it true."""
 
 
 class World:
-    """`trace` takes note of what happened; its digest tells whether two runs were the same."""
+    """The event queue, the random generator and the trace of one simulation run."""
 
     def __init__(self, seed: int) -> None:
         self.seed: Final = seed
@@ -24,21 +24,21 @@ class World:
         self.now_s = 1000.0
         self.event_count = 0
         self.faults: Final[list[str]] = []
-        """What was done to the system while requests were in flight, and had an effect, with its time."""
+        """The faults that had an effect while requests were in flight, each with its time."""
         self.in_flight: Callable[[], int] = lambda: 0
-        """How many requests are. Whoever has clients says so."""
+        """Returns the number of requests in flight. The scenario sets this function."""
         self._events: Final[list[tuple[float, int, Callable[[], None]]]] = []
         self._number = 0
         self._lines: Final[list[str]] = []
         self._digest: Final = hashlib.sha256()
 
     def after(self, delay_s: float, act: Callable[[], None]) -> None:
-        """Makes an event; a delay of 0 comes after all that is due now."""
+        """Schedules `act`. With a delay of 0 it runs after all events that are already due."""
         self._number += 1
         heappush(self._events, (self.now_s + delay_s, self._number, act))
 
     def step(self) -> None:
-        """The next event."""
+        """Advances the time to the next event and runs that event."""
         if not self._events:
             raise SimulationStuck(f"seed {self.seed}: nothing is left to happen at {self.now_s:.6f}")
         self.now_s, _, act = heappop(self._events)
@@ -46,7 +46,7 @@ class World:
         act()
 
     def run_until(self, condition: Callable[[], bool], limit_s: float, what: str) -> None:
-        """Runs on until the condition holds. Raises SimulationStuck after so much virtual time."""
+        """Runs events until the condition holds. Raises SimulationStuck after `limit_s` of virtual time."""
         end_s = self.now_s + limit_s
         while not condition():
             if self.now_s > end_s:
@@ -54,24 +54,27 @@ class World:
             self.step()
 
     def run_for(self, duration_s: float) -> None:
-        """Runs on for so much virtual time."""
+        """Runs events for `duration_s` of virtual time."""
         reached: list[bool] = []
         self.after(duration_s, lambda: reached.append(True))
         self.run_until(lambda: bool(reached), duration_s + 1, "time passes")
 
     def note(self, line: str) -> None:
-        """One line of the trace."""
+        """Appends a line to the trace."""
         text = f"{self.now_s:.6f} {line}"
         self._digest.update(text.encode())
         self._lines.append(text)
 
     def fault(self, line: str, effect: int = 1) -> None:
-        """Counts a fault that is about to happen, if it hits requests in flight. `effect`: how much it does."""
+        """Records a fault that is about to happen. It counts only if requests are in flight and `effect` is not 0."""
         self._count_fault(line, self.in_flight(), effect)
 
     def lasting_fault(self, line: str, duration_s: float, heal: Callable[[], None], effect: Callable[[], int]) -> None:
-        """Heals a fault that has just begun after a while, and counts it then. `effect` is how much of its kind has
-        happened so far."""
+        """Calls `heal` after `duration_s`, and then records the fault that has just begun.
+
+        `effect` returns a counter, such as the number of delayed disk operations. The fault counts only if that counter
+        has grown.
+        """
         in_flight, before = self.in_flight(), effect()
 
         def end() -> None:
@@ -88,11 +91,11 @@ class World:
             self.note(f"without effect: {line}")
 
     def digest(self) -> str:
-        """Tells all that was noted so far from any other run."""
+        """Returns a hash of the trace so far. Two runs with equal digests have behaved the same."""
         return self._digest.hexdigest()[:16]
 
     def story(self) -> str:
-        """For a failure's message: how to run it again, all faults, and the last lines of the trace."""
+        """Returns the text for a failure: the command that replays the seed, all faults, and the end of the trace."""
         again = f"again: make simulate SEEDS=1 FIRST={self.seed}"
         lines = [f"seed {self.seed} at {self.now_s:.3f} ({again})", *self.faults, "...", *self._lines[-TOLD_LINES:]]
         return "\n".join(lines)

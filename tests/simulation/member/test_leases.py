@@ -1,4 +1,4 @@
-"""Leases under the member's real clock: a second is the shortest there is."""
+"""Lease expiry on a member's real clock. These tests take seconds, because the shortest TTL is one second."""
 
 import asyncio
 from pathlib import Path

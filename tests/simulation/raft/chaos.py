@@ -1,4 +1,4 @@
-"""Clients and faults drawn from one seed: the scenario that the paper's promises are tested under."""
+"""Random client requests and faults from one seed, under which Raft's safety properties are checked."""
 
 from random import Random
 
@@ -17,7 +17,7 @@ from etcdcore.types import MemberId, Term
 from tests.simulation.raft.cluster import Cluster
 
 LARGE = b"x" * 200
-"""Begins values that fill a message each."""
+"""A prefix that makes a value large enough to fill one append message."""
 
 
 class Chaos:
@@ -25,7 +25,7 @@ class Chaos:
 
     def __init__(self, cluster: Cluster, with_conf_changes: bool = False) -> None:
         self.cluster = cluster
-        # A generator of its own, so that a change to the cluster's draws keeps the plan of faults.
+        # A separate generator, so that a change to the cluster's random draws does not change the faults.
         self.rng = Random(cluster.seed * 7919 + 1)
         self.with_conf_changes = with_conf_changes
         self.crash_count = 0
@@ -125,9 +125,9 @@ class Chaos:
 
 
 class RestlessLeaders(Chaos):
-    """Each leader is cut off soon after its election, and the one before it comes back: figure 8 of the Raft paper.
+    """Partitions each leader soon after its election and reconnects the previous one, as in figure 8 of the Raft paper.
 
-    So entries of old terms lie about in some logs, and are sent on by later leaders, each in a message of its own.
+    This leaves entries of old terms in some logs. Later leaders replicate them, each in a message of its own.
     """
 
     def __init__(self, cluster: Cluster) -> None:

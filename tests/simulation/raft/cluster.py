@@ -19,7 +19,7 @@ from tests.simulation.raft.network import Network
 
 
 class Answer(Proposal):
-    """Waits for a put, a read or a change; `revision` is that of a read."""
+    """Records the outcome of a put, a read or a membership change. A read must return at least the revision `floor`."""
 
     def __init__(self, cluster: "Cluster", value: bytes = b"", floor: int = 0) -> None:
         self._cluster: Final = cluster
@@ -45,7 +45,9 @@ class Answer(Proposal):
 
 
 class Cluster:
-    """Members 1 to n. `voters` of them form the first configuration; the others wait to be added."""
+    """Members 1 to `member_count`. The first `voter_count` form the initial configuration, and the others wait to be
+    added.
+    """
 
     def __init__(
         self,
@@ -68,13 +70,13 @@ class Cluster:
         """The puts whose error means that they were not applied."""
         self.reads_answered = 0
         self.copies: dict[bytes, list[list[tuple[bytes, bytes]]]] = {}
-        """States that travel with snapshots, by their names."""
+        """The states that snapshot messages refer to, by name."""
         self._pre_vote = pre_vote
         self._check_quorum = check_quorum
         self._inflight_max = inflight_max
         self._value = 0
         self._history: dict[int, bytes] = {}
-        """What each revision put, as the first member that applied it tells."""
+        """The key that each revision put, as first applied by any member."""
         self._reports: list[tuple[int, MemberId, MemberId, bool, bool]] = []
         ids = tuple(MemberId(i) for i in range(1, member_count + 1))
         conf_state = ConfState(ids[: member_count if voter_count is None else voter_count])
@@ -84,7 +86,7 @@ class Cluster:
             self.members[member_id] = Member(self, member_id, disk)
             self.start(member_id)
 
-    # --- life and death ---
+    # --- starts and crashes ---
 
     def start(self, member_id: MemberId) -> None:
         settings = partial(
@@ -100,7 +102,7 @@ class Cluster:
         self.members[member_id].start(settings, Random(self.rng.random()))
 
     def crash(self, member_id: MemberId) -> None:
-        """Only the disk survives, and of the writes on their way to it only some."""
+        """Crashes a member. Only its disk survives, with some of the writes that were in flight."""
         self.members[member_id].crash()
         self.checkers.member_crashed(member_id)
 
@@ -113,7 +115,9 @@ class Cluster:
     # --- time ---
 
     def step(self, count: int = 1) -> None:
-        """One unit of time: a tick, what arrives, what the disks have written, all of it worked off and checked."""
+        """Advances time by `count` steps. Each step ticks the members, delivers messages, completes disk writes and
+        checks.
+        """
         for _ in range(count):
             self.now += 1
             for member in self.members.values():
@@ -135,7 +139,7 @@ class Cluster:
             self.check()
 
     def run_until_leader(self, steps_max: int = 400) -> RawNode:
-        """Runs until one member leads and has an entry of its own term committed. The latest one, if several do."""
+        """Runs until the leader of the latest term has committed an entry of its own term, and returns that leader."""
         for _ in range(steps_max):
             leader = self.leader()
             if leader is not None and leader.status().commit >= 1 and self._has_committed_own_term(leader):
@@ -144,12 +148,12 @@ class Cluster:
         raise AssertionError(f"seed {self.seed}: no leader after {steps_max} steps")
 
     def leader(self) -> RawNode | None:
-        """The leader of the latest term."""
+        """Returns the leader of the latest term, or None."""
         leaders = [self.node(member_id) for member_id in self.running() if self.node(member_id).is_leader]
         return max(leaders, key=lambda node: node.term) if leaders else None
 
     def check(self) -> None:
-        """Every member's invariants, and the promises that can be seen from outside."""
+        """Checks every member's invariants, and the safety properties of each leader."""
         for member_id in self.running():
             node, disk = self.node(member_id), self.members[member_id].disk
             node.check_invariants()
@@ -159,14 +163,14 @@ class Cluster:
                 self.checkers.leader_seen(member_id, node.term, node._machine.log)
 
     def revision_seen(self, member_id: MemberId, revision: int, keys: list[bytes]) -> None:
-        """A member has applied it."""
+        """Checks that a member has applied the same key at this revision as the other members."""
         known = self._history.setdefault(revision, keys[0])
         self.checkers.state_machine_safety.check(
             keys == [known], f"revision {revision} is {known!r} and, at {member_id}, {keys}"
         )
 
     def values_up_to(self, revision: int) -> list[bytes]:
-        """What was put by then, in order."""
+        """Returns the values that were put up to the revision, in order."""
         return [value for at, value in sorted(self._history.items()) if at <= revision]
 
     # --- clients ---
@@ -181,7 +185,7 @@ class Cluster:
         return answer
 
     def propose_conf_change(self, member_id: int, change: ConfChangeV2) -> bool:
-        """Whether the member took it."""
+        """Proposes a membership change. Returns False if the member drops the proposal."""
         try:
             self.members[MemberId(member_id)].running().propose_conf_change(change, Answer(self))
         except ProposalDropped:
@@ -211,7 +215,7 @@ class Cluster:
             config = leader._machine.tracker.config
             if config.is_joint() and not config.auto_leave:
                 self.propose_conf_change(leader.member_id, ConfChangeV2())
-            # Once for each leader, as an earlier one may be no member any more.
+            # Each new leader gets one proposal, because an earlier leader may no longer be a member.
             if leader.term not in asked:
                 asked[leader.term] = self.propose(leader.member_id)
             if any(answer.is_applied for answer in asked.values()) and self._is_settled(leader):
@@ -221,7 +225,7 @@ class Cluster:
     # --- between members ---
 
     def keep_copy(self, tables: list[list[tuple[bytes, bytes]]]) -> bytes:
-        """A member's state on its way to another; returns its name."""
+        """Stores a copy of a member's state for a snapshot message, and returns the copy's name."""
         name = b"copy%d" % len(self.copies)
         self.copies[name] = tables
         return name
@@ -234,7 +238,7 @@ class Cluster:
             self._reports.append((self.now + 1, message.sender, message.target, False, False))
 
     def _report(self) -> None:
-        """Senders hear what became of what they sent."""
+        """Reports finished snapshot transfers and unreachable peers to the senders."""
         due = [report for report in self._reports if report[0] <= self.now]
         self._reports = [report for report in self._reports if report[0] > self.now]
         for _, sender, target, is_snapshot, is_sent in due:
@@ -244,7 +248,7 @@ class Cluster:
             elif driver is not None:
                 driver.peer_unreachable(target)
 
-    # --- questions ---
+    # --- queries ---
 
     def _has_committed_own_term(self, node: RawNode) -> bool:
         log = node._machine.log

@@ -1,4 +1,4 @@
-"""A member's disk in the simulation: its log, as the driver's port wants it, its engine, and what survives a crash."""
+"""A member's disk in the Raft simulator: the driver's log, the engine, and what survives a crash."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ from tests.simulation.harness.raft_checks import Checkers
 
 
 class Write:
-    """Records on their way to the disk. `replacing` is a snapshot that takes the log's place."""
+    """A write that is not durable yet. `replacing` is a snapshot that replaces the log."""
 
     def __init__(
         self,
@@ -34,8 +34,9 @@ class Write:
 
 
 class Disk(LogPort):
-    """`log` is the log in memory of the process that runs. Writes become durable in order, each up to `delay_max`
-    steps late."""
+    """A log whose writes become durable in order, each up to `delay_max` steps late. `log` is the process's in-memory
+    copy.
+    """
 
     def __init__(self, conf_state: ConfState, rng: Random, checkers: Checkers) -> None:
         self._rng: Final = rng
@@ -49,7 +50,7 @@ class Disk(LogPort):
         self._entries: Final[list[Entry]] = []
         self._pending: Final[deque[Write]] = deque()
 
-    # --- the port ---
+    # --- LogPort ---
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
         assert must_sync or not entries
@@ -66,17 +67,17 @@ class Disk(LogPort):
         else:
             self._cut(index)
 
-    # --- what becomes of it ---
+    # --- durability and crashes ---
 
     def _due(self) -> int:
         return self.now + self._rng.randint(0, self.delay_max)
 
     def last_index(self) -> int:
-        """Where the last durable entry is."""
+        """Returns the index of the last durable entry."""
         return self._base.index + len(self._entries)
 
     def complete_due(self) -> int:
-        """The oldest write becomes durable if it is time. Returns its token, or 0."""
+        """Makes the oldest pending write durable if it is due. Returns its token, or 0."""
         if not self._pending or self._pending[0].due > self.now:
             return 0
         return self._complete()
@@ -107,7 +108,9 @@ class Disk(LogPort):
             del self._entries[:count]
 
     def crash(self) -> None:
-        """Some of the pending writes arrived, and of the next one some entries, but not the hard state after them."""
+        """Keeps a random prefix of the pending writes, and perhaps some entries of the next write without its hard
+        state.
+        """
         rng = self._rng
         for _ in range(rng.randint(0, len(self._pending))):
             self._complete()
@@ -118,10 +121,10 @@ class Disk(LogPort):
         self.engine.crash()
 
     def load(self) -> MemoryStorage:
-        """The log as a restarted member finds it, and the engine that belongs to it."""
+        """Returns the log as a restarted member finds it, and selects the matching engine."""
         successor = self.engine.successor
         if successor is not None and read_applied_index(self.engine) < self._base.index:
-            # The log says that a snapshot takes the engine's place, and the crash came before it did.
+            # The log records that a snapshot replaces the engine, and the crash came before the replacement.
             self.engine.replace_with(successor)
             self.engine = successor
         self.engine.remove_leftovers()

@@ -1,4 +1,4 @@
-"""One member: the product's driver among ports of the simulation, worked off step by step."""
+"""One member of the Raft simulator: the product's driver with simulated ports, run step by step."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ CONFIG: Final = MemberConfig(Path("/nowhere/simulated"), tick_ms=500)
 COMPACT_EVERY: Final = 25
 """Applied entries between two checkpoints."""
 KEEP: Final = 6
-"""Entries that stay in memory below one, few, so that slow members need snapshots."""
+"""The entries that stay in memory below a checkpoint. They are few, so that slow members need snapshots."""
 TURNS_MAX: Final = 200
 
 
 class Witness(RevisionListener):
-    """Tells the cluster what this member applies."""
+    """Reports the revisions that one member applies to the cluster."""
 
     def __init__(self, cluster: Cluster, member_id: MemberId) -> None:
         self._cluster: Final = cluster
@@ -59,7 +59,7 @@ class Witness(RevisionListener):
 
 
 class Member(PeersPort, Host, Clock):
-    """The process from `start` to `crash`, and the disk for ever."""
+    """A member's disk and, between `start` and `crash`, its driver. Also implements the driver's ports."""
 
     def __init__(self, cluster: Cluster, member_id: MemberId, disk: Disk) -> None:
         self._cluster: Final = cluster
@@ -74,7 +74,7 @@ class Member(PeersPort, Host, Clock):
         self._checkpoint_index = LogIndex(0)
 
     def start(self, settings: partial[RaftConfig], rng: Random) -> None:
-        """On what the disk holds. The settings lack the applied index, which only the disk knows."""
+        """Starts the driver from the disk's content. `settings` lacks the applied index, which is on the disk."""
         assert self.driver is None
         log = self.disk.load()
         state = AppliedState(self.disk.engine, log)
@@ -91,23 +91,23 @@ class Member(PeersPort, Host, Clock):
         self.driver.start()
 
     def crash(self) -> None:
-        """Only the disk survives, and of the writes on their way to it only some."""
+        """Discards the driver. Only the disk survives, with some of the writes that were in flight."""
         self.driver = None
         self.disk.crash()
 
     def running(self) -> Driver:
-        """There must be one."""
+        """Returns the driver of a member that must be running."""
         assert self.driver is not None
         return self.driver
 
     def receive(self, message: Message) -> None:
         driver = self.running()
-        # As the product's way in: no snapshot is taken while another one is being installed.
+        # Like the product's inbox, accept no snapshot while another one is being installed.
         if message.snapshot is None or not driver.raft.is_installing:
             driver.step(message)
 
     def work_off(self) -> None:
-        """All turns that the driver asks for, and what the disk has written by now."""
+        """Runs all work that the driver has scheduled, and reports the disk writes that are durable by now."""
         driver = self.running()
         driver.process_ready()
         for _ in range(TURNS_MAX):
@@ -128,7 +128,7 @@ class Member(PeersPort, Host, Clock):
         self._maybe_checkpoint(driver)
 
     def _look(self, driver: Driver) -> None:
-        """At the entries that were applied since the last time."""
+        """Checks the entries that were applied since the last call."""
         log, applied = self.disk.log, driver.state.applied_index
         for index in range(self._seen_index + 1, applied + 1):
             entry = log.entries(LogIndex(index), LogIndex(index + 1), 1)[0]
@@ -150,7 +150,7 @@ class Member(PeersPort, Host, Clock):
     # --- snapshots ---
 
     def travelling(self, message: Message) -> Message:
-        """A snapshot message as it leaves: it names a copy of the state as it is now."""
+        """Returns the snapshot message as it is sent, naming a copy of the member's current state."""
         driver = self.running()
         state = driver.state
         assert state.commit()
@@ -175,7 +175,7 @@ class Member(PeersPort, Host, Clock):
         self.snapshots_installed += 1
 
     def values(self) -> list[bytes]:
-        """All that was put here, in order."""
+        """Returns all values that were put on this member, in order."""
         found = read_range(self.running().state.store, Range(b"\0", b"\0"))
         assert not isinstance(found, CoreError)
         for pair in found.kvs:

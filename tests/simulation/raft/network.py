@@ -1,4 +1,4 @@
-"""A network that loses, delays, repeats and reorders, and can be cut; all of it from one seed."""
+"""The Raft simulator's network. It loses, delays, duplicates and reorders messages, and can be partitioned."""
 
 import heapq
 from random import Random
@@ -9,7 +9,7 @@ from etcdcore.types import MemberId
 
 
 class Network:
-    """Messages travel encoded, so that nothing is shared between members but bytes."""
+    """Carries messages in encoded form, so that members share no objects. `blocked` holds (sender, target) pairs."""
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
@@ -21,7 +21,7 @@ class Network:
         self.cut: set[tuple[MemberId, MemberId]] = set()
 
     def send(self, now: int, message: Message) -> bool:
-        """False: it is lost."""
+        """Queues the message for delivery. Returns False if it is lost."""
         if (message.sender, message.target) in self.cut or self._rng.random() < self.loss:
             return False
         copies = 2 if self._rng.random() < self.duplication else 1
@@ -34,7 +34,7 @@ class Network:
         return True
 
     def take(self, now: int) -> list[Message]:
-        """What arrives by now."""
+        """Removes and returns the messages that arrive by step `now`."""
         arrived = []
         while self._queue and self._queue[0][0] <= now:
             message = decode_message(heapq.heappop(self._queue)[2])
@@ -43,7 +43,7 @@ class Network:
         return arrived
 
     def isolate(self, group: set[MemberId], others: set[MemberId]) -> None:
-        """Cuts every connection between the two groups."""
+        """Blocks the links between the two groups in both directions."""
         for one in group:
             for other in others - group:
                 self.cut.add((one, other))

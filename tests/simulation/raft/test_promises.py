@@ -1,6 +1,6 @@
-"""The promises of the Raft paper (figure 3), and those of its extensions, under faults drawn from a seed.
+"""The safety properties of the Raft paper (figure 3) and of its extensions hold under seeded faults.
 
-The test's message names a failing seed.
+A failure's message names the seed.
 """
 
 from collections.abc import Iterator
@@ -18,20 +18,20 @@ from tests.simulation.raft.chaos import Chaos, RestlessLeaders
 from tests.simulation.raft.cluster import Cluster
 
 KEPT_SEEDS = (1033, 1185, 2368)
-"""The first two once left a cluster without a leader for ever, after the leader's own removal; in the third a candidate
-won an election that a membership change, learnt meanwhile, had taken it out of.
+"""Regression seeds. The first two left a cluster without a leader for good after the leader's own removal. In the
+third, a candidate won an election although a membership change had removed it meanwhile.
 """
 SEEDS = (*range(1, 1 + scaled(12)), *KEPT_SEEDS)
 STEPS = 2000
 RESTLESS_SEEDS = (5, 6, 8, 11)
-"""The first one finds the planted bug."""
+"""The first of these seeds catches the planted bug."""
 RESTLESS_STEPS = 1500
 CLUSTERS = ("three members", "five members", "changing members")
 
 
 @cache
 def run(kind: str, seed: int) -> Chaos:
-    """One run for all the promises that are asked of it."""
+    """Runs one seed. The result is cached, so that all tests share the run."""
     if kind == "changing members":
         chaos = Chaos(Cluster(seed, 5, voter_count=3), with_conf_changes=True)
     else:
@@ -44,7 +44,7 @@ def run(kind: str, seed: int) -> Chaos:
 
 
 def check_kept(kind: str, name: str, check_count_min: int) -> None:
-    """The promise was kept in all runs, and was put to the test."""
+    """Checks that the named property held in all runs, and was checked often enough."""
     check_count = 0
     for seed in SEEDS:
         promise: Promise = getattr(run(kind, seed).cluster.checkers, name)
@@ -91,7 +91,7 @@ def test_a_read_sees_all_that_was_committed_before_it_was_asked(kind: str) -> No
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_what_was_acknowledged_survives_crashes_and_the_cluster_recovers(kind: str) -> None:
-    """Liveness once faults end, and durability: `run` itself lets the cluster settle and looks for lost values."""
+    """Liveness after the faults, and durability. `run` itself lets the cluster settle and checks for lost values."""
     runs = [run(kind, seed) for seed in SEEDS]
     assert sum(len(chaos.cluster.acknowledged) for chaos in runs) > 100 * len(runs)
     assert sum(chaos.crash_count for chaos in runs) > 2 * len(runs)
@@ -99,7 +99,7 @@ def test_what_was_acknowledged_survives_crashes_and_the_cluster_recovers(kind: s
 
 
 def test_membership_changes_really_happen_under_faults() -> None:
-    """Else the promises above would say nothing of joint consensus."""
+    """Otherwise the tests above would not cover joint consensus."""
     runs = [run("changing members", seed) for seed in SEEDS]
     assert sum(chaos.conf_change_count for chaos in runs) > 5 * len(runs)
     assert sum(chaos.joint_count for chaos in runs) > 2 * len(runs)
@@ -118,7 +118,7 @@ def test_leaders_that_are_cut_off_one_after_the_other_lose_nothing() -> None:
 
 
 def test_a_commit_from_an_old_term_is_caught() -> None:
-    """What a quorum has is committed, whichever term it is from: a later leader may lack it."""
+    """The planted bug commits any entry that a quorum has, whatever its term. A later leader may lack that entry."""
 
     def count_only(self: Replicator) -> bool:
         index = self.tracker.committed()

@@ -1,4 +1,4 @@
-"""Single scenarios over the simulated network: what each extension of Raft is there for."""
+"""Scripted scenarios on the simulated network, each showing the purpose of one Raft extension."""
 
 import pytest
 
@@ -84,7 +84,9 @@ def test_a_leader_with_only_a_learner_left_steps_down() -> None:
 
 
 def test_a_deposed_leader_answers_no_read() -> None:
-    """ReadIndex needs a quorum after the read came in: the old leader has none, although it still believes to lead."""
+    """ReadIndex needs a quorum after the read arrives. The old leader has none, although it still considers itself
+    leader.
+    """
     cluster = Cluster(4, 3, check_quorum=False)
     old = cluster.run_until_leader()
     cut_off(cluster, old.member_id)
@@ -107,7 +109,7 @@ def test_a_deposed_leader_answers_no_read() -> None:
 
 
 def test_followers_serve_linearizable_reads() -> None:
-    """They forward the question to the leader and get the index back."""
+    """A follower forwards the request to the leader and gets the read index back."""
     cluster = Cluster(5, 3)
     leader = cluster.run_until_leader()
     for i in range(20):
@@ -147,7 +149,7 @@ def test_a_follower_can_ask_for_the_transfer() -> None:
 
 
 def test_a_transfer_to_a_lost_member_ends_after_an_election_timeout() -> None:
-    """Proposals are taken again then."""
+    """The leader then accepts proposals again."""
     cluster = Cluster(8, 3)
     leader = cluster.run_until_leader()
     target = MemberId(1 + leader.member_id % 3)
@@ -162,7 +164,7 @@ def test_a_transfer_to_a_lost_member_ends_after_an_election_timeout() -> None:
 
 
 def test_a_transfer_waits_until_the_target_has_the_whole_log() -> None:
-    """Else the target would lose the election, and the cluster its leader for nothing."""
+    """Otherwise the target would lose the election, and the cluster would lose its leader for nothing."""
     cluster = Cluster(9, 3)
     leader = cluster.run_until_leader()
     target = MemberId(1 + leader.member_id % 3)
@@ -227,7 +229,7 @@ def test_three_voters_are_exchanged_for_three_others_by_one_joint_change() -> No
 
 
 def test_in_a_joint_configuration_neither_half_decides_alone() -> None:
-    """A majority of the incoming half commits nothing and elects nobody while the outgoing half is away."""
+    """A majority of the incoming half can neither commit nor elect a leader while the outgoing half is partitioned."""
     cluster = Cluster(13, 6, voter_count=3)
     leader = cluster.run_until_leader()
     changes = [ConfChange(CHANGE_ADD_VOTER, MemberId(i)) for i in (4, 5, 6)]
@@ -265,7 +267,7 @@ def test_a_member_that_fell_behind_the_log_catches_up_by_a_snapshot() -> None:
 
 
 def test_a_cluster_of_one_elects_itself_and_commits_through_the_same_code() -> None:
-    """No messages, one disk."""
+    """A single member sends no messages, and waits only for its own disk."""
     cluster = Cluster(15, 1)
     cluster.node(1).campaign()
     cluster.step()
@@ -298,7 +300,7 @@ def test_the_whole_cluster_restarts_with_all_it_had_acknowledged() -> None:
 
 
 def test_pipelining_never_exceeds_the_window() -> None:
-    """Flow control: a follower that answers nothing gets so many appends and no more."""
+    """Flow control: a follower that does not respond gets at most `inflight_max` appends."""
     cluster = Cluster(17, 2, inflight_max=4)
     leader = cluster.run_until_leader()
     cluster.settle()

@@ -1,7 +1,7 @@
-"""Bugs that the simulator must find: each is planted by patching a method of the product for the time of a run.
+"""Bugs that the standalone simulator must catch. Each is a context manager that patches the product.
 
-They are the worst that a store and a bridge can have. That every one is found is what makes a run without findings
-mean something.
+They are the worst bugs that a store or a bridge can have. A passing run is meaningful because each of them makes a run
+fail.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from zkbridge.watches.table import WatchTable
 
 @contextmanager
 def answer_before_the_sync() -> Iterator[None]:
-    """The log's thread reports a group before it writes it."""
+    """Makes the log's writer thread report a group as durable before it writes the group."""
     persist = WalWriter._persist
 
     def hasty(self: WalWriter, group: WalGroup) -> None:
@@ -44,7 +44,7 @@ def answer_before_the_sync() -> Iterator[None]:
 
 @contextmanager
 def apply_before_commit() -> Iterator[None]:
-    """Entries count as persisted in the moment in which they are given to the log."""
+    """Treats entries as persisted as soon as they are passed to the log."""
     perform = Driver._perform
 
     def eager(self: Driver, ready: Ready) -> None:
@@ -58,7 +58,7 @@ def apply_before_commit() -> Iterator[None]:
 
 @contextmanager
 def event_after_the_answer() -> Iterator[None]:
-    """Watches fire only when the answers of their revision have been queued."""
+    """Fires watches only after the replies of their revision have been queued."""
     applied = RevisionFeed.writes_applied
     fire = WatchTable.fire
 
@@ -75,7 +75,9 @@ def event_after_the_answer() -> Iterator[None]:
 
 @contextmanager
 def ephemeral_left_behind() -> Iterator[None]:
-    """The end of a session forgets the ephemerals that are still in flight, and its lease, which would take them."""
+    """Makes a closing session skip its ephemerals that are in flight, and keep the lease whose revocation would delete
+    them.
+    """
     ephemerals = Overlay.ephemerals_of
 
     def some(self: Overlay, session_id: int) -> Any:
@@ -90,7 +92,7 @@ def ephemeral_left_behind() -> Iterator[None]:
 
 @contextmanager
 def unsynced_page_believed() -> Iterator[None]:
-    """A checkpoint does not sync the engine, and the log is cut below what it has not on the disk."""
+    """Makes a checkpoint skip the engine's sync, so that the log is truncated beyond what the engine has on disk."""
 
     def marks_only(self: Checkpoints, meta: SnapshotMeta) -> bool:
         self._parts.snapshots.save(meta)
@@ -102,21 +104,21 @@ def unsynced_page_believed() -> Iterator[None]:
 
 @contextmanager
 def cached_log_tail_believed() -> Iterator[None]:
-    """A start reads the log's tail from the page cache, and only syncs it."""
+    """Makes a starting server trust the log's tail in the page cache, and sync it without rewriting it."""
     with patch.object(_WalReader, "_rewrite_last_group", lambda self, descriptor, *rest: self._ops.sync(descriptor)):
         yield
 
 
 @contextmanager
 def cached_commits_believed() -> Iterator[None]:
-    """A start in the same boot goes on from the engine's last commit."""
+    """Makes a server that restarts without a reboot continue from the engine's last commit, even an unsynced one."""
     with patch.object(SimDisk, "open_engine", lambda self: None):
         yield
 
 
 @contextmanager
 def lease_renewed_by_a_dead_connection() -> Iterator[None]:
-    """A session that nobody speaks for any more is taken for heard with every tick."""
+    """Touches every session that is due to expire, so that sessions without a client never end."""
     expired = SessionTable.expired
 
     def never(self: SessionTable, now_ms: int) -> Any:
@@ -130,28 +132,28 @@ def lease_renewed_by_a_dead_connection() -> Iterator[None]:
 
 @contextmanager
 def watch_lost_at_reattach() -> Iterator[None]:
-    """setWatches is answered and sets nothing."""
+    """Makes setWatches succeed without setting any watch."""
     with patch.object(read_requests, "resume_watches", lambda *arguments: OK):
         yield
 
 
 @contextmanager
 def child_events_lost() -> Iterator[None]:
-    """Who watches the children of a node is not told that one came or went."""
+    """Drops the events of child watches when a child is created or deleted."""
     with patch.object(WatchTable, "_fire_parent", lambda *arguments: None):
         yield
 
 
 @contextmanager
 def deletion_events_lost() -> Iterator[None]:
-    """Who watches a node is not told that it went."""
+    """Drops the events for deleted znodes."""
     with patch.object(WatchTable, "_fire_deleted", lambda *arguments: None):
         yield
 
 
 @contextmanager
 def lasting_watches_told_nothing() -> Iterator[None]:
-    """Those of addWatch are taken, and left out when something happens."""
+    """Accepts persistent watches but never fires them."""
     with patch.object(table, "_union", lambda one_shot, lasting: one_shot):
         yield
 

@@ -1,4 +1,4 @@
-"""A bit of the log flips where it had been synced: nothing is guessed, and nothing is lost."""
+"""After a bit flips in the synced part of the log, the server refuses to start and loses nothing."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.simulation.system.scenario import Scenario
 
 
 class DamagedLog(Scenario):
-    """After the load the server dies, and its log is damaged until somebody has seen that it does not start."""
+    """After the load, kills the server, damages its log, expects the start to fail, and repairs the log."""
 
     refusal: WalCorrupted | None = None
 
@@ -22,7 +22,7 @@ class DamagedLog(Scenario):
         disk, rng = self.machine.disk, self.world.rng
         written = {path: len(file.synced.rstrip(b"\0")) for path, file in disk.files.items() if path.suffix == ".wal"}
         path = max(written, key=lambda path: written[path])
-        # What is damaged at the very end may be the rest of a write that was never acknowledged.
+        # Damage at the very end would be taken for a torn write that was never acknowledged.
         offset, bit = rng.randrange(written[path] // 2), rng.randrange(8)
         disk.flip_bit(path, offset, bit)
         with pytest.raises(WalCorrupted) as refused:

@@ -1,4 +1,4 @@
-"""A sync fails, the server starts again in the same boot and takes more writes, and then the power fails."""
+"""A sync fails, the server restarts without a reboot and accepts more writes, and then the power fails."""
 
 from __future__ import annotations
 
@@ -17,7 +17,9 @@ SEEDS = range(1, 1 + scaled(10))
 
 
 class FailedSync(Scenario):
-    """With `is_seen` the server gets the error and ends. Otherwise it is killed, and then the kernel's flush fails."""
+    """With `is_seen`, the server gets the sync error and exits. Otherwise it is killed, and then the kernel's flush
+    fails.
+    """
 
     def __init__(self, seed: int, is_seen: bool, checkpoint_interval_s: float) -> None:
         super().__init__(seed, faults_wanted=0)

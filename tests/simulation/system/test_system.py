@@ -1,4 +1,4 @@
-"""The whole server under faults, from seeds: nothing acknowledged is lost, and every promise to a session holds."""
+"""Under seeded faults, a standalone server loses no acknowledged write and keeps all session guarantees."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ CAUGHT_BY = {
     "deletion events lost": 1,
     "lasting watches told nothing": 1,
 }
-"""The first seed that finds each planted bug."""
+"""The first seed that catches each planted bug."""
 
 
 @pytest.fixture(autouse=True)
@@ -37,7 +37,7 @@ def _quiet() -> Iterator[None]:
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_no_seed_breaks_a_promise(chunk: int) -> None:
-    """Each has four clients and some faults; a failing one tells its story and how to run it again."""
+    """Each seed has four clients and some faults. A failure shows the trace and the command that replays it."""
     faults = 0
     for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
         faults += len(Scenario(seed).run().faults)
@@ -53,7 +53,7 @@ def test_no_seed_breaks_a_promise_when_every_request_waits_for_the_slicer(monkey
 
 
 def test_a_seed_replays_exactly() -> None:
-    """The same events at the same times, in one process or another."""
+    """Two runs of one seed have the same events at the same times."""
     first, second = Scenario(7).run(), Scenario(7).run()
     assert first == second
     assert Scenario(8).run().digest != first.digest
@@ -61,5 +61,5 @@ def test_a_seed_replays_exactly() -> None:
 
 @pytest.mark.parametrize("name", CAUGHT_BY)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    """The same seed passes without it: it is among those above."""
+    """The same seed passes without the bug, in the first test of this file."""
     assert finds(PLANTED[name], lambda seed: Scenario(seed).run(), CAUGHT_BY[name])

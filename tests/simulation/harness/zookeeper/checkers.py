@@ -1,7 +1,6 @@
-"""What must be true of a history, whatever happened to the servers.
+"""Checks a history against ZooKeeper's guarantees, which hold under all faults. Each check raises Broken.
 
-Each checker raises Broken with a sentence. Zxids order all writes, so linearizability needs no search: an answer's zxid
-says where in that order its client stands.
+Zxids order all writes, and every reply has a zxid. So checking linearizability needs no search for an order.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from tests.simulation.harness.zookeeper.watch_checks import check_watches
 
 
 def check_all(history: History) -> None:
-    """Everything that can be told from what clients saw alone."""
+    """Runs all checks that need only the history, and no server state."""
     check_write_order(history)
     check_session_order(history)
     check_reads(history)
@@ -34,9 +33,11 @@ def check_all(history: History) -> None:
 
 
 def check_write_order(history: History) -> None:
-    """Acknowledged writes have zxids of their own, in an order that agrees with time: one that was answered before
-    another was asked for comes first. Where zxids are shared, only writes of one node or creates under one parent have
-    zxids of their own."""
+    """Checks that acknowledged writes have distinct zxids, in an order that agrees with real time.
+
+    A write that was answered before another one was sent has the lower zxid. With `history.shares_zxids`, zxids must
+    differ only between writes of one znode, and between creates under one parent.
+    """
     writes = history.acknowledged_writes()
     seen: dict[tuple[int, str], Operation] = {}
     for write in writes:
@@ -51,14 +52,14 @@ def check_write_order(history: History) -> None:
 
 
 def _subjects(write: Operation) -> list[str]:
-    """The nodes whose data it puts, or the list of children that it adds to, told by its slash at the end."""
+    """Returns the paths whose data the write sets or, for a create, the parent's path with a trailing slash."""
     if write.kind in (Kind.CREATE_SEQUENTIAL, Kind.CREATE_EPHEMERAL):
         return [write.path[: write.path.rindex("/") + 1]]
     return list(write.values)
 
 
 def check_session_order(history: History) -> None:
-    """What one session sees never goes back, over reconnections too; and it sees its own writes."""
+    """Checks that the zxids that a session sees never decrease, also across reconnects, and include its own writes."""
     latest: dict[int, int] = {}
     for operation in sorted(history.operations, key=lambda done: (done.client, done.place)):
         if operation.code is None or operation.code != 0 or operation.kind is Kind.CLOSE:
@@ -70,7 +71,7 @@ def check_session_order(history: History) -> None:
 
 
 def check_reads(history: History) -> None:
-    """A read shows what the last write up to its own zxid put; after a sync nothing acknowledged before is missing."""
+    """Checks that a read returns the last write up to its zxid, and after a sync misses no acknowledged write."""
     written: dict[str, list[tuple[int, bytes]]] = defaultdict(list)
     unknown: dict[str, set[bytes]] = defaultdict(set)
     for operation in history.operations:
@@ -104,7 +105,7 @@ def check_reads(history: History) -> None:
 
 
 def check_sequential_names(history: History) -> None:
-    """No name is given twice, and a later zxid has a greater number."""
+    """Checks that sequence numbers are unique and grow with the zxid."""
     created = [done for done in history.acknowledged_writes() if done.kind is Kind.CREATE_SEQUENTIAL]
     created.sort(key=lambda done: done.zxid)
     numbers: dict[str, int] = {}
@@ -117,20 +118,23 @@ def check_sequential_names(history: History) -> None:
 
 
 def check_expiry(history: History) -> None:
-    """A session whose client spoke all the time does not expire. Clients ping every third of the timeout; what they
-    send may be on its way for a while, so half a timeout of silence is taken for a reason."""
+    """Checks that a session expires only after its client has been silent.
+
+    Clients ping every third of the timeout, and pings can be delayed. So a silence of half the timeout is accepted as a
+    cause.
+    """
     closing = {operation.session_id for operation in history.operations if operation.kind is Kind.CLOSE}
     for life in history.sessions.values():
-        # One whose end was asked for may have ended, though nobody was told.
+        # A session that the client asked to close may have ended without the client getting the reply.
         if life.ended == "expired" and life.session_id not in closing:
             silence_s = max(life.silence_s, life.ended_s - life.heard_s)
             require(silence_s * 2000 > life.timeout_ms, f"{life} expired though its client was never silent for long")
 
 
 def check_acknowledged(history: History, data: dict[str, tuple[bytes, int, int]]) -> None:
-    """Everything acknowledged is there, or was replaced by something later.
+    """Checks that every acknowledged write is in the tree, unless a later write replaced it.
 
-    `data` has of each path its value, mzxid and ephemeral owner.
+    `data` maps each path to its data, its mzxid and its ephemeral owner.
     """
     last: dict[str, Operation] = {}
     for write in history.acknowledged_writes():
@@ -150,8 +154,7 @@ def check_acknowledged(history: History, data: dict[str, tuple[bytes, int, int]]
 
 
 def check_final(history: History, data: dict[str, tuple[bytes, int, int]], sessions: set[int]) -> None:
-    """The tree at the end, all servers healthy: nothing acknowledged is missing, and an ephemeral lives as long as its
-    session."""
+    """Checks the final tree: no acknowledged write is missing, and each ephemeral lives as long as its session."""
     check_acknowledged(history, data)
     for path, (_, _, owner) in data.items():
         if owner:
@@ -170,9 +173,9 @@ def check_final(history: History, data: dict[str, tuple[bytes, int, int]], sessi
 
 
 def check_refused(history: History, stored: set[tuple[str, bytes | None]]) -> None:
-    """A write that was answered with an error code is in no revision of the store.
+    """Checks that a write that was answered with an error code is in no revision of the store.
 
-    `stored` has each path with each value that it ever had. A sequential node counts under its prefix.
+    `stored` has each path with each value that it ever had. A sequential znode is listed under its prefix.
     """
     for write in history.operations:
         if write.kind in WRITES and write.code not in (OK, UNKNOWN):
@@ -180,5 +183,5 @@ def check_refused(history: History, stored: set[tuple[str, bytes | None]]) -> No
 
 
 def write_count(history: History) -> int:
-    """Acknowledged ones, for the run's summary."""
+    """Returns the number of acknowledged writes."""
     return sum(1 for operation in history.operations if operation.kind in WRITES and operation.is_acknowledged)

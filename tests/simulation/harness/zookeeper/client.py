@@ -1,8 +1,7 @@
-"""A ZooKeeper client: sessions that reconnect, pipelined requests, watches; it notes all that it does and hears.
+"""A ZooKeeper client with reconnecting sessions, pipelined requests and watches. It records everything in a `History`.
 
-Time, chance and connections are given to it: simulated ones here, real ones in integration/faults.
-It is a peer on the wire and no part of the product, but it uses the product's records for the bytes; the property tests
-of the codec answer for those.
+The caller supplies time, randomness and connections: simulated ones here, real ones in integration/faults. The client
+encodes and decodes with the product's jute records, which the codec's property tests cover.
 """
 
 from __future__ import annotations
@@ -54,7 +53,7 @@ RETRY_S: Final = 0.05
 
 
 class Surroundings(Protocol):
-    """Time and chance."""
+    """The clock, the random generator and the trace that a client needs."""
 
     @property
     def now_s(self) -> float: ...
@@ -68,20 +67,20 @@ class Surroundings(Protocol):
 
 
 class Connector(Protocol):
-    """The way to the servers."""
+    """The network between a client and the servers."""
 
     def connect(self, name: str, port: int, client: asyncio.Protocol) -> None:
-        """Tells the client `connection_made`, or `connection_lost` if nobody is there."""
+        """Calls the client's `connection_made`, or `connection_lost` if the connection is refused."""
 
     def cut(self, name: str) -> object:
-        """Nothing gets through from now on."""
+        """Blocks all traffic of the named client."""
 
     def is_delivering(self, transport: asyncio.BaseTransport | None) -> bool:
-        """Whether what is written now gets to the server, soon."""
+        """Returns True if bytes written to the transport now will reach the server soon."""
 
 
 class Wire(asyncio.Protocol):
-    """One connection of a client; what an old one still brings is nobody's."""
+    """One connection of a client. It splits the incoming bytes into frames. The client ignores old connections."""
 
     def __init__(self, client: SimClient) -> None:
         self._client: Final = client
@@ -111,7 +110,7 @@ class Wire(asyncio.Protocol):
 
 
 class SimClient:
-    """`paused` clients send nothing, pings included, and read nothing new; their sessions expire."""
+    """A client that connects by itself and pings. With `is_paused` it stops pinging, so that its session can expire."""
 
     def __init__(
         self, world: Surroundings, network: Connector, history: History, name: str, port: int, timeout_ms: int
@@ -136,10 +135,10 @@ class SimClient:
         self._pending: Final[deque[tuple[int, Operation | None]]] = deque()
         self.data_watches: Final[set[str]] = set()
         self.exist_watches: Final[set[str]] = set()
-        """On nodes that were not there."""
+        """The paths of watches that were set on znodes that did not exist."""
         self.child_watches: Final[set[str]] = set()
         self.lasting_watches: Final[dict[bool, set[str]]] = {False: set(), True: set()}
-        """By whether they are recursive."""
+        """The paths of persistent watches. The key is True for the recursive ones."""
         self._act(0.0, self._connect)
         self._act(timeout_ms / 3000, self._keep_alive)
 
@@ -155,7 +154,7 @@ class SimClient:
             self._network.connect(self.name, self.port, self._wire)
 
     def connected(self, wire: Wire) -> None:
-        """The socket is open: the handshake."""
+        """Sends the connect request once the socket is open."""
         if wire is not self._wire:
             return
         self._heard_s = self._world.now_s
@@ -165,7 +164,7 @@ class SimClient:
         wire.send(request.encode())
 
     def lost(self, wire: Wire) -> None:
-        """The connection is gone; what was pending may or may not have been done."""
+        """Handles a lost connection and schedules a reconnect. The outcome of the pending requests stays unknown."""
         if wire is not self._wire:
             return
         self._wire = None
@@ -193,12 +192,12 @@ class SimClient:
         self._act(self._timeout_ms / 3000, self._keep_alive)
 
     def stop(self) -> None:
-        """The client's process dies: its session is left to expire."""
+        """Simulates the death of the client's process: the connection is reset, and the session is left to expire."""
         self.is_over = True
         self._drop()
 
     def leave(self) -> None:
-        """The client's process dies, and nobody tells the server: its host is gone."""
+        """Simulates the loss of the client's host: the client falls silent, and the server's connection stays open."""
         self.is_over = True
         self._network.cut(self.name)
 
@@ -210,7 +209,7 @@ class SimClient:
         self._wire.send(body)
 
     def _speaks(self) -> None:
-        """The server will hear this, unless the network is cut or the connection has lost bytes."""
+        """Records activity of the session, unless the network is partitioned or the connection has lost bytes."""
         transport = self._wire.transport if self._wire is not None else None
         if self.session is not None and self._network.is_delivering(transport):
             self.session.speaks(self._world.now_s)
@@ -261,7 +260,7 @@ class SimClient:
         self._request(opcodes.ADD_WATCH, AddWatchRequest(path, int(is_recursive)).encode(), operation)
 
     def remove_watches(self, path: str) -> None:
-        """All that this client has there, of any kind."""
+        """Removes this client's watches of every type on the path."""
         operation = self._operation(Kind.REMOVE_WATCHES, path)
         self._request(opcodes.REMOVE_WATCHES, RemoveWatchesRequest(path, ANY_WATCHES).encode(), operation)
 
@@ -274,7 +273,7 @@ class SimClient:
         self._request(opcodes.CREATE2, CreateRequest(prefix, value, OPEN, SEQUENTIAL).encode(), operation)
 
     def create(self, path: str, value: bytes) -> None:
-        """Nobody checks these: the nodes of the scene."""
+        """Creates a persistent znode for the test's setup. The request is not recorded in the history."""
         self._request(opcodes.CREATE, CreateRequest(path, value, OPEN, 0).encode(), None)
 
     def create_ephemeral(self, path: str, value: bytes) -> None:
@@ -286,7 +285,7 @@ class SimClient:
         self._request(opcodes.DELETE, DeleteRequest(path, -1).encode(), operation)
 
     def set_all(self, values: dict[str, bytes]) -> None:
-        """A multi."""
+        """Sets the data of several znodes in one multi."""
         operation = self._operation(Kind.MULTI, next(iter(values)), values)
         operations: list[tuple[int, multi.MultiOperation]] = [
             (opcodes.SET_DATA, SetDataRequest(path, value, -1)) for path, value in values.items()
@@ -294,13 +293,13 @@ class SimClient:
         self._request(opcodes.MULTI, multi.MultiRequest(operations).encode(), operation)
 
     def ask(self, opcode: int, path: str, record: bytes, judge: Callable[[int, bytes], None]) -> None:
-        """Any request, with somebody who knows what its answer has to be."""
+        """Sends any request. `check_reply` is called with the error code and the body of the reply."""
         operation = self._operation(Kind.OTHER, path)
         operation.judge = judge
         self._request(opcode, record, operation)
 
     def authenticate(self, scheme: str, secret: bytes) -> None:
-        """For this connection."""
+        """Adds an identity to the current connection."""
         self._send_frame(struct.pack(">ii", AUTH_XID, opcodes.AUTH) + AuthPacket(0, scheme, secret).encode())
 
     def close(self) -> None:
@@ -314,7 +313,7 @@ class SimClient:
     # --- receiving ---
 
     def received(self, wire: Wire, frame: bytes) -> None:
-        """One frame, in order."""
+        """Handles the next frame from the server."""
         if wire is not self._wire or self.is_over:
             return
         self._heard_s = self._world.now_s
@@ -362,7 +361,7 @@ class SimClient:
         self._world.note(f"{self.name} has session {response.session_id:#x}")
 
     def _set_watches(self) -> None:
-        """Again, on a new connection."""
+        """Restores the session's watches on a new connection."""
         once = [sorted(paths) for paths in (self.data_watches, self.exist_watches, self.child_watches)]
         lasting = [sorted(self.lasting_watches[is_recursive]) for is_recursive in (False, True)]
         if any(lasting):
@@ -373,7 +372,7 @@ class SimClient:
             self._send_frame(struct.pack(">ii", SET_WATCHES_XID, opcodes.SET_WATCHES) + record)
 
     def _forget_watches(self, path: str | None = None) -> None:
-        """On one path; None: on all."""
+        """Forgets the watches on `path`, or all watches if it is None."""
         for paths in (self.data_watches, self.exist_watches, self.child_watches, *self.lasting_watches.values()):
             if path is None:
                 paths.clear()

@@ -1,7 +1,8 @@
-"""Requests whose answers are known before: what each conversation uses is its own, and its requests are sent at once.
+"""Scripted request sequences whose replies are known in advance.
 
-They go where the rest of the traffic does not: ACLs, identities, multis of every kind and failing ones, containers and
-TTL nodes, watches that last, refusals. What is expected is ZooKeeper's answer (docs/zookeeper-protocol.md).
+Each conversation uses znodes of its own and pipelines all its requests. Conversations cover what the random traffic
+does not: ACLs, identities, all kinds of multis, containers, TTL nodes, persistent watches and errors. The expected
+replies are ZooKeeper's (docs/zookeeper-protocol.md).
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ from zkbridge.protocol.connection import FOUR_LETTER_WORDS
 from zkbridge.tree.znode import TTL_MS_MAX
 
 SHARE: Final = 0.02
-"""Of the moments at which a client sends something."""
+"""The probability that a client starts a conversation when it sends requests."""
 READABLE: Final = [ACL(1, Id("world", "anyone"))]
 OWN: Final = [ACL(31, Id("auth", ""))]
 CONTAINER: Final = 4
@@ -73,13 +74,15 @@ FORMS: Final = {
     b"ruok": (b"imok",),
     b"mntr": (b"zk_", b"This ZooKeeper instance is not currently serving"),
 }
-"""How each line of the answer begins."""
+"""The allowed prefixes of each line in the answer to a four-letter word."""
 UNDECIDED: Final = (SYSTEM_ERROR, SESSION_EXPIRED, SESSION_MOVED)
-"""The disk is full, say, or the session is over: what comes next may find anything."""
+"""Error codes that faults cause, such as a full disk. After one of them, the conversation's later replies are not
+checked.
+"""
 
 
 class Conversation:
-    """`path` is nobody else's."""
+    """One scripted request sequence of one client, below a `path` that no other request uses."""
 
     def __init__(self, client: SimClient, path: str) -> None:
         self.client: Final = client
@@ -89,7 +92,9 @@ class Conversation:
     def ask(
         self, opcode: int, record: bytes, code: int = OK, shows: Callable[[bytes], object] = lambda body: True
     ) -> None:
-        """`shows` looks at the body of the answer."""
+        """Sends a request and expects the error code `code`. On success, `shows` must return a true value for the
+        reply's body.
+        """
         what = f"{self.client.name} asked for {opcodes.SHORT_NAMES[opcode]} with {record!r}"
 
         def judge(given: int, body: bytes) -> None:
@@ -101,11 +106,11 @@ class Conversation:
         self.client.ask(opcode, self.path, record, judge)
 
     def create(self, name: str = "", code: int = OK, flags: int = 0) -> None:
-        """The node, or one below it."""
+        """Creates the znode at `path + name`, and expects `code`."""
         self.ask(opcodes.CREATE, CreateRequest(self.path + name, b"1", OPEN, flags).encode(), code)
 
     def delete(self, name: str = "", code: int = OK, version: int = -1) -> None:
-        """The node, or one below it."""
+        """Deletes the znode at `path + name`, and expects `code`."""
         self.ask(opcodes.DELETE, DeleteRequest(self.path + name, version).encode(), code)
 
 
@@ -234,7 +239,7 @@ def _be_refused(talk: Conversation) -> None:
 
 
 def _leave_nodes_to_the_server(talk: Conversation) -> None:
-    """A container that has had its last child, and a node whose time is over at once."""
+    """Leaves an emptied container and an expired TTL node for the server to delete."""
     path = talk.path
     talk.ask(opcodes.CREATE_CONTAINER, CreateRequest(path, b"", OPEN, CONTAINER).encode())
     talk.create("/a")
@@ -243,7 +248,7 @@ def _leave_nodes_to_the_server(talk: Conversation) -> None:
 
 
 def _watch_a_life(talk: Conversation) -> None:
-    """Of one node, in every way there is."""
+    """Creates and deletes one znode that has exists, data, persistent and recursive watches."""
     client, path = talk.client, talk.path
     client.exists(path, True)
     client.add_watch(path, False)
@@ -257,7 +262,7 @@ def _watch_a_life(talk: Conversation) -> None:
 
 
 def _be_sent_away(talk: Conversation) -> None:
-    """An opcode that there is not ends the connection."""
+    """Sends an unknown opcode, after which the server closes the connection."""
 
     def judge(code: int, body: bytes) -> None:
         require(code in (UNIMPLEMENTED, *UNDECIDED), f"an unknown opcode was answered with {code}")
@@ -266,7 +271,7 @@ def _be_sent_away(talk: Conversation) -> None:
 
 
 class _Question(asyncio.Protocol):
-    """A four-letter word on a connection of its own. It is answered in whole or, by a server that ends, not at all."""
+    """Sends a four-letter word on a new connection. The answer must be complete, or absent if the server stops."""
 
     def __init__(self, word: bytes) -> None:
         self._word: Final = word
@@ -286,7 +291,7 @@ class _Question(asyncio.Protocol):
 
 
 class Conversations:
-    """Begins one now and then. They have a generator of their own, so that others' draws stay as they are."""
+    """Starts conversations at random. A separate random generator keeps them from changing the run's other draws."""
 
     def __init__(self, seed: int, network: Connector) -> None:
         self._rng: Final = Random(f"conversations of {seed}")
@@ -309,11 +314,11 @@ class Conversations:
         ]
 
     def set_scene(self, client: SimClient) -> None:
-        """Creates the node below which they are."""
+        """Creates the parent znode of all conversations."""
         client.create("/own", b"")
 
     def maybe_begin(self, client: SimClient) -> None:
-        """The client could send something now."""
+        """Starts a conversation on the client with the probability `SHARE`."""
         if self._rng.random() < SHARE and client.session is not None:
             self._number += 1
             self._rng.choice(self._kinds)(Conversation(client, f"/own/{client.name}-{self._number}"))

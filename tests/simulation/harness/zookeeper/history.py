@@ -1,4 +1,4 @@
-"""What clients did and what they were told, in order, for the checkers."""
+"""The record of the clients' requests, replies and watch events, which the checkers examine."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ UNKNOWN: Final = None
 
 
 class Broken(AssertionError):
-    """A promise was broken."""
+    """The history violates one of ZooKeeper's guarantees."""
 
 
 def require(condition: bool, text: str) -> None:
-    """Raises Broken."""
+    """Raises Broken with `text` unless the condition holds."""
     if not condition:
         raise Broken(text)
 
 
 class Kind(Enum):
-    """What a client asked for."""
+    """The type of a request."""
 
     SET = "set"
     GET = "get"
@@ -49,9 +49,10 @@ WRITES: Final = frozenset(
 
 @dataclass(slots=True)
 class Operation:
-    """One request. `code` is None while nobody knows what became of it: no answer came.
+    """One request and its reply. `code` is None if no reply has arrived, so that the outcome is unknown.
 
-    `values` are what a write puts where; `result` is what a read saw, or the name of what was created.
+    `values` maps each path that a write sets to its data. `result` is the data or the children that a read returned, or
+    the path that a create returned.
     """
 
     number: int
@@ -65,18 +66,18 @@ class Operation:
     returned_s: float = 0.0
     code: int | None = UNKNOWN
     zxid: int = 0
-    """Its own place in the order of writes, where the answer tells it; else, and of a read, `seen_zxid`."""
+    """The write's own zxid if the reply contains it. Otherwise, and for reads, it equals `seen_zxid`."""
     seen_zxid: int = 0
-    """How far its server was when it answered: requests that waited together are answered with one."""
+    """The zxid in the reply's header: the server's last applied zxid. Requests that are answered together share it."""
     result: bytes | str | tuple[str, ...] | None = None
     mzxid: int = 0
     versions: dict[str, int] = field(default_factory=dict)
-    """The data version of each node, as the answer showed it."""
+    """The data version of each znode in the reply."""
     watch: bool = False
     place: int = -1
-    """The place of its answer among all that its client received."""
+    """The reply's position among all replies and events that the client has received."""
     judge: Callable[[int, bytes], None] | None = field(default=None, repr=False)
-    """Looks at the code and the body of the answer as soon as it is there."""
+    """Checks the error code and the body of the reply when it arrives."""
 
     @property
     def is_acknowledged(self) -> bool:
@@ -84,13 +85,13 @@ class Operation:
 
     @property
     def has_set_watch(self) -> bool:
-        """If it asked for one. `exists` watches what is not there, too."""
+        """True if the reply means that a requested watch was set. `exists` sets one on a missing znode too."""
         return self.code == OK or (self.kind is Kind.EXISTS and self.code == NO_NODE)
 
 
 @dataclass(slots=True)
 class Event:
-    """A watch that fired. `zxid` is that of the change, or not positive if the server did not tell."""
+    """A watch event. `zxid` is the zxid of the change, or not positive if the server did not send one."""
 
     client: str
     connection: int
@@ -103,7 +104,7 @@ class Event:
 
 @dataclass(slots=True)
 class Resume:
-    """The answer to a client's setWatches: from here on its watches are set on this connection."""
+    """The reply to a client's setWatches. From this position on, the client's watches are set on this connection."""
 
     client: str
     connection: int
@@ -120,40 +121,40 @@ class SessionLife:
     timeout_ms: int
     opened_s: float
     heard_s: float
-    """When the client last sent what the server may have received."""
+    """When the client last sent something that the server may have received."""
     silence_s: float = 0.0
-    """The longest time for which it sent nothing of the kind."""
+    """The longest gap between two such sends."""
     ended: str = ""
-    """closed: the client was told so; expired: the server said so; empty: it lives, for all the client knows."""
+    """How the session ended: "closed" or "expired". Empty while the client considers it alive."""
     ended_s: float = 0.0
     ephemerals: dict[str, Operation] = field(default_factory=dict)
 
     def speaks(self, now_s: float) -> None:
-        """The client sends something that the server may receive."""
+        """Records that the client sends something that the server may receive."""
         self.silence_s = max(self.silence_s, now_s - self.heard_s)
         self.heard_s = now_s
 
 
 @dataclass(slots=True)
 class History:
-    """Everything of a run."""
+    """All requests, events and sessions of one run."""
 
     operations: list[Operation] = field(default_factory=list)
     events: list[Event] = field(default_factory=list)
     sessions: dict[int, SessionLife] = field(default_factory=dict)
     resumes: list[Resume] = field(default_factory=list)
     skipped: list[tuple[int, int]] = field(default_factory=list)
-    """Zxids that some server has only as part of a snapshot: above the first, up to the second."""
+    """The zxid ranges (exclusive start, inclusive end) that some server received only as part of a snapshot."""
     shares_zxids: bool = False
-    """Whether unrelated writes of one moment may have one zxid, as on an etcd cluster."""
+    """True if concurrent, unrelated writes may share a zxid, as they do on an external etcd."""
 
     def acknowledged_writes(self) -> list[Operation]:
-        """Writes of which somebody was told that they are done."""
+        """Returns the writes that were answered with success."""
         return [operation for operation in self.operations if operation.kind in WRITES and operation.is_acknowledged]
 
 
 class Progress:
-    """How far writes were known to be, at any time."""
+    """Finds the highest zxid that had been acknowledged at a given time."""
 
     def __init__(self, acknowledged: Iterable[Operation]) -> None:
         self._answered_s: Final[list[float]] = []
@@ -165,6 +166,6 @@ class Progress:
             self._zxids.append(highest)
 
     def before(self, moment_s: float) -> int:
-        """The highest zxid that somebody had been told by then; 0 if there was none."""
+        """Returns the highest zxid acknowledged to any client before `moment_s`, or 0 if there is none."""
         place = bisect_left(self._answered_s, moment_s)
         return self._zxids[place - 1] if place else 0

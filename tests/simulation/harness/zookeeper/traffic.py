@@ -1,4 +1,4 @@
-"""What clients ask for: writes, reads, watches and sessions that end, on a few nodes that all of them share."""
+"""The random workload: writes, reads, watches and session closes, on a few znodes that all clients share."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.simulation.harness.zookeeper.client import SimClient
 
 
 class Traffic:
-    """All nodes are below `root`, which is there already; no value is written twice."""
+    """Generates random requests below `root`, which must exist. Every request writes a value of its own."""
 
     def __init__(self, rng: Random, root: str = "") -> None:
         self._rng: Final = rng
@@ -18,15 +18,15 @@ class Traffic:
         self.registers: Final = tuple(f"{root}/r{number}" for number in range(4))
         self._value = 0
         self._ephemerals: Final[deque[str]] = deque(maxlen=6)
-        """The latest that somebody has asked for."""
+        """The paths of the ephemerals that clients most recently asked to create."""
 
     def set_scene(self, client: SimClient) -> None:
-        """Creates what the requests need."""
+        """Creates the znodes that the requests need."""
         for path in (*self.registers, f"{self.root}/q", f"{self.root}/e"):
             client.create(path, b"")
 
     def one_request(self, client: SimClient) -> None:
-        """One, or the few that belong together."""
+        """Sends one random request, or a few that belong together."""
         rng = self._rng
         self._value += 1
         value = b"%d" % self._value

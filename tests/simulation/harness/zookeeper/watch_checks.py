@@ -1,17 +1,17 @@
-"""Watches: an event comes before the answer that shows its change, none is lost, and none comes twice.
+"""Checks watch events: each arrives before any reply that reflects its change, none is lost, and none is repeated.
 
-A one-shot watch that was set at one zxid must have fired before its client is answered with a zxid at or past the next
-change, over reconnections too, unless its session has ended. A lasting one must tell each change between two answers of
-its connection.
+A one-shot watch must fire before its client gets a reply whose zxid is at or past the next change. This holds across
+reconnects, unless the session has ended. A persistent watch must report each change between two replies on its
+connection.
 
-The answer to a delete does not tell the delete's own zxid. It is above all that had been answered when the delete was
-asked for, and not above what its answer shows:
+The reply to a delete does not contain the delete's own zxid. That zxid is above every zxid acknowledged before the
+delete was sent, and at most the zxid in the reply's header:
 
-    delete /a    asked for after somebody was told 0x20, answered with 0x25       above 0x20, at 0x25 at the latest
-    a watch set at 0x20 must have fired before an answer with 0x25; one set at 0x21 may be younger than the delete
+    delete /a, sent after 0x20 was acknowledged, answered with 0x25: its zxid is in (0x20, 0x25]
+    a watch set at 0x20 must fire before a reply with 0x25; a watch set at 0x21 may be newer than the delete
 
-A server that gets a part of the log as a snapshot fires for what is different: a node that came and went is not told,
-and of several changes of one node a lasting watch hears the last.
+A server that receives a part of the log as a snapshot fires watches only for the differences. It does not report a
+znode that was created and deleted in between, and of several changes of one znode it reports only the last.
 """
 
 from __future__ import annotations
@@ -36,14 +36,14 @@ KINDS_OF: Final = {
     DATA_CHANGED: (DATA,),
     CHILDREN_CHANGED: (CHILD,),
 }
-"""Which one-shot watches of its path an event takes with it."""
+"""The kinds of one-shot watches on its path that each event type triggers."""
 LASTING: Final = {Kind.ADD_WATCH: False, Kind.ADD_RECURSIVE_WATCH: True}
-"""Whether the watch is recursive."""
+"""Maps each request that adds a persistent watch to True if that watch is recursive."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What an acknowledged write did to one node, or to its list of children."""
+    """An acknowledged change of one znode or of its children. Its zxid is above `after` and at most `latest`."""
 
     type: int
     path: str
@@ -51,12 +51,12 @@ class Change:
     latest: int
 
     def is_within(self, spans: list[tuple[int, int]]) -> bool:
-        """Whether it may have happened in one of them."""
+        """Returns True if the change may have happened in one of the zxid ranges."""
         return any(first < self.latest and self.after < last for first, last in spans)
 
 
 class _NextChanges:
-    """Of one node, for watches of one kind."""
+    """The changes of one znode that trigger one kind of watch, indexed by zxid."""
 
     def __init__(self, changes: list[Change]) -> None:
         changes.sort(key=lambda change: change.after)
@@ -66,15 +66,18 @@ class _NextChanges:
             self._latest[place] = min(self._latest[place], self._latest[place + 1])
 
     def due(self, zxid: int) -> int | None:
-        """The zxid at which a watch set at this one must have fired."""
+        """Returns the zxid by which a watch set at `zxid` must have fired, or None if no change follows."""
         place = bisect_left(self._after, zxid)
         return self._latest[place] if place < len(self._latest) else None
 
 
 @dataclass(slots=True)
 class _Watch:
-    """One that fires once. `is_for_creation`: set on a node that was not there. Such a one is lost if the node comes
-    and goes while its client is away."""
+    """A one-shot watch.
+
+    `is_for_creation` marks a watch on a missing znode. Such a watch does not fire if the znode is created and deleted
+    while the client is disconnected.
+    """
 
     due: int | None
     connection: int
@@ -83,7 +86,7 @@ class _Watch:
 
 @dataclass(slots=True)
 class _Span:
-    """A lasting watch on one connection, from one zxid to another."""
+    """The zxid range during which a persistent watch was set on one connection."""
 
     path: str
     is_recursive: bool
@@ -92,14 +95,14 @@ class _Span:
     last: int
 
     def covers(self, event_type: int, path: str) -> bool:
-        """Whether it tells of such an event."""
+        """Returns True if the watch reports this type of event on this path."""
         if path == self.path:
             return not (self.is_recursive and event_type == CHILDREN_CHANGED)
         return self.is_recursive and event_type != CHILDREN_CHANGED and path.startswith(self.path.rstrip("/") + "/")
 
 
 def check_watches(history: History) -> None:
-    """Every client's events against all acknowledged writes."""
+    """Checks every client's watch events against all acknowledged writes."""
     changes = _changes_of(history)
     each_told = [change for change in changes if not change.is_within(history.skipped)]
     by_kind: dict[tuple[str, str], list[Change]] = defaultdict(list)
@@ -147,22 +150,22 @@ def _parent(path: str) -> str:
 
 
 class _ClientWatches:
-    """What one client has set, as its answers and events come."""
+    """Tracks one client's watches while its replies and events are replayed in order."""
 
     def __init__(self, client: str, following: dict[tuple[str, str], _NextChanges]) -> None:
         self._client: Final = client
         self._following: Final = following
         self._once: Final[dict[tuple[str, str], _Watch]] = {}
         self._lasting: Final[dict[tuple[str, bool], _Span]] = {}
-        """Those that the client counts on."""
+        """The persistent watches that the client currently relies on, by path and recursiveness."""
         self._spans: Final[list[_Span]] = []
         self._heard: Final[dict[tuple[int, int, str], list[int]]] = defaultdict(list)
         self._shown: Final[dict[int, int]] = defaultdict(int)
-        """Of each connection, the highest zxid of its answers."""
+        """The highest zxid in the replies of each connection."""
         self._session_id = 0
 
     def take(self, moment: Operation | Event | Resume) -> None:
-        """The next that the client received."""
+        """Processes the next reply or event that the client received."""
         if isinstance(moment, Event):
             self._take_event(moment)
         elif isinstance(moment, Resume):
@@ -184,7 +187,7 @@ class _ClientWatches:
             shown = self._shown[event.connection]
             require(event.zxid > shown, f"{what} after an answer with {shown:#x}")
             heard = self._heard[event.connection, event.type, event.path]
-            # A session takes all its ephemerals with it at one zxid, and a lasting watch tells of each.
+            # A session's ephemerals are all deleted at one zxid, and a persistent watch on the parent reports each.
             require(event.type == CHILDREN_CHANGED or event.zxid not in heard, f"{what} twice")
             heard.append(event.zxid)
 
@@ -217,7 +220,7 @@ class _ClientWatches:
         self._set(answer)
 
     def _set(self, answer: Operation) -> None:
-        """The watch that the request asked for, or no longer wants."""
+        """Adds or removes the watch that the answered request names."""
         path, connection = answer.path, answer.connection
         if answer.watch and answer.has_set_watch:
             kind = CHILD if answer.kind is Kind.CHILDREN else DATA
@@ -234,7 +237,7 @@ class _ClientWatches:
                 self._lasting.pop((path, is_recursive), None)
 
     def check_lasting(self, changes: list[Change]) -> None:
-        """Each change in the span of a lasting watch was told."""
+        """Checks that each persistent watch reported every change in its zxid range."""
         for span in self._spans:
             for change in changes:
                 if change.after < span.first or change.latest > span.last or not span.covers(change.type, change.path):
