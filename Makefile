@@ -1,7 +1,7 @@
 # make run: the server on 127.0.0.1:2181.  make test: the tests that need only Python.  docs/testing.md lists the other tiers.
 # Both need Python 3.11 or later and make.
 
-# One at a time: Debian's sh looks for the first word of a list only.
+# One `command -v` for each name, because Debian's sh checks only its first argument.
 PYTHON ?= $(firstword $(foreach name,python3.11 python3.12 python3.13 python3.14 python3,$(shell command -v $(name) 2>/dev/null)))
 VENV := .venv
 BIN := $(VENV)/bin
@@ -18,8 +18,8 @@ FAULTS_ARGS ?=
 SEEDS ?= 1000
 FIRST ?= 1
 
-# What `run` starts and `bench` measures: installed as at a user's, compiled if there is a C compiler; PURE=1: never.
-# `run` starts on the plain build and compiles beside it, for the next start; COMPILED=1 waits, and so does `bench`.
+# `run` and `bench` use a wheel that is installed here; see docs/build.md. `run` starts on the plain build and compiles in
+# the background for the next start. COMPILED=1 waits for the compiler, as `bench` does. PURE=1 never compiles.
 RUN_VENV := .venv-run
 PURE ?=
 COMPILED ?=
@@ -31,7 +31,7 @@ run:
 	@exec $(PYTHON) -m zkbridge.packaging.serve $(if $(filter-out 0,$(PURE)),--pure,$(if $(filter-out 0,$(COMPILED)),--compiled)) \
 		$(RUN_VENV) -- serve --data-dir $(DATA_DIR) --client-addr $(ADDRESS) --log-level $(LOG_LEVEL)
 
-# Three servers that are one ensemble, to try out; kill one and see. Their logs are beside their data.
+# An ensemble of three servers on this machine, for trying out failover. Their logs are beside their data.
 ensemble:
 	@$(PYTHON) -m zkbridge.packaging.prerequisites venv
 	@exec $(PYTHON) -m zkbridge.packaging.ensemble $(RUN_VENV) $(DATA_DIR)-ensemble $(if $(filter-out 0,$(PURE)),--pure)
@@ -90,17 +90,17 @@ test-long: $(VENV)/.dev
 test-external: $(VENV)/.dev
 	$(call tier,long external external-differential external-clients)
 
-# Whole servers under faults on virtual time; a failing seed prints its story.
+# Simulates complete servers under faults, on virtual time. A failing seed prints its trace.
 simulate: $(VENV)/.dev
 	$(BIN)/python -m tests.simulation.system.run --seeds $(SEEDS) --first $(FIRST)
 
-# Whole servers under faults until stopped, with a running count; needs root. FAULTS_ARGS="--system bridge" takes one kind,
-# "--earlier DIR" has members go over to the build in that checkout and back, as in an upgrade.
+# Injects faults into real servers until stopped; needs root. FAULTS_ARGS="--system bridge" selects one kind of system.
+# "--earlier DIR" switches members to the build in that checkout and back, as in an upgrade.
 torture: $(VENV)/.dev
 	$(BIN)/python -m integration.peers.prefetch zookeeper etcd go-tools system-tools
 	$(BIN)/python -m integration.faults.run $(FAULTS_ARGS)
 
-# BENCH_ARGS="--against DIR" measures another build of ours beside it: a checkout in which `make run-venv` ran.
+# BENCH_ARGS="--against DIR" also measures the build in another checkout, where `make run-venv` must have run.
 bench: $(VENV)/.dev run-venv
 	$(BIN)/python -m integration.peers.prefetch zookeeper go-tools
 	ZKBRIDGE_TEST_PYTHON=$(CURDIR)/$(RUN_VENV)/bin/python $(BIN)/python -m integration.bench.run --nodes 1000000 $(BENCH_ARGS)

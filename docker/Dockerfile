@@ -1,6 +1,6 @@
-# zkbridge, and etcdcore in etcd's place. Build it from the root of the tree:
+# An image that replaces ZooKeeper's, and also etcd's. Build it from the root of the repository:
 #   docker build -f docker/Dockerfile -t zkbridge:dev .
-# docs/docker.md says how to use it.
+# docs/docker.md describes its use.
 
 FROM debian:bookworm-slim AS tools
 RUN apt-get update \
@@ -18,7 +18,7 @@ FROM tools AS build
 COPY pyproject.toml README.md LICENSE ./
 COPY etcdcore etcdcore
 COPY zkbridge zkbridge
-# The compiled wheel, as `make wheels` makes it, into an environment that the image below copies.
+# Builds the compiled wheel as `make wheels` does, and installs it into an environment that the last stage copies.
 RUN python3 -m venv /opt/zkbridge \
     && python3 -m venv /opt/build \
     && /opt/build/bin/pip install --no-cache-dir --upgrade "pip>=25.1" \
@@ -41,7 +41,7 @@ RUN apt-get update \
 COPY --from=build /opt/zkbridge /opt/zkbridge
 COPY docker/zkServer.sh /usr/local/bin/zkServer.sh
 RUN ln -s /opt/zkbridge/bin/etcdcore /usr/local/bin/etcd
-# What ZooKeeper's image sets; ZOO_… of `docker run` and compose files goes in front.
+# The ZOO_… defaults are those of ZooKeeper's image. `docker run` and compose files can override them.
 ENV PATH=/opt/zkbridge/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \

@@ -1,3 +1,3 @@
 #!/bin/sh
-# For health checks and scripts that call ZooKeeper's own: `zkServer.sh status` says the mode and ends with 0 or 1.
+# Replaces ZooKeeper's script in health checks: `zkServer.sh status` prints the mode and exits with 0 or 1.
 exec /opt/zkbridge/bin/python -P -m zkbridge.image zkServer.sh "$@"

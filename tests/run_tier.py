@@ -24,7 +24,7 @@ from integration.peers.requirements import NO_PEERS_VARIABLE, is_ci
 from tests import scale
 from tests.tiers import TIERS, Part
 from zkbridge.packaging import run_environment
-from zkbridge.packaging.wheels import TOOLS, Form
+from zkbridge.packaging.wheels import TOOLS, BuildKind
 
 ROOT = Path(__file__).parents[1]
 COMPILED_VENV = ROOT / "build" / "test-venv"
@@ -43,14 +43,17 @@ class Result:
 
     @property
     def is_ok(self) -> bool:
-        """A test may skip only for want of a peer, and not in CI."""
+        """True if the part passed. A test may skip only because a peer is missing, and never in CI."""
         may_skip = bool(self.part.peers) and not is_ci()
         return self.status == 0 and (may_skip or self.skipped_count == 0)
 
 
 def prepare_compiled_venv() -> None:
     """Installs the compiled wheel and the test libraries. Does not compile again until the sources change."""
-    if run_environment.prepare(COMPILED_VENV, run_environment.choose_form(is_pure_wanted=False)) is not Form.COMPILED:
+    if (
+        run_environment.prepare(COMPILED_VENV, run_environment.choose_kind(is_pure_wanted=False))
+        is not BuildKind.COMPILED
+    ):
         raise SystemExit("these tests run on the compiled build, which could not be made; the reason is above")
     pip = [sys.executable, "-m", "pip", "--python", str(COMPILED_VENV / "bin" / "python")]
     subprocess.run([*pip, "install", "--quiet", "--group", "dev"], cwd=ROOT, check=True)
@@ -121,7 +124,7 @@ def print_summary(tier: str, results: Sequence[Result]) -> None:
 
 
 def scale_argument(text: str) -> float:
-    """argparse shows the text of an ArgumentTypeError only."""
+    """Parses --scale. Converts the error, because argparse prints only the text of an ArgumentTypeError."""
     try:
         return scale.parse_scale(text)
     except ValueError as error:

@@ -1,4 +1,4 @@
-# The wheels of a release, each tried where it runs: compiled ones for CPython 3.11 to 3.14 on Linux, and the plain one.
+# Builds and tests the wheels of a release: compiled ones for CPython 3.11 to 3.14 on Linux, and the plain one.
 name: wheels
 
 on:
@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # The version is computed from the history and the tags.
-      # pyproject.toml says which Pythons, and which tests run on each wheel.
+      # pyproject.toml lists the Python versions and the tests for each wheel.
       - uses: pypa/cibuildwheel@v4.3.5
         with:
           output-dir: dist
@@ -47,7 +47,7 @@ jobs:
           python-version: ${{ matrix.python }}
       - run: python -m zkbridge.packaging.wheels pure dist
       - run: python -m pip install dist/*.whl pytest pytest-timeout hypothesis
-      # In a folder without the sources, so on what was installed.
+      # The tests run in a folder without the sources, so they import the wheel.
       - run: |
           mkdir try
           cp -r tests pyproject.toml try
@@ -60,7 +60,7 @@ jobs:
           name: wheels-plain
           path: dist/*.whl
 
-  # What the wheel brings with it, as CycloneDX: the plain wheel in an environment of its own, which is then listed.
+  # Lists the dependencies in CycloneDX format, from a new environment with only the plain wheel installed.
   sbom:
     needs: plain
     runs-on: ubuntu-24.04

@@ -1,4 +1,4 @@
-# One bridge: a ZooKeeper 3.9 server with its own durable store, in place of the image `zookeeper`.
+# One standalone server with its own durable store. It replaces the image `zookeeper`.
 #
 #   docker compose -f docker/compose/bridge.yaml up -d
 #   docker compose -f docker/compose/bridge.yaml logs -f bridge
@@ -7,7 +7,7 @@
 services:
   bridge:
     image: ${ZKBRIDGE_IMAGE:-zkbridge/zkbridge:latest}
-    # Where no registry has the image, it is built from this tree (four minutes).
+    # If no registry has the image, it is built from this repository, which takes minutes.
     build:
       context: ../..
       dockerfile: docker/Dockerfile
@@ -21,11 +21,11 @@ services:
       - "${ZKBRIDGE_PORT:-2181}:2181"
     volumes:
       - data:/data
-    # Nothing but the volume is written.
+    # The server writes only to its volume.
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # Long enough to answer what is in flight and to sync.
+    # Long enough to answer requests in flight and to sync.
     stop_grace_period: 30s
 
 volumes:

@@ -1,12 +1,12 @@
-# Three servers that are one ensemble, in the words of etcd's flags: they are also one etcd cluster.
+# An ensemble of three servers, configured with etcd's flags. The servers are also an etcd cluster.
 #
 #   docker compose -f docker/compose/ensemble-flags.yaml up -d --wait
 #   docker compose -f docker/compose/ensemble-flags.yaml run --rm etcdctl member list
 #
-# Clients name all three: localhost:2181,localhost:2182,localhost:2183. etcd's port shows the whole tree, whatever its
-# ACLs say: it is open to the containers of this file alone. ensemble.yaml is the same in the words of ZooKeeper's image.
+# Clients connect to localhost:2181,localhost:2182,localhost:2183. The etcd port exposes the whole tree regardless of
+# ACLs, so it is not published. ensemble.yaml configures the same ensemble with the variables of ZooKeeper's image.
 #
-# A member that has lost its volume is replaced by an empty one (ID: as `member list` shows it):
+# To replace a member that has lost its volume (take ID from `member list`):
 #
 #   docker compose -f docker/compose/ensemble-flags.yaml rm --stop --force zoo3
 #   docker volume rm compose_data3
@@ -15,7 +15,7 @@
 #   CLUSTER_STATE=existing docker compose -f docker/compose/ensemble-flags.yaml up -d --no-deps zoo3
 x-server: &server
   image: ${ZKBRIDGE_IMAGE:-zkbridge/zkbridge:latest}
-  # Where no registry has the image, it is built from this tree (four minutes).
+  # If no registry has the image, it is built from this repository, which takes minutes.
   build:
     context: ../..
     dockerfile: docker/Dockerfile
@@ -24,10 +24,10 @@ x-server: &server
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Long enough to hand over the lead, to answer what is in flight and to sync.
+  # Long enough to transfer leadership, answer requests in flight and sync.
   stop_grace_period: 30s
 
-# What all members are told alike. The last is looked at only where the volume is empty.
+# Flags that all members share. The last one matters only when the volume is empty.
 x-peers: &peers --listen-peer-urls=http://0.0.0.0:2380
 x-etcd: &etcd --etcd-addr=0.0.0.0:2379
 x-cluster: &cluster --initial-cluster=zoo1=http://zoo1:2380,zoo2=http://zoo2:2380,zoo3=http://zoo3:2380
@@ -50,7 +50,7 @@ services:
     ports: ["${ZKBRIDGE_PORT_3:-2183}:2181"]
     volumes: ["data3:/data"]
 
-  # Not started by `up`: each `run etcdctl …` is one call.
+  # `up` does not start this service. Use `run etcdctl …` for each command.
   etcdctl:
     image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.6.16}
     profiles: [tools]

@@ -1,18 +1,18 @@
-# Three servers that are one ensemble, in the words of ZooKeeper's official image.
+# An ensemble of three servers, configured with the variables of ZooKeeper's official image.
 #
 #   docker compose -f docker/compose/ensemble.yaml up -d
 #   docker compose -f docker/compose/ensemble.yaml exec zoo1 zkServer.sh status     # leader or follower
-#   docker compose -f docker/compose/ensemble.yaml kill zoo1                        # the others go on
+#   docker compose -f docker/compose/ensemble.yaml kill zoo1                        # the others keep serving
 #
-# Clients name all three: localhost:2181,localhost:2182,localhost:2183. docs/members.md says what to do when one is lost.
-# kafka-brokers.yaml puts two Kafka brokers on top; ensemble-flags.yaml is the same in the words of etcd's flags.
+# Clients connect to localhost:2181,localhost:2182,localhost:2183. docs/members.md covers the loss of a member.
+# kafka-brokers.yaml adds two Kafka brokers. ensemble-flags.yaml configures the same ensemble with etcd's flags.
 #
-# An upgrade takes one member after the other, each once the one before is healthy:
+# Upgrade one member at a time, and wait until it is healthy before the next:
 #
 #   ZKBRIDGE_IMAGE=zkbridge/zkbridge:NEXT docker compose -f docker/compose/ensemble.yaml up -d --no-deps --wait zoo1
 x-server: &server
   image: ${ZKBRIDGE_IMAGE:-zkbridge/zkbridge:latest}
-  # Where no registry has the image, it is built from this tree (four minutes).
+  # If no registry has the image, it is built from this repository, which takes minutes.
   build:
     context: ../..
     dockerfile: docker/Dockerfile
@@ -20,7 +20,7 @@ x-server: &server
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Long enough to hand over the lead, to answer what is in flight and to sync.
+  # Long enough to transfer leadership, answer requests in flight and sync.
   stop_grace_period: 30s
 
 x-servers: &servers >-

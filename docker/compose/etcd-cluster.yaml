@@ -1,10 +1,10 @@
-# Three bridges on three members of a real etcd: any of the three answers clients, and any machine may fail.
+# The external mode: three bridges on a real etcd cluster of three. Every bridge serves clients, and any one may fail.
 #
 #   docker compose -f docker/compose/etcd-cluster.yaml up -d
-#   docker compose -f docker/compose/etcd-cluster.yaml up -d zoo1         # one bridge alone, with its etcd
+#   docker compose -f docker/compose/etcd-cluster.yaml up -d zoo1         # only one bridge, and etcd
 #
-# Clients connect to localhost:2181,localhost:2182,localhost:2183. docs/etcd-cluster.md says what is different from a
-# bridge with a store of its own. kafka-brokers.yaml puts two Kafka brokers on top.
+# Clients connect to localhost:2181,localhost:2182,localhost:2183. docs/etcd-cluster.md describes how this mode differs
+# from the others. kafka-brokers.yaml adds two Kafka brokers.
 x-etcd: &etcd
   image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.6.16}
   restart: unless-stopped
@@ -19,7 +19,7 @@ x-etcd: &etcd
 
 x-bridge: &bridge
   image: ${ZKBRIDGE_IMAGE:-zkbridge/zkbridge:latest}
-  # Where no registry has the image, it is built from this tree (four minutes).
+  # If no registry has the image, it is built from this repository, which takes minutes.
   build:
     context: ../..
     dockerfile: docker/Dockerfile
@@ -27,10 +27,10 @@ x-bridge: &bridge
   environment:
     ZKBRIDGE_ETCD_ENDPOINTS: etcd1:2379,etcd2:2379,etcd3:2379
     ZOO_MAX_CLIENT_CNXNS: 0
-  # It waits for them by itself, but starting it before them would fill its log.
+  # A bridge waits for etcd by itself, but would fill its log while it waits.
   depends_on: [etcd1, etcd2, etcd3]
   read_only: true
-  # It keeps nothing: only the number of its server lies there, and the image runs as uid 1000.
+  # A bridge stores only its myid file here. The image runs as uid 1000.
   tmpfs: ["/data:uid=1000"]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

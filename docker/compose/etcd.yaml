@@ -4,11 +4,11 @@
 #   docker compose -f docker/compose/etcd.yaml run --rm etcdctl get --prefix /zk/ --keys-only
 #   docker compose -f docker/compose/etcd.yaml run --rm etcdctl snapshot save /backup/tree.db
 #
-# Whoever reaches port 2379 sees the whole tree, whatever its ACLs say: it is published on this machine alone.
+# Port 2379 exposes the whole tree regardless of ACLs, so it is published only on the loopback address.
 services:
   bridge:
     image: ${ZKBRIDGE_IMAGE:-zkbridge/zkbridge:latest}
-    # Where no registry has the image, it is built from this tree (four minutes).
+    # If no registry has the image, it is built from this repository, which takes minutes.
     build:
       context: ../..
       dockerfile: docker/Dockerfile
@@ -23,7 +23,7 @@ services:
     read_only: true
     stop_grace_period: 30s
 
-  # Not started by `up`: each `run etcdctl …` is one call.
+  # `up` does not start this service. Use `run etcdctl …` for each command.
   etcdctl:
     image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.6.16}
     profiles: [tools]

@@ -1,19 +1,19 @@
-# Two Kafka 3.9 brokers in ZooKeeper mode, put on top of a file that has three servers:
+# Two Kafka 3.9 brokers in ZooKeeper mode. Combine this file with one that defines three servers:
 #
 #   cd docker/compose
 #   docker compose -f ensemble.yaml -f kafka-brokers.yaml up -d --wait
 #   docker compose -f ensemble.yaml -f kafka-brokers.yaml exec kafka1 /opt/kafka/bin/kafka-topics.sh \
 #       --bootstrap-server kafka1:9092 --create --topic first --replication-factor 2
 #
-# ensemble-flags.yaml and etcd-cluster.yaml do in place of ensemble.yaml. Of the latter's bridges one is enough for both:
+# ensemble-flags.yaml and etcd-cluster.yaml work too. With etcd-cluster.yaml, one bridge is enough for both brokers:
 #
 #   docker compose -f etcd-cluster.yaml -f kafka-brokers.yaml up -d --wait kafka1 kafka2
 #
-# Clients inside of the network use kafka1:9092,kafka2:9092, clients on this machine localhost:19092,localhost:19093.
+# Clients inside the network use kafka1:9092,kafka2:9092, clients on this machine localhost:19092,localhost:19093.
 x-kafka: &kafka
   image: ${KAFKA_IMAGE:-apache/kafka:3.9.1}
   restart: unless-stopped
-  # A broker that ends tells ZooKeeper, so it has to end first.
+  # A broker deregisters from ZooKeeper when it stops, so it must stop first.
   depends_on: [zoo1]
   healthcheck:
     # A broker opens its port once it serves.
@@ -27,7 +27,7 @@ x-kafka: &kafka
 services:
   kafka1:
     <<: *kafka
-    # The file is the same for both; what only one of them has stands here.
+    # Both brokers share the properties file, and override what differs.
     command:
       - /opt/kafka/bin/kafka-server-start.sh
       - /etc/kafka-zookeeper/server.properties

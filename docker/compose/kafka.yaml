@@ -4,11 +4,11 @@
 #   docker compose -f docker/compose/kafka.yaml exec kafka /opt/kafka/bin/kafka-topics.sh \
 #       --bootstrap-server kafka:9092 --create --topic first
 #
-# Clients inside of the network use kafka:9092, clients on this machine localhost:19092.
+# Clients inside the network use kafka:9092, clients on this machine localhost:19092.
 services:
   bridge:
     image: ${ZKBRIDGE_IMAGE:-zkbridge/zkbridge:latest}
-    # Where no registry has the image, it is built from this tree (four minutes).
+    # If no registry has the image, it is built from this repository, which takes minutes.
     build:
       context: ../..
       dockerfile: docker/Dockerfile
@@ -23,7 +23,7 @@ services:
   kafka:
     image: ${KAFKA_IMAGE:-apache/kafka:3.9.1}
     restart: unless-stopped
-    # The image's own start is for KRaft; in ZooKeeper mode the properties file is given whole.
+    # The image's default command is for KRaft, so ZooKeeper mode needs a complete properties file.
     command: ["/opt/kafka/bin/kafka-server-start.sh", "/etc/kafka-zookeeper/server.properties"]
     depends_on:
       bridge:

@@ -1,19 +1,19 @@
-# A bridge with its metrics in Prometheus and on a dashboard of Grafana's.
+# A bridge with its metrics in Prometheus and on a Grafana dashboard.
 #
 #   docker compose -f docker/compose/monitoring.yaml up -d --wait
 #
-# Grafana is on http://localhost:3000 (admin, admin), its dashboard "zkbridge" is there already; Prometheus is on
-# http://localhost:9090. docs/monitoring.md says what the figures mean.
+# Grafana is on http://localhost:3000 (admin, admin) with the dashboard "zkbridge". Prometheus is on
+# http://localhost:9090. docs/monitoring.md explains the metrics.
 services:
   bridge:
     image: ${ZKBRIDGE_IMAGE:-zkbridge/zkbridge:latest}
-    # Where no registry has the image, it is built from this tree (four minutes).
+    # If no registry has the image, it is built from this repository, which takes minutes.
     build:
       context: ../..
       dockerfile: docker/Dockerfile
     restart: unless-stopped
     environment:
-      # As a zoo.cfg would say it: ZooKeeper's own way to ask for metrics.
+      # ZooKeeper's own zoo.cfg keys for Prometheus metrics.
       ZOO_CFG_EXTRA: >-
         metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
         metricsProvider.httpPort=7000

@@ -1,4 +1,4 @@
-# Three bridges on an etcd cluster that is reached as etcd:2379 in their namespace. They keep nothing, so they are a
+# Three bridges on an etcd cluster that is reached as etcd:2379 in their namespace. They are stateless, so they are a
 # Deployment; clients connect to zookeeper:2181. docs/kubernetes.md says how to build the image.
 #
 #   kubectl create secret generic zkbridge-etcd --from-literal=user=zkbridge --from-literal=password=…
@@ -16,10 +16,10 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: zkbridge}
     spec:
-      # Long enough to answer what is in flight.
+      # Long enough to answer requests in flight.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
-      # Else a Service called "zoo" would set ZOO_PORT, which this image reads.
+      # Otherwise a Service called "zoo" would set ZOO_PORT, which this image reads.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -37,7 +37,7 @@ spec:
           imagePullPolicy: IfNotPresent
           env:
             - {name: ZKBRIDGE_ETCD_ENDPOINTS, value: "etcd:2379"}
-            # Behind a Service many clients have one address.
+            # Behind a Service, many clients share one address.
             - {name: ZOO_MAX_CLIENT_CNXNS, value: "0"}
             - {name: ZKBRIDGE_METRICS_ADDR, value: "0.0.0.0:7000"}
             - name: ZKBRIDGE_ETCD_USER
@@ -49,7 +49,7 @@ spec:
           ports:
             - {name: client, containerPort: 2181}
             - {name: metrics, containerPort: 7000}
-          # A bridge whose etcd is away lives; started again it would only have to load the tree once more.
+          # This probe passes while etcd is down, because a restart would only reload the tree.
           livenessProbe:
             httpGet: {path: /live, port: metrics}
             periodSeconds: 10

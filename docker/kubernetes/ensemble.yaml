@@ -11,9 +11,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: zookeeper-members
-  # The pods are zookeeper-1 to zookeeper-3, as the servers' numbers are.
+  # The pods are zookeeper-1 to zookeeper-3, matching the server ids.
   ordinals: {start: 1}
-  # All at once: none of them is ready before two run.
+  # The pods start together, because none is ready until two are running.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: zookeeper}
@@ -21,11 +21,11 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: zookeeper}
     spec:
-      # Long enough to answer what is in flight, hand over the lead and sync. No preStop hook is needed: clients that
-      # meet the closed port try again.
+      # Long enough to answer requests in flight, transfer leadership and sync. No preStop hook is needed: clients that
+      # find the port closed retry.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
-      # Else a Service called "zoo" would set ZOO_PORT, which this image reads.
+      # Otherwise a Service called "zoo" would set ZOO_PORT, which this image reads.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -36,7 +36,7 @@ spec:
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          # With three machines or more take DoNotSchedule: two servers on one machine are lost together.
+          # With three or more machines use DoNotSchedule, because two servers on one machine fail together.
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app.kubernetes.io/name: zookeeper}
@@ -53,12 +53,12 @@ spec:
                 server.1=zookeeper-1.zookeeper-members:2888:3888;2181
                 server.2=zookeeper-2.zookeeper-members:2888:3888;2181
                 server.3=zookeeper-3.zookeeper-members:2888:3888;2181
-            # A new pod has a new address, which its name may not have yet.
+            # A new pod has a new address, to which its DNS name may not resolve yet.
             - {name: ZOO_CFG_EXTRA, value: "quorumListenOnAllIPs=true"}
-            # Behind a Service many clients have one address.
+            # Behind a Service, many clients share one address.
             - {name: ZOO_MAX_CLIENT_CNXNS, value: "0"}
             - {name: ZKBRIDGE_METRICS_ADDR, value: "0.0.0.0:7000"}
-            # For `kubectl port-forward` and etcdctl alone: members, backups.
+            # Only for etcdctl through `kubectl port-forward`, to manage members and take backups.
             - {name: ZKBRIDGE_ETCD_ADDR, value: "127.0.0.1:2379"}
           ports:
             - {name: client, containerPort: 2181}
@@ -69,7 +69,7 @@ spec:
             httpGet: {path: /live, port: metrics}
             periodSeconds: 5
             failureThreshold: 120
-          # A server without a majority lives; started again it would only be further behind.
+          # This probe passes without a quorum, because a restart would not restore it.
           livenessProbe:
             httpGet: {path: /live, port: metrics}
             periodSeconds: 10
@@ -93,7 +93,7 @@ spec:
         resources:
           requests: {storage: 10Gi}
 ---
-# The names of the single servers, by which they find each other before any of them is ready.
+# Gives each server a DNS name, so that they find each other before any is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -124,8 +124,8 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: zookeeper}
 ---
-# Whoever reaches the peers' port can write to the tree, so the servers alone may. Where the cluster's network knows no
-# policies this changes nothing.
+# Access to the peer port allows writing to the tree, so only the servers get it. This has no effect if the cluster's
+# network does not enforce policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,7 +1,10 @@
-"""The docker-compose suite: the files of docker/compose, started and driven through Docker's own networks.
+"""Tests of the image and of the files in docker/compose, run in Docker.
 
-`engine` finds a Docker engine or starts one of its own, `images` pulls what the files name or builds a stand-in,
-`project` is one compose file that runs. May import `integration.peers`.
-Invariants: an engine that runs already is left as it is; only an engine of our own, or one in CI, is given stand-ins
-for public images; a project's names, networks and ports belong to one test module.
+`harness` controls the engine, the images and the compose projects. `clients` and `brokers` generate load. May import
+`integration.peers`.
+
+Invariants:
+1. An engine that is already running is not reconfigured or stopped.
+2. Stand-ins for public images are built only in an engine that the tests started, or in CI.
+3. A project's names, networks and ports belong to one test module.
 """

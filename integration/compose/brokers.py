@@ -1,4 +1,4 @@
-"""The two brokers of kafka-brokers.yaml, and records that flow through them whatever is done to their servers."""
+"""Drives the two brokers of kafka-brokers.yaml with a steady flow of records while their servers fail."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from integration.compose.clients import PATIENCE_S
+from integration.compose.clients import TIMEOUT_S
 from integration.compose.harness.engine import Engine
 from integration.compose.harness.images import KAFKA, provide
 from integration.compose.harness.project import COMPOSE_FILES, Project
@@ -22,53 +22,53 @@ RECORDS_A_SECOND = 50
 
 
 def variables(engine: Engine) -> dict[str, str]:
-    """What fills the file's."""
+    """Returns values for the variables of kafka-brokers.yaml."""
     return {"KAFKA_IMAGE": provide(engine, KAFKA), "KAFKA_PORT_1": str(free_port()), "KAFKA_PORT_2": str(free_port())}
 
 
 def make_topic(made: Project, name: str) -> None:
-    """Both brokers have it, and acknowledge a record only together. It takes writes to their ZooKeeper."""
+    """Creates a topic that needs both brokers to acknowledge a record. Creating a topic writes to ZooKeeper."""
     copies = ("--partitions", "2", "--replication-factor", "2", "--config", "min.insync.replicas=2")
     create = (f"{BIN}/kafka-topics.sh", *BOTH, "--create", "--topic", name)
     made.ask("kafka1", *create, *copies, timeout_s=TOOL_TIMEOUT_S)
 
 
 class Records:
-    """What a producer sends and a consumer gets meanwhile, each in a container of its own."""
+    """A running producer and consumer of one topic, each in its own container."""
 
     def __init__(self, producer: ChildProcess, consumer: ChildProcess) -> None:
         self._producer = producer
         self._consumer = consumer
 
     def sent(self) -> set[str]:
-        """Those that the brokers have acknowledged."""
+        """Returns the records that the brokers have acknowledged."""
         return set(acknowledged(self._producer.log_text()))
 
     def arrived(self) -> set[str]:
-        """Those that the consumer has."""
+        """Returns the records that the consumer has received."""
         return set(self._consumer.log_text().split())
 
     def wait_for_more(self) -> None:
-        """Until records are sent that were not yet, and arrive."""
+        """Waits until a new record is acknowledged and received."""
         before = self.sent()
-        wait_until(lambda: bool((self.sent() - before) & self.arrived()), PATIENCE_S, "more records arrive")
+        wait_until(lambda: bool((self.sent() - before) & self.arrived()), TIMEOUT_S, "more records arrive")
 
     def end(self) -> None:
-        """No more are sent, and all that were acknowledged arrive."""
+        """Stops the producer, and waits until the consumer has received every acknowledged record."""
         self._producer.terminate()
         sent = self.sent()
-        wait_until(lambda: sent <= self.arrived(), PATIENCE_S, f"each of {len(sent)} acknowledged records arrives")
+        wait_until(lambda: sent <= self.arrived(), TIMEOUT_S, f"each of {len(sent)} acknowledged records arrives")
 
 
 @contextmanager
 def flowing_records(made: Project, folder: Path, topic: str) -> Iterator[Records]:
-    """They flow before the block begins. After it, all that were acknowledged have arrived."""
+    """Keeps records flowing during the block, and checks afterwards that every acknowledged record arrived."""
     make_topic(made, topic)
 
     def run(program: str, *words: str) -> ChildProcess:
         words = (f"{BIN}/{program}.sh", *BOTH, "--topic", topic, *words)
-        docker_run, *rest = made.beside(made.environment["KAFKA_IMAGE"], *words)
-        # Without what it logs, which could come between a record and the end of its line.
+        docker_run, *rest = made.client_arguments(made.environment["KAFKA_IMAGE"], *words)
+        # Only stdout is attached, because a log message could split a record's line.
         child = ChildProcess([made.engine.docker, docker_run, "--attach", "stdout", *rest], folder / f"{program}.log")
         running.callback(child.terminate)
         child.spawn()

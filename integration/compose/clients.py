@@ -1,4 +1,4 @@
-"""Clients of the suite: kazoo on the host, kazoo in a container, and writers that note what was acknowledged."""
+"""ZooKeeper clients for the compose tests: kazoo on the host or in a container, and a recording writer."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from integration.peers.kazoo_session import connected
 from integration.peers.process import ask_four_letters
 from tests.waiting import wait_until
 
-PATIENCE_S = 180.0
+TIMEOUT_S = 180.0
 SESSION_S = 30.0
 
-# What a container runs. It prints a line for each change of its connection's state, and goes on.
-STAYING = """
+# A script for a container: it holds an ephemeral znode and prints each change of its connection state.
+IDLE_CLIENT = """
 import sys, time
 from kazoo.client import KazooClient
 client = KazooClient({hosts!r}, timeout={timeout_s}, connection_retry=dict(max_tries=-1, delay=0.1, max_delay=1))
@@ -33,28 +33,27 @@ while True:
 
 
 def wait_serving(port: int, version: str = "") -> None:
-    """Until the server says so by itself, which is earlier than the engine's next look at its health."""
+    """Waits until `srvr` shows that the server serves. That is sooner than Docker's next health check."""
 
     def is_serving() -> bool:
-        told = ask_four_letters(port, "srvr")
-        return "Mode: " in told and version in told
+        output = ask_four_letters(port, "srvr")
+        return "Mode: " in output and version in output
 
-    wait_until(is_serving, PATIENCE_S, f"the server at port {port} serves {version}".rstrip())
+    wait_until(is_serving, TIMEOUT_S, f"the server at port {port} serves {version}".rstrip())
 
 
 @contextmanager
 def zookeeper(port: int, session_s: float = SESSION_S) -> Iterator[KazooClient]:
-    """A session with the published port of this machine."""
+    """Opens a session through a published port."""
     retry = KazooRetry(max_tries=-1, delay=0.1, backoff=1, max_delay=0.5)
     with connected(f"127.0.0.1:{port}", timeout=session_s, connection_retry=retry) as client:
         yield client
 
 
 class Writer:
-    """Creates one znode after the other below `parent` and notes whose creation was acknowledged.
+    """Creates znodes below `parent` in a thread, and records which creates were acknowledged.
 
-    A creation whose answer never came may have taken effect or not; the next one has another name, so that nothing is
-    written twice.
+    A create without a reply may or may not have taken effect. It is not retried: the next one uses a new name.
     """
 
     def __init__(self, port: int, parent: str) -> None:
@@ -62,7 +61,7 @@ class Writer:
         self.acknowledged: list[str] = []
         self.unknown: list[str] = []
         self.interruptions = 0
-        """How often it has missed its server. Between two writes that leaves none of them unknown."""
+        """How often the connection was lost. A loss between two writes adds nothing to `unknown`."""
         self._ending = threading.Event()
         self._failure: BaseException | None = None
         self._client_of_port = port
@@ -75,16 +74,16 @@ class Writer:
 
     def __exit__(self, *failure: object) -> None:
         self._ending.set()
-        self._thread.join(PATIENCE_S)
+        self._thread.join(TIMEOUT_S)
         assert not self._thread.is_alive(), "the writer does not end"
         if self._failure is not None:
             raise self._failure
 
     def wait_for_more(self, count: int) -> None:
-        """Until so many more writes are acknowledged: the server takes writes."""
+        """Waits until `count` more writes are acknowledged."""
         wanted = len(self.acknowledged) + count
         what = f"{count} more writes are acknowledged"
-        wait_until(lambda: self._failure is not None or len(self.acknowledged) >= wanted, PATIENCE_S, what)
+        wait_until(lambda: self._failure is not None or len(self.acknowledged) >= wanted, TIMEOUT_S, what)
         if self._failure is not None:
             raise self._failure
 
@@ -111,18 +110,18 @@ class Writer:
             self._failure = error
 
     def check(self, client: KazooClient) -> None:
-        """Nothing that was acknowledged is missing or changed, and nothing is there that was never asked for."""
+        """Asserts that every acknowledged znode is intact, and that no znode exists that was never requested."""
         there = set(client.get_children(self.parent))
         lost = [name for name in self.acknowledged if name not in there]
         assert not lost, f"{len(lost)} acknowledged writes are lost, the first is {lost[0]}"
         foreign = there.difference(self.acknowledged, self.unknown)
-        assert not foreign, f"nobody created {sorted(foreign)[:3]}"
+        assert not foreign, f"the writer never created {sorted(foreign)[:3]}"
         for name in self.acknowledged[-50:]:
             assert client.get(f"{self.parent}/{name}")[0] == name.encode()
 
 
-def is_taken(client: KazooClient, path: str, data: bytes) -> bool:
-    """Whether one creation is acknowledged now; whatever refuses or breaks it says no."""
+def try_create(client: KazooClient, path: str, data: bytes) -> bool:
+    """Tries to create a znode, and returns whether it exists now. Any other error counts as false."""
     try:
         client.create(path, data)
     except NodeExistsError:

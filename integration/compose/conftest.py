@@ -1,4 +1,4 @@
-"""Fixtures of the suite: the engine, one for all tests of a process, and the images that its files name."""
+"""Fixtures of the compose tests: one Docker engine for each process, and our images."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ TIMEOUT_S = 1800
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give the tests of this folder their time."""
+    """Gives the tests of this folder a longer timeout."""
     for item in items:
         if Path(__file__).parent in item.path.parents:
             item.add_marker(pytest.mark.timeout(TIMEOUT_S))
@@ -25,7 +25,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def engine() -> Iterator[Engine]:
-    """An engine that answers, without what suites left that were killed."""
+    """A running engine, cleaned of the leftovers of killed test runs."""
     with running_engine() as engine:
         sweep(engine)
         yield engine

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from integration.compose.clients import PATIENCE_S, Writer, zookeeper
+from integration.compose.clients import TIMEOUT_S, Writer, zookeeper
 from integration.compose.harness.engine import Engine
 from integration.compose.harness.images import CLIENT, DOCKERFILE, ZOOKEEPER, provide
 from integration.compose.harness.project import COMPOSE_FILES, Project, project
@@ -55,33 +55,33 @@ def test_this_machine_and_a_container_see_one_tree(engine: Engine, bridge: Proje
     client_image = provide(engine, CLIENT)
     with zookeeper(PORT) as client:
         client.create("/host", b"made here")
-        assert bridge.run_beside(client_image, "python3", "-c", KAZOO) == "made here"
+        assert bridge.run_client(client_image, "python3", "-c", KAZOO) == "made here"
         assert client.get("/container/of/kazoo")[0] == b"made there"
 
 
 def test_zookeepers_own_shell_works_from_a_container(engine: Engine, bridge: Project) -> None:
     image = provide(engine, ZOOKEEPER)
     lines = b"create /shell words\nset /shell others\nget /shell\nstat /shell\nquit\n"
-    told = bridge.run_beside(image, "zkCli.sh", "-server", "bridge:2181", stdin=lines)
-    assert "\nothers\n" in told
-    assert "dataVersion = 1" in told
+    output = bridge.run_client(image, "zkCli.sh", "-server", "bridge:2181", stdin=lines)
+    assert "\nothers\n" in output
+    assert "dataVersion = 1" in output
 
 
 def test_zookeepers_own_shell_works_from_this_machine(bridge: Project, tmp_path: Path) -> None:
     with zookeeper(PORT) as client:
         client.create("/for-the-shell", b"read on the host")
-    told = ZkCli(tmp_path, f"127.0.0.1:{PORT}").execute(["get", "/for-the-shell"])
-    assert told.endswith("read on the host\nexit status 0\n")
+    output = ZkCli(tmp_path, f"127.0.0.1:{PORT}").execute(["get", "/for-the-shell"])
+    assert output.endswith("read on the host\nexit status 0\n")
 
 
-def test_the_health_check_and_zookeepers_own_script_say_that_it_serves(bridge: Project) -> None:
+def test_the_health_check_and_zkserver_status_succeed(bridge: Project) -> None:
     health = bridge.state("bridge")["Health"]
     assert isinstance(health, dict)
     assert health["Status"] == "healthy"
     assert "Mode: standalone" in bridge.ask("bridge", "zkServer.sh", "status")
 
 
-def test_it_runs_without_rights_and_writes_nothing_but_its_volume(engine: Engine, bridge: Project) -> None:
+def test_the_server_is_unprivileged_and_writes_only_to_its_volume(engine: Engine, bridge: Project) -> None:
     container = bridge.container("bridge")
     status = bridge.ask("bridge", "cat", "/proc/1/status")
     fields = dict(line.split(":\t", 1) for line in status.splitlines() if ":\t" in line)
@@ -106,7 +106,7 @@ def test_its_log_is_a_json_object_a_line_and_names_the_compiled_build(bridge: Pr
     assert any("compiled" in str(line) for line in lines[:3]), lines[:3]
 
 
-def test_a_stop_ends_it_with_zero_and_a_start_has_everything(bridge: Project) -> None:
+def test_a_stop_exits_with_zero_and_loses_no_write(bridge: Project) -> None:
     with Writer(PORT, "/stopped") as writer:
         bridge.compose("stop bridge")
         assert bridge.state("bridge")["ExitCode"] == 0
@@ -116,16 +116,16 @@ def test_a_stop_ends_it_with_zero_and_a_start_has_everything(bridge: Project) ->
         writer.check(client)
 
 
-def test_killed_it_comes_back_by_itself_and_has_everything(engine: Engine, bridge: Project) -> None:
+def test_a_killed_server_is_restarted_and_loses_no_write(engine: Engine, bridge: Project) -> None:
     before = bridge.state("bridge")["StartedAt"]
     pid = int(engine("inspect", "--format", "{{.State.Pid}}", bridge.container("bridge")))
     with Writer(PORT, "/killed") as writer:
-        # Not by `docker kill`: what that ended stays down.
+        # Docker does not restart a container that `docker kill` ended.
         try:
             os.kill(pid, signal.SIGKILL)
         except (PermissionError, ProcessLookupError) as error:
             refuse(f"the container's process can't be killed from here: {error}")
-        wait_until(lambda: bridge.state("bridge")["StartedAt"] != before, PATIENCE_S, "it is started again")
+        wait_until(lambda: bridge.state("bridge")["StartedAt"] != before, TIMEOUT_S, "it is started again")
         writer.wait_for_more(10)
     with zookeeper(PORT) as client:
         writer.check(client)
@@ -141,7 +141,7 @@ def test_a_session_lives_through_a_restart_of_the_container(bridge: Project) -> 
         assert client.client_id[0] == session
 
 
-def test_thrown_away_and_made_anew_on_its_volume_it_has_everything(bridge: Project) -> None:
+def test_a_container_recreated_on_its_volume_loses_no_write(bridge: Project) -> None:
     before = bridge.container("bridge")
     with Writer(PORT, "/replaced") as writer:
         bridge.compose("rm --force --stop bridge")

@@ -1,4 +1,4 @@
-"""The ground of the suite: an engine whose containers reach each other, and whose published ports the host reaches."""
+"""The tests' Docker engine works: containers reach each other, and the host reaches published ports."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from tests.waiting import wait_until
 
 START_TIMEOUT_S = 60
 NAME = f"zkbridge-ground-{os.getpid()}"
-# Answers each connection with a line; in the shell of the base image, which has no other program for it.
+# A server that sends one line to each connection. It is in Perl, since the base image has nothing else for it.
 ANSWER = "perl -MIO::Socket -e '$s=IO::Socket::INET->new(LocalPort=>80,Listen=>5,ReuseAddr=>1) or die; \
 while($c=$s->accept){print $c \"here\\n\";close $c}'"
 
 
 @pytest.fixture(scope="module")
 def answering(engine: Engine) -> Iterator[str]:
-    """The name of a container that answers on port 80, which is also its name on a network of that name."""
+    """The name of a container that responds on port 80. Its network has the same name."""
     provide(engine, BASE)
     engine("network", "create", NAME)
     try:
@@ -63,7 +63,7 @@ def test_a_container_outside_of_a_network_does_not_find_its_names(engine: Engine
     assert found.returncode == 2
 
 
-def test_what_a_suite_left_that_was_killed_is_thrown_away(engine: Engine) -> None:
+def test_the_leftovers_of_a_killed_test_run_are_removed(engine: Engine) -> None:
     ended = subprocess.Popen(["true"])
     ended.wait()
     gone, alive = (f"{PREFIX}{pid}-swept" for pid in (ended.pid, os.getpid()))

@@ -43,7 +43,7 @@ def test_one_leads_and_all_show_one_tree(ensemble: Project) -> None:
 
 
 def test_each_is_killed_in_turn_and_nothing_is_lost(engine: Engine, ensemble: Project) -> None:
-    """Clients of the others go on meanwhile."""
+    """Clients of the other two servers keep writing meanwhile."""
     for killed in SERVERS:
         others = [name for name in SERVERS if name != killed]
         with Writer(PORTS[others[0]], f"/{killed}-1") as first, Writer(PORTS[others[1]], f"/{killed}-2") as second:
@@ -72,7 +72,7 @@ def test_a_container_is_replaced_on_its_volume(ensemble: Project) -> None:
 def test_all_are_upgraded_one_by_one_and_no_record_is_lost(
     ensemble: Project, next_product: str, tmp_path: Path
 ) -> None:
-    """The brokers' topics need writes to the two that are left."""
+    """Creating a topic during each upgrade proves that the other two servers accept writes."""
     with brokers.flowing_records(ensemble, tmp_path, "records") as records:
         for name in SERVERS:
             ensemble.compose(f"up -d --no-deps {name}", ZKBRIDGE_IMAGE=next_product)

@@ -29,9 +29,9 @@ def ensemble(engine: Engine, product: str) -> Iterator[Project]:
 
 
 def _members(ensemble: Project) -> dict[str, str]:
-    """Their ids by their names."""
-    told = ensemble.compose("run --rm etcdctl member list")
-    return {name: member for member, name in re.findall(r"^(\w+), started, (\w+),", told, re.MULTILINE)}
+    """Returns the member ids by name."""
+    output = ensemble.compose("run --rm etcdctl member list")
+    return {name: member for member, name in re.findall(r"^(\w+), started, (\w+),", output, re.MULTILINE)}
 
 
 def test_its_servers_are_members_of_one_etcd_cluster(ensemble: Project) -> None:
@@ -42,7 +42,7 @@ def test_its_servers_are_members_of_one_etcd_cluster(ensemble: Project) -> None:
 def test_members_are_killed_replaced_and_upgraded_and_no_record_is_lost(
     engine: Engine, ensemble: Project, next_product: str, tmp_path: Path
 ) -> None:
-    """The brokers' topics need writes to the two that are left."""
+    """Creating a topic while one server is down proves that the other two accept writes."""
     with brokers.flowing_records(ensemble, tmp_path, "records") as records:
         engine("kill", ensemble.container("zoo1"))
         brokers.make_topic(ensemble, "zoo1-is-killed")
@@ -50,7 +50,7 @@ def test_members_are_killed_replaced_and_upgraded_and_no_record_is_lost(
         wait_serving(PORTS["zoo1"])
         records.wait_for_more()
 
-        # An empty one comes in its place, as the file's head says it.
+        # Replace zoo3 with an empty member, following the comment at the top of the compose file.
         ensemble.compose("rm --stop --force zoo3")
         engine("volume", "rm", f"{ensemble.name}_data3")
         ensemble.compose(f"run --rm etcdctl member remove {_members(ensemble)['zoo3']}")

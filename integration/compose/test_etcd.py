@@ -1,4 +1,4 @@
-"""docker/compose/etcd.yaml, a bridge with etcd's port; and the image in place of etcd's own, by one file on both."""
+"""docker/compose/etcd.yaml serves etcd's API, and our image runs a compose file written for etcd's image."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ COMMAND_TIMEOUT_S = 60
 
 
 def _etcdctl(port: int, *words: str) -> str:
-    """etcdctl on this machine, by the published port."""
+    """Runs etcdctl on the host against a published port."""
     command = [str(golang.install(golang.ETCDCTL)), f"--endpoints=127.0.0.1:{port}", *words]
     done = subprocess.run(command, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S, check=False)
     assert done.returncode == 0, done.stderr
@@ -45,9 +45,9 @@ def bridge(engine: Engine, product: str) -> Iterator[Project]:
 def test_etcdctl_in_a_container_reads_what_zookeepers_client_wrote(bridge: Project) -> None:
     with zookeeper(PORT) as client:
         client.create("/seen by etcdctl", b"a value")
-    told = bridge.compose("run --rm etcdctl get --prefix /zk/ --print-value-only=false")
-    assert "/seen by etcdctl" in told
-    assert "a value" in told
+    output = bridge.compose("run --rm etcdctl get --prefix /zk/ --print-value-only=false")
+    assert "/seen by etcdctl" in output
+    assert "a value" in output
 
 
 def test_etcdctl_on_this_machine_follows_a_change(bridge: Project) -> None:
@@ -60,7 +60,7 @@ def test_etcdctl_on_this_machine_follows_a_change(bridge: Project) -> None:
     assert "is healthy" in _etcdctl(ETCD_PORT, "endpoint", "health")
 
 
-def test_a_snapshot_into_a_volume_is_whole(bridge: Project) -> None:
+def test_a_snapshot_saved_to_a_volume_is_valid(bridge: Project) -> None:
     assert "Snapshot saved" in bridge.compose("run --rm etcdctl snapshot save /backup/tree.db")
     words = "run --rm --entrypoint /usr/local/bin/etcdutl etcdctl snapshot status /backup/tree.db -w json"
     status = json.loads(bridge.compose(words).splitlines()[-1])
@@ -81,8 +81,8 @@ def test_a_file_for_etcds_image_runs_with_ours(engine: Engine, instead: Project)
     _etcdctl(INSTEAD_PORT, "put", "key", "value", "--command-timeout=60s")
     assert _etcdctl(INSTEAD_PORT, "get", "key").split() == ["key", "value"]
     words = ["/usr/local/bin/etcdctl", "--endpoints=http://etcd:2379", "get", "key"]
-    told = instead.run_beside(provide(engine, ETCD), *words)
-    assert told.split() == ["key", "value"]
+    output = instead.run_client(provide(engine, ETCD), *words)
+    assert output.split() == ["key", "value"]
     (member,) = json.loads(_etcdctl(INSTEAD_PORT, "member", "list", "-w", "json"))["members"]
     assert (member["name"], member["clientURLs"]) == ("from-the-environment", ["http://etcd:2379"])
 
@@ -93,7 +93,7 @@ def test_a_killed_and_replaced_etcd_has_what_it_acknowledged(engine: Engine, ins
     engine("kill", instead.container("etcd"))
     instead.compose("rm --force etcd")
     instead.up("etcd")
-    # The member has to be its own leader again first.
+    # The member must first elect itself again.
     _etcdctl(INSTEAD_PORT, "put", "after", "value", "--command-timeout=60s")
     found = _etcdctl(INSTEAD_PORT, "get", "--prefix", "kept/", "--keys-only").split()
     assert found == [f"kept/{number:02d}" for number in range(20)]

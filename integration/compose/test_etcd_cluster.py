@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from integration.compose import brokers
-from integration.compose.clients import PATIENCE_S, wait_serving, zookeeper
+from integration.compose.clients import TIMEOUT_S, wait_serving, zookeeper
 from integration.compose.harness.engine import Engine
 from integration.compose.harness.images import ETCD, provide
 from integration.compose.harness.project import COMPOSE_FILES, Project, project
@@ -29,11 +29,11 @@ def cluster(engine: Engine, product: str) -> Iterator[Project]:
         yield made
 
 
-def _wait_back(cluster: Project, number: int) -> None:
-    """Until the bridge serves, and its neighbour is among etcd's quorum again."""
+def _wait_recovered(cluster: Project, number: int) -> None:
+    """Waits until the bridge with this number serves, and the etcd member with this number is healthy."""
     wait_serving(PORTS[number])
     health = ("exec", cluster.container(f"etcd{number}"), ETCDCTL, "endpoint", "health")
-    wait_until(lambda: cluster.engine.run(*health).returncode == 0, PATIENCE_S, f"etcd{number} is healthy")
+    wait_until(lambda: cluster.engine.run(*health).returncode == 0, TIMEOUT_S, f"etcd{number} is healthy")
 
 
 def test_every_bridge_shows_both_brokers(cluster: Project) -> None:
@@ -43,8 +43,8 @@ def test_every_bridge_shows_both_brokers(cluster: Project) -> None:
             assert sorted(client.get_children("/kafka/brokers/ids")) == ["1", "2"]
 
 
-def test_this_machine_reaches_each_broker_at_the_address_that_it_is_told(cluster: Project, tmp_path: Path) -> None:
-    """Either broker leads one of the partitions."""
+def test_the_host_reaches_each_broker_at_its_advertised_address(cluster: Project, tmp_path: Path) -> None:
+    """Each broker leads one of the two partitions."""
     brokers.make_topic(cluster, "outside")
     first = f"localhost:{cluster.environment['KAFKA_PORT_1']}"
     assert len(acknowledged(KafkaCommands(tmp_path).produce(first, "outside", 10))) == 10
@@ -53,14 +53,14 @@ def test_this_machine_reaches_each_broker_at_the_address_that_it_is_told(cluster
 def test_bridges_and_members_of_etcd_are_killed_and_no_record_is_lost(
     engine: Engine, cluster: Project, tmp_path: Path
 ) -> None:
-    """One of each at a time, so every broker loses its bridge once. Topics need the others' writes."""
+    """One bridge and one etcd member are killed at a time, so every broker loses its bridge once."""
     with brokers.flowing_records(cluster, tmp_path, "records") as records:
         for number in PORTS:
             engine("kill", cluster.container(f"zoo{number}"), cluster.container(f"etcd{number}"))
             brokers.make_topic(cluster, f"without-{number}")
             records.wait_for_more()
             cluster.compose(f"start etcd{number} zoo{number}")
-            _wait_back(cluster, number)
+            _wait_recovered(cluster, number)
     with zookeeper(PORTS[1]) as client:
         client.sync("/")
         made = {"records", *(f"without-{number}" for number in PORTS)}

@@ -1,4 +1,4 @@
-"""A volume without room: writes are refused with a reason, reads go on, and with room again all goes on by itself."""
+"""On a full volume the server refuses writes and serves reads. It recovers by itself when space is freed."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from kazoo.client import KazooClient
 
-from integration.compose.clients import PATIENCE_S, Writer, is_taken, zookeeper
+from integration.compose.clients import TIMEOUT_S, Writer, try_create, zookeeper
 from integration.compose.harness.engine import Engine
 from integration.compose.harness.project import TEST_FILES, Project, project
 from integration.peers.process import free_port
@@ -16,7 +16,7 @@ from tests.waiting import wait_until
 PORT = free_port()
 SIZE_MIB = 400
 PYTHON = "/opt/zkbridge/bin/python"
-# In pieces of a block at the end, so that nothing is left.
+# Fills the volume. The last writes are single blocks, so that no space remains.
 FILL = """
 with open("/data/ballast", "ab", buffering=0) as file:
     for size in (1 << 20, 1 << 12):
@@ -38,7 +38,7 @@ def small(engine: Engine, product: str) -> Iterator[Project]:
 
 
 def _is_refused(client: KazooClient, number: int) -> bool:
-    return not is_taken(client, f"/big/n{number}", bytes(500_000))
+    return not try_create(client, f"/big/n{number}", bytes(500_000))
 
 
 def test_a_full_volume_refuses_writes_and_loses_nothing(small: Project) -> None:
@@ -46,14 +46,14 @@ def test_a_full_volume_refuses_writes_and_loses_nothing(small: Project) -> None:
         client.ensure_path("/big")
         small.ask("bridge", PYTHON, "-c", FILL)
         numbers = iter(range(1_000_000))
-        # What the log has room for already is still taken; fill again what was given back meanwhile.
-        wait_until(lambda: _is_refused(client, next(numbers)), PATIENCE_S, "a write is refused")
-        wait_until(lambda: "writes_refused" in small.logs("bridge"), PATIENCE_S, "the log names the reason")
+        # Writes succeed until the log's preallocated space is used up.
+        wait_until(lambda: _is_refused(client, next(numbers)), TIMEOUT_S, "a write is refused")
+        wait_until(lambda: "writes_refused" in small.logs("bridge"), TIMEOUT_S, "the log names the reason")
         assert small.state("bridge")["Status"] == "running"
         kept = writer.acknowledged[0]
         assert client.retry(client.get, f"/before/{kept}")[0] == kept.encode()
         small.ask("bridge", PYTHON, "-c", FREE)
         writer.wait_for_more(10)
-        wait_until(lambda: is_taken(client, "/room-again", b""), PATIENCE_S, "writes are taken again")
+        wait_until(lambda: try_create(client, "/space-again", b""), TIMEOUT_S, "writes are accepted again")
     with zookeeper(PORT) as client:
         writer.check(client)

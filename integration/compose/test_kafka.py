@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from integration.compose.clients import PATIENCE_S
+from integration.compose.clients import TIMEOUT_S
 from integration.compose.harness.engine import Engine
 from integration.compose.harness.images import CLIENT, KAFKA, provide
 from integration.compose.harness.project import COMPOSE_FILES, Project, project
@@ -16,7 +16,7 @@ from tests.waiting import wait_until
 
 BIN = "/opt/kafka/bin"
 INSIDE = ("--bootstrap-server", "kafka:9092")
-# What the broker tells its clients outside, so it is no port of the test's own choice.
+# The broker advertises this address to clients on the host, so the test cannot choose the port.
 OUTSIDE = "localhost:19092"
 TOOL_TIMEOUT_S = 240
 NODES = """
@@ -41,10 +41,10 @@ def _topic(kafka: Project, *words: str) -> str:
 
 
 def _produce(kafka: Project, topic: str, count: int) -> list[str]:
-    """The values that the broker has acknowledged, by Kafka's own verifiable producer."""
+    """Sends records with Kafka's verifiable producer, and returns the acknowledged values."""
     words = [f"{BIN}/kafka-verifiable-producer.sh", *INSIDE, "--topic", topic, "--max-messages", str(count)]
-    told = kafka.ask("kafka", *words, timeout_s=TOOL_TIMEOUT_S)
-    return [line.split('"value":"')[1].split('"')[0] for line in told.splitlines() if "producer_send_success" in line]
+    output = kafka.ask("kafka", *words, timeout_s=TOOL_TIMEOUT_S)
+    return [line.split('"value":"')[1].split('"')[0] for line in output.splitlines() if "producer_send_success" in line]
 
 
 def _consume(kafka: Project, topic: str, count: int) -> list[str]:
@@ -54,22 +54,22 @@ def _consume(kafka: Project, topic: str, count: int) -> list[str]:
 
 def test_the_broker_is_in_the_tree(engine: Engine, kafka: Project) -> None:
     _topic(kafka, "--create", "--topic", "seen")
-    told = kafka.run_beside(provide(engine, CLIENT), "python3", "-c", NODES)
-    assert told == "['1'] ['seen']"
+    output = kafka.run_client(provide(engine, CLIENT), "python3", "-c", NODES)
+    assert output == "['1'] ['seen']"
 
 
 def test_topics_are_made_described_and_deleted(kafka: Project) -> None:
     _topic(kafka, "--create", "--topic", "made", "--partitions", "3")
     assert "PartitionCount: 3" in _topic(kafka, "--describe", "--topic", "made")
     _topic(kafka, "--delete", "--topic", "made")
-    wait_until(lambda: "made" not in _topic(kafka, "--list").split(), PATIENCE_S, "the topic is gone")
+    wait_until(lambda: "made" not in _topic(kafka, "--list").split(), TIMEOUT_S, "the topic is gone")
 
 
 def test_records_go_through_the_broker_from_outside_of_docker(kafka: Project, tmp_path: Path) -> None:
     _topic(kafka, "--create", "--topic", "outside")
     tools = KafkaCommands(tmp_path)
-    told = tools.produce(OUTSIDE, "outside", 10)
-    assert told.count("producer_send_success") == 10
+    output = tools.produce(OUTSIDE, "outside", 10)
+    assert output.count("producer_send_success") == 10
     assert tools.consume(OUTSIDE, "outside", 10) == [str(number) for number in range(10)]
     assert sorted(_consume(kafka, "outside", 10)) == sorted(str(number) for number in range(10))
 

@@ -1,6 +1,6 @@
-"""docker/compose/monitoring.yaml: Prometheus asks the bridge, and every panel of the dashboard has something to show.
+"""docker/compose/monitoring.yaml: Prometheus scrapes the bridge, and every query of the dashboard returns data.
 
-Grafana itself is not started: no package has it where no registry is reached. What it would be given is checked.
+Grafana is not started, because no package provides a stand-in for its image. Only its configuration is checked.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import yaml
 
-from integration.compose.clients import PATIENCE_S, zookeeper
+from integration.compose.clients import TIMEOUT_S, zookeeper
 from integration.compose.harness.engine import Engine
 from integration.compose.harness.images import PROMETHEUS, provide
 from integration.compose.harness.project import COMPOSE_FILES, Project, project
@@ -61,19 +61,19 @@ def test_prometheus_reaches_the_bridge(monitored: Project) -> None:
         found = _ask("targets")
         return found is not None and [target["health"] for target in found["activeTargets"]] == ["up"]
 
-    wait_until(is_up, PATIENCE_S, f"the bridge is up in Prometheus: {_ask('targets')}")
+    wait_until(is_up, TIMEOUT_S, f"the bridge is up in Prometheus: {_ask('targets')}")
 
 
 @pytest.mark.parametrize(("panel", "query"), QUERIES)
-def test_a_panel_has_something_to_show(monitored: Project, panel: str, query: str) -> None:
-    def has_figures() -> bool:
+def test_each_dashboard_query_returns_data(monitored: Project, panel: str, query: str) -> None:
+    def has_data() -> bool:
         found = _ask("query", query=query)
         return bool(found and found["result"])
 
-    wait_until(has_figures, PATIENCE_S, f"{panel}: {query} finds something")
+    wait_until(has_data, TIMEOUT_S, f"{panel}: {query} finds something")
 
 
-def test_what_grafana_is_given_fits_together(monitored: Project) -> None:
+def test_the_grafana_configuration_is_consistent(monitored: Project) -> None:
     (source,) = yaml.safe_load((MONITORING / "provisioning/datasources/prometheus.yaml").read_text())["datasources"]
     (provider,) = yaml.safe_load((MONITORING / "provisioning/dashboards/zkbridge.yaml").read_text())["providers"]
     services = yaml.safe_load((COMPOSE_FILES / "monitoring.yaml").read_text())["services"]

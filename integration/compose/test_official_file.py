@@ -1,4 +1,4 @@
-"""A compose file that was written for ZooKeeper's official image: the same asked of that image and of ours."""
+"""A compose file written for ZooKeeper's official image behaves the same with that image and with ours."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from integration.compose.clients import PATIENCE_S, zookeeper
+from integration.compose.clients import TIMEOUT_S, zookeeper
 from integration.compose.harness.engine import Engine
 from integration.compose.harness.images import KAFKA, ZOOKEEPER, provide
 from integration.compose.harness.project import TEST_FILES, Project, project
@@ -23,30 +23,30 @@ def official(request: pytest.FixtureRequest, engine: Engine, product: str) -> It
     environment = {"IMAGE": image, "KAFKA_IMAGE": provide(engine, KAFKA), "PORT": str(PORT)}
     with project(engine, TEST_FILES / "official_zookeeper.yaml", environment) as made:
         made.up()
-        wait_until(lambda: "tickTime" in ask_four_letters(PORT, "conf"), PATIENCE_S, "ZooKeeper's port answers")
+        wait_until(lambda: "tickTime" in ask_four_letters(PORT, "conf"), TIMEOUT_S, "ZooKeeper's port answers")
         yield made
 
 
 def test_the_environments_settings_hold(official: Project) -> None:
-    told = dict(line.partition("=")[::2] for line in ask_four_letters(PORT, "conf").splitlines() if "=" in line)
-    assert told["tickTime"] == "1500"
-    assert told["minSessionTimeout"] == "3000"
+    output = dict(line.partition("=")[::2] for line in ask_four_letters(PORT, "conf").splitlines() if "=" in line)
+    assert output["tickTime"] == "1500"
+    assert output["minSessionTimeout"] == "3000"
     assert "Mode: standalone" in ask_four_letters(PORT, "srvr")
     assert "not in the whitelist" in ask_four_letters(PORT, "mntr")
 
 
-def test_kafka_is_in_it_and_makes_topics(official: Project) -> None:
+def test_kafka_registers_and_creates_topics(official: Project) -> None:
     with zookeeper(PORT) as client:
-        wait_until(lambda: client.exists("/brokers/ids/7") is not None, PATIENCE_S, "the broker is in the tree")
+        wait_until(lambda: client.exists("/brokers/ids/7") is not None, TIMEOUT_S, "the broker is in the tree")
         official.ask("kafka", *TOPICS, "--create", "--topic", "first", timeout_s=240)
         assert client.get_children("/brokers/topics") == ["first"]
 
 
-def test_thrown_away_and_made_anew_the_tree_is_on_the_volume(official: Project) -> None:
+def test_a_recreated_container_finds_the_tree_on_its_volume(official: Project) -> None:
     with zookeeper(PORT) as client:
         client.create("/kept", b"value")
     official.compose("rm --force --stop zookeeper")
     official.compose("up -d --no-deps zookeeper")
     with zookeeper(PORT) as client:
         assert client.retry(client.get, "/kept")[0] == b"value"
-        wait_until(lambda: client.exists("/brokers/ids/7") is not None, PATIENCE_S, "the broker is back in the tree")
+        wait_until(lambda: client.exists("/brokers/ids/7") is not None, TIMEOUT_S, "the broker is back in the tree")

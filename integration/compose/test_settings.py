@@ -1,4 +1,4 @@
-"""What the official image's environment becomes in ours, and what is said of the rest."""
+"""Our image applies the environment variables of ZooKeeper's official image, and reports those without effect."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_every_setting_of_the_official_image_is_taken(engine: Engine, product: s
         "JVMFLAGS": "-Xmx512m -Dzookeeper.maxResponseCacheSize=100 -Djute.maxbuffer=2000000",
     }
     with container(engine, product, environment) as started:
-        told = _settings(started.ask("conf"))
+        output = _settings(started.ask("conf"))
         with zookeeper(started.port(2181)) as client:
             # More than the megabyte that is the limit without the flag.
             client.create("/large", bytes(1_900_000))
@@ -37,10 +37,10 @@ def test_every_setting_of_the_official_image_is_taken(engine: Engine, product: s
         "minSessionTimeout": "2500",
         "maxSessionTimeout": "90000",
     }
-    assert {key: told.get(key) for key in wanted} == wanted
+    assert {key: output.get(key) for key in wanted} == wanted
 
 
-def test_a_mounted_file_counts_and_the_environment_does_not(engine: Engine, product: str, tmp_path: Path) -> None:
+def test_a_mounted_file_overrides_the_environment(engine: Engine, product: str, tmp_path: Path) -> None:
     file = tmp_path / "zoo.cfg"
     file.write_text("dataDir=/data\nclientPort=2181\ntickTime=1234\n4lw.commands.whitelist=conf\n")
     tmp_path.chmod(0o755)
@@ -51,17 +51,19 @@ def test_a_mounted_file_counts_and_the_environment_does_not(engine: Engine, prod
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "said"),
+    ("name", "value", "message"),
     [
         ("ZOO_LOG4J_PROP", "DEBUG,CONSOLE", "ZKBRIDGE_LOG_LEVEL"),
         ("ZOO_DATA_LOG_DIR", "/elsewhere", "dataLogDir"),
         ("JVMFLAGS", "-Dzookeeper.nothing.knows.this=1", "nothing.knows.this"),
     ],
 )
-def test_what_has_no_effect_is_said_in_a_line(engine: Engine, product: str, name: str, value: str, said: str) -> None:
+def test_a_variable_without_effect_is_reported_once(
+    engine: Engine, product: str, name: str, value: str, message: str
+) -> None:
     with container(engine, product, {**WORDS, name: value}) as started:
         started.ask("ruok")
-        lines = [line for line in started.logs().splitlines() if said in line]
+        lines = [line for line in started.logs().splitlines() if message in line]
     assert len(lines) == 1, lines
 
 
@@ -71,7 +73,9 @@ def test_a_volume_that_it_may_not_write_ends_the_start_with_a_reason(engine: Eng
         assert "/data" in started.logs()
 
 
-def test_as_root_it_hands_the_volume_over_and_gives_its_rights_up(engine: Engine, product: str, tmp_path: Path) -> None:
+def test_started_as_root_it_chowns_the_volume_and_drops_privileges(
+    engine: Engine, product: str, tmp_path: Path
+) -> None:
     (tmp_path / "of root").mkdir(mode=0o700)
     flags = ["--user", "root", "--volume", f"{tmp_path / 'of root'}:/data"]
     with container(engine, product, WORDS, flags) as started:

@@ -1,4 +1,5 @@
-"""The files in docker/ for whole machines: Kubernetes takes the manifests, systemd the unit, and what they start works.
+"""Tests of the Kubernetes manifests and the systemd unit in docker/: they are valid, and what they start works.
 
-A misspelt field, a probe of a port that nobody opens, a name that nothing resolves: each fails a test here.
+A misspelt field, a probe of a closed port or a name that does not resolve fails a test here. `kubelet` runs pods as
+local processes.
 """

@@ -1,4 +1,4 @@
-"""A Kubernetes API server for all tests of the room."""
+"""One Kubernetes API server for all tests of this folder."""
 
 from __future__ import annotations
 

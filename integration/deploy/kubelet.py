@@ -1,14 +1,14 @@
-"""Pods as processes: what a kubelet, a scheduler and the cluster's DNS do for them, one step at a time.
+"""Runs pods as local processes, doing the work of a kubelet, a scheduler and the cluster's DNS in explicit steps.
 
-    a new pod             runs on a free host of the network, so with an address that is new to the others
-    its environment       becomes a start as the image makes it; the volume at /data is a folder
-    its probes            are asked as the manifest says, and the answer is its state
-    a pod that must go    gets SIGTERM, and is gone when its process has ended
-    Services              become /etc/hosts, which every pod sees as its own
+    a new pod         runs on a free host of the test network, so it gets a new address
+    its environment   is translated as the image does it, and the volume at /data is a folder
+    its probes        are sent as the manifest defines them, and set the pod's status
+    a deleted pod     gets SIGTERM, and is removed when its process has exited
+    Services          become entries in an /etc/hosts that all pods share
 
 Invariants:
-1. A pod that has been alive once answers its liveness probe as long as it runs, whatever else is away.
-2. Everything that is known of a pod comes from the API server, and everything that is learned of it goes there.
+1. Once a pod has passed its liveness probe, it passes it for as long as it runs, whatever else is down.
+2. Pod definitions come only from the API server, and every change of status is reported to it.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from integration.peers.process import ChildProcess
 from tests.waiting import wait_until
 from zkbridge.commands import image
 
-PATIENCE_S: Final = 240.0
+TIMEOUT_S: Final = 240.0
 STEP_S: Final = 0.2
 PROBE_TIMEOUT_S: Final = 30.0
-"""Not the manifest's: this machine may be busy."""
+"""Longer than the manifest's timeout, because this machine may be busy."""
 RESTART_PAUSE_S: Final = 5.0
 DATA: Final = "/data"
 OWN_HOSTS: Final = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"')
@@ -52,13 +52,13 @@ class Pod:
 
 
 class Kubelet:
-    """All pods of a namespace. `names` are hosts that the manifests take for granted, with their addresses."""
+    """Runs all pods of a namespace. `names` maps the other hosts that the manifests refer to to their addresses."""
 
     def __init__(
         self, api: ApiServer, namespace: str, network: Network, folder: Path, names: Mapping[str, str] | None = None
     ) -> None:
         self.endings: Final[dict[str, int]] = {}
-        """The last exit status of each pod that was told to end."""
+        """The last exit status of each deleted pod."""
         self._api: Final = api
         self._base: Final = f"/api/v1/namespaces/{namespace}"
         self._slices: Final = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
@@ -73,7 +73,7 @@ class Kubelet:
         self._hosts.write_text("127.0.0.1 localhost\n")
 
     def until(self, condition: Callable[[], bool], what: str) -> None:
-        """Steps until it is so."""
+        """Calls `step` until the condition holds."""
 
         def check_or_step() -> bool:
             if condition():
@@ -84,10 +84,10 @@ class Kubelet:
         def describe() -> str:
             return "\n".join([what, *(f"--- {pod.name}:\n{pod.child.log_tail(2000)}" for pod in self._pods.values())])
 
-        wait_until(check_or_step, PATIENCE_S, describe, STEP_S)
+        wait_until(check_or_step, TIMEOUT_S, describe, STEP_S)
 
     def step(self) -> None:
-        """Looks at each pod once."""
+        """Starts, probes or stops each pod once, and updates the hosts file."""
         for found in self._api.ask(f"{self._base}/pods")["items"]:
             uid = found["metadata"]["uid"]
             if uid not in self._pods:
@@ -98,28 +98,28 @@ class Kubelet:
             if "deletionTimestamp" in found["metadata"]:
                 self._end(uid, pod)
             else:
-                self._look_at(found, pod)
+                self._probe(found, pod)
         self._write_hosts()
 
     def living_count(self) -> int:
-        """Pods whose liveness probe was answered."""
+        """Returns how many pods passed their last liveness probe."""
         return sum(pod.has_lived for pod in self._pods.values())
 
     def run_in(self, name: str, *words: str) -> str:
-        """What a command prints that reaches a pod as `kubectl port-forward` does: by its loopback."""
+        """Runs a command that reaches the pod's loopback address, like `kubectl port-forward`. Returns its output."""
         pod = next(pod for pod in self._pods.values() if pod.name == name)
         return run(*pod.host.command(words))
 
     def log(self, name: str) -> str:
-        """All that the present pod of this name has written."""
+        """Returns the log of the current pod with this name."""
         return "".join(pod.child.log_text() for pod in self._pods.values() if pod.name == name)
 
     def volume(self, claim: str) -> Path:
-        """Where a claim's data lies."""
+        """Returns the folder of a volume claim."""
         return self._folder / claim
 
     def close(self) -> None:
-        """Every process that runs."""
+        """Kills all pods."""
         for pod in self._pods.values():
             pod.child.kill()
 
@@ -154,7 +154,7 @@ class Kubelet:
         path.mkdir(exist_ok=True)
         return path
 
-    def _look_at(self, found: Object, pod: Pod) -> None:
+    def _probe(self, found: Object, pod: Pod) -> None:
         if not pod.child.is_running():
             pod.has_lived = False
             if pod.restart_at == 0.0:
@@ -166,7 +166,7 @@ class Kubelet:
         (container,) = found["spec"]["containers"]
         is_member = any(variable["name"] == "ZOO_SERVERS" for variable in container.get("env", ()))
         if is_member and "server_started" not in pod.child.log_text():
-            # It reopens its ports once it has its place (DECISIONS 152). A real kubelet forgives a failed probe.
+            # A member reopens its ports once it has joined the cluster. A real kubelet tolerates a single failed probe.
             pod.has_lived = False
         is_alive = self._answers(container, "livenessProbe", pod)
         assert is_alive or not pod.has_lived or not pod.child.is_running(), f"{pod.name}: {pod.child.log_tail()}"
@@ -176,11 +176,11 @@ class Kubelet:
         status["conditions"] = [{"type": "Ready", "status": is_ready}]
         known = {condition["type"]: condition["status"] for condition in found["status"].get("conditions", ())}
         if found["status"].get("podIP") != pod.host.ip or known.get("Ready") != is_ready:
-            self._tell(found["metadata"]["name"], status)
+            self._report_status(found["metadata"]["name"], status)
 
-    def _tell(self, name: str, status: Object) -> None:
+    def _report_status(self, name: str, status: Object) -> None:
         path = f"{self._base}/pods/{name}"
-        # Without the version that was read, the last word counts.
+        # Without a resourceVersion the update is unconditional.
         found = self._api.ask(path)
         found["metadata"].pop("resourceVersion")
         self._api.ask(f"{path}/status", "PUT", {**found, "status": status})
@@ -212,7 +212,7 @@ class Kubelet:
     # --- names ---
 
     def addresses(self, service: str) -> dict[str, str]:
-        """Where the pods behind a Service are that take requests; by their own names if it has no address itself."""
+        """Returns the addresses of a Service's ready pods, by DNS name if the Service is headless, else by pod name."""
         selector = f"labelSelector=kubernetes.io%2Fservice-name%3D{service}"
         return {
             f"{endpoint['hostname']}.{service}" if "hostname" in endpoint else endpoint["targetRef"]["name"]: address
@@ -230,17 +230,17 @@ class Kubelet:
         lines = ["127.0.0.1 localhost", *(f"{address} {name}" for name, address in names.items())]
         text = "\n".join(lines) + "\n"
         if text != self._hosts.read_text():
-            # In its place: pods have this very file.
+            # The file is overwritten in place, because the pods have it bind-mounted.
             self._hosts.write_text(text)
 
 
 def _value(item: Object, found: Object) -> str | None:
-    """What one variable is; None if it is not set."""
+    """Returns the value of one environment variable of a container, or None if it is not set."""
     if "valueFrom" not in item:
         return str(item["value"])
     source = item["valueFrom"]
     if "secretKeyRef" in source:
-        assert source["secretKeyRef"]["optional"], "nobody has made the secret"
+        assert source["secretKeyRef"]["optional"], "the tests create no secrets"
         return None
     field = source["fieldRef"]["fieldPath"]
     assert field.startswith("metadata.labels['") and field.endswith("']"), field

@@ -1,4 +1,4 @@
-"""The manifests in docker/kubernetes, as a cluster's API server takes them."""
+"""Submits the manifests in docker/kubernetes to an API server."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ FILES = tuple(sorted(path.name for path in FOLDER.glob("*.yaml")))
 
 
 class Refused(Exception):
-    """The API server's own words."""
+    """The API server rejected an object. The message is its response."""
 
 
 def documents(name: str) -> list[str]:
-    """The text of each object in a file."""
+    """Returns the text of each object in a manifest file."""
     return (FOLDER / name).read_text(encoding="utf-8").split("\n---\n")
 
 
 def create(api: ApiServer, namespace: str, text: str) -> Any:
-    """Creates one object from its YAML and returns what the server keeps. Raises Refused, for an unknown field too."""
+    """Creates one object from its YAML and returns the stored object. Raises Refused, also for an unknown field."""
     return _post(api, namespace, yaml.safe_load(text), text.encode())
 
 
 def create_pod(api: ApiServer, namespace: str, name: str, workload: Mapping[str, Any]) -> Any:
-    """Creates a pod as the workload's controller would: only then it meets the rules for pods. Raises Refused."""
+    """Creates a pod from a workload's template, since pod security is enforced only on pods. Raises Refused."""
     template = workload["template"]
     claims = [claim["metadata"]["name"] for claim in workload.get("volumeClaimTemplates", ())]
     volumes = [{"name": claim, "persistentVolumeClaim": {"claimName": f"{claim}-{name}"}} for claim in claims]

@@ -1,4 +1,4 @@
-"""A real API server takes every object of docker/kubernetes, and says so when a field is wrong."""
+"""A real API server accepts every object in docker/kubernetes, and rejects a misspelt field."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ FIELD = re.compile(r"^ +(?:- )?\{?([a-zA-Z]+): ", re.MULTILINE)
 
 @pytest.fixture
 def namespace(api: ApiServer, request: pytest.FixtureRequest) -> str:
-    """A new one, with the strictest rules for pods that Kubernetes has."""
+    """A new namespace that enforces the strictest pod security standard."""
     name = "t" + re.sub(r"[^a-z0-9]+", "-", request.node.name.lower())[-50:].strip("-")
     api.ask("/api/v1/namespaces", "POST", {"metadata": {"name": name, "labels": RESTRICTED}})
-    # What a controller would do: no pod is taken without it.
+    # A controller normally creates this service account. No pod is accepted without it.
     api.ask(f"/api/v1/namespaces/{name}/serviceaccounts", "POST", {"metadata": {"name": "default"}})
     return name
 
@@ -37,7 +37,7 @@ def test_the_api_server_takes_every_object_and_a_pod_of_each_template(
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("file", FILES)
 def test_a_misspelt_field_is_refused(api: ApiServer, namespace: str, file: str) -> None:
-    """The last field of each object: so the test above can fail."""
+    """Misspells the last field of each object, to prove that the previous test can fail."""
     for text in documents(file):
         last = list(FIELD.finditer(text))[-1]
         wrong = f"{text[: last.start(1)]}{last[1]}x{text[last.end(1) :]}"

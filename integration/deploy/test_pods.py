@@ -1,4 +1,4 @@
-"""What Kubernetes' own controllers make of the manifests runs: probes tell the truth, and one pod may go at a time."""
+"""Runs the manifests with Kubernetes' own controllers: the probes are accurate, and one pod is evicted at a time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from integration.peers import golang
 from integration.peers.process import ChildProcess, ask_four_letters
 
 HOSTS = ("h1", "h2", "h3", "h4")
-"""One more than pods, so that one that is replaced comes back under another address."""
+"""One host more than there are pods, so that a replaced pod gets another address."""
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +33,7 @@ def controllers(api: ApiServer, tmp_path_factory: pytest.TempPathFactory) -> Ite
 
 
 def apply(api: ApiServer, kubelet: Kubelet, namespace: str, file: str) -> None:
-    """As `kubectl apply` would, in a new namespace."""
+    """Creates a namespace and the file's objects in it, like `kubectl apply`."""
     api.ask("/api/v1/namespaces", "POST", {"metadata": {"name": namespace}})
     for text in documents(file):
         create(api, namespace, text)
@@ -44,7 +44,7 @@ def ready_count(api: ApiServer, workload: str) -> int:
 
 
 def evict(api: ApiServer, namespace: str, pod: str) -> bool:
-    """As `kubectl drain` does. False: the disruption budget forbids it now."""
+    """Evicts a pod, like `kubectl drain`. Returns False if the disruption budget forbids it now."""
     body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod, "namespace": namespace}}
     try:
         api.ask(f"/api/v1/namespaces/{namespace}/pods/{pod}/eviction", "POST", body)
@@ -56,7 +56,7 @@ def evict(api: ApiServer, namespace: str, pod: str) -> bool:
 
 @contextmanager
 def client(network: Network, addresses: Sequence[str]) -> Iterator[KazooClient]:
-    """A session with any of them."""
+    """Opens a session with any of the addresses."""
     retry = KazooRetry(max_tries=-1, delay=0.1, backoff=1, max_delay=0.5)
     hosts = ",".join(f"{address}:2181" for address in addresses)
     with network.entered():
@@ -88,7 +88,7 @@ def test_bridges_live_without_etcd_and_are_ready_with_it(controllers: ApiServer,
         with client(network, list(kubelet.addresses("zookeeper").values())) as one:
             one.create("/seen", b"by all")
         etcd.kill()
-        # The kubelet asserts that they live meanwhile.
+        # Meanwhile the kubelet asserts that the liveness probes pass.
         kubelet.until(lambda: ready_count(api, workload) == 0, "no bridge is ready")
         assert not kubelet.addresses("zookeeper")
 
@@ -129,14 +129,14 @@ def test_an_ensemble_loses_one_server_at_a_time_and_nothing_else(controllers: Ap
 
 
 def leader(network: Network, servers: Mapping[str, str]) -> str:
-    """The name of the one that says so; empty if none does."""
+    """Returns the name of the server that reports being the leader, or an empty string."""
     with network.entered():
-        told = {name: ask_four_letters(2181, "srvr", host=address) for name, address in servers.items()}
-    return next((name for name, answer in told.items() if "Mode: leader" in answer), "")
+        replies = {name: ask_four_letters(2181, "srvr", host=address) for name, address in servers.items()}
+    return next((name for name, answer in replies.items() if "Mode: leader" in answer), "")
 
 
 def check_kept(network: Network, address: str) -> None:
-    """This server knows what was written while another was away."""
+    """Asserts that the server has the value that was written during the eviction."""
     with client(network, [address]) as one:
         one.sync("/kept")
         assert one.get("/kept")[0] == b"and now"

@@ -1,7 +1,7 @@
-"""The unit is one that systemd understands, and what it starts serves, comes back on its data and ends by itself.
+"""systemd accepts the unit, and the unit's command serves, restarts on its data and stops cleanly.
 
-systemd itself is not started: even in namespaces of its own it changes the machine's control groups. The test does what
-the unit says, and lets the server write to its state directory alone, as ProtectSystem=strict does.
+systemd itself is not started, because it changes the machine's control groups even inside namespaces. The test runs the
+unit's command with only the state directory writable, as ProtectSystem=strict does.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ from tests.waiting import wait_until
 
 UNIT = Path(__file__).parents[2] / "docker" / "systemd" / "zkbridge.service"
 START_S = 120
-STATE_ALONE = 'mount --bind "$0" "$0" && mount -o remount,bind,ro / && ! touch "$0/../other" 2>/dev/null && exec "$@"'
+ONLY_STATE_WRITABLE = (
+    'mount --bind "$0" "$0" && mount -o remount,bind,ro / && ! touch "$0/../other" 2>/dev/null && exec "$@"'
+)
 
 
 def _service() -> dict[str, str]:
@@ -33,7 +35,7 @@ def _service() -> dict[str, str]:
 
 
 def _verify(text: str, folder: Path) -> str:
-    """What systemd has to say of a unit whose program is there."""
+    """Returns the output of `systemd-analyze verify` for the unit, with its program replaced by one that exists."""
     analyze = require_program("systemd-analyze", "systemd")
     path = folder / UNIT.name
     path.write_text(text.replace(shlex.split(_service()["ExecStart"])[0], "/bin/true"))
@@ -41,7 +43,7 @@ def _verify(text: str, folder: Path) -> str:
     return done.stdout + done.stderr
 
 
-def test_systemd_finds_nothing_wrong_and_would_tell(tmp_path: Path) -> None:
+def test_systemd_accepts_the_unit_and_rejects_a_misspelt_key(tmp_path: Path) -> None:
     text = UNIT.read_text()
     assert _verify(text, tmp_path) == ""
     assert "Unknown key 'Restrat'" in _verify(text.replace("\nRestart=", "\nRestrat="), tmp_path)
@@ -59,7 +61,18 @@ def test_the_server_of_the_unit_keeps_its_data_over_a_kill_and_ends_on_sigterm(t
     program, *words = shlex.split(service["ExecStart"])
     assert Path(program).name == "zkbridge" and service["Restart"] == "always"
     port = free_port()
-    command = ["unshare", "--mount", "sh", "-c", STATE_ALONE, str(state), *our_python(), "-m", "zkbridge", *words]
+    command = [
+        "unshare",
+        "--mount",
+        "sh",
+        "-c",
+        ONLY_STATE_WRITABLE,
+        str(state),
+        *our_python(),
+        "-m",
+        "zkbridge",
+        *words,
+    ]
     settings = {name: str(state), "ZKBRIDGE_CLIENT_ADDR": f"127.0.0.1:{port}"}
     child = ChildProcess(command, tmp_path / "log", settings)
 

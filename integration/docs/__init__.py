@@ -1,13 +1,13 @@
-"""The documents are held to what they say: links and citations lead somewhere, what a reader would type is run.
+"""Tests of the documents: links and citations resolve, and the commands in them run.
 
-`pages` reads Markdown, `programs` makes the commands that a page calls (etcdctl, zkCli.sh, Kafka's scripts) available
-under their usual names, `session` runs one page from top to bottom in a network of its own.
+`pages` parses Markdown. `programs` provides the commands that pages call (etcdctl, zkCli.sh, Kafka's scripts) under
+their usual names. `session` runs one page from top to bottom in its own network namespace.
 
-How a page is written:
-1. A `sh` block is what a reader types. All blocks of a page are one session: what one starts, the next ones use.
-2. A `python` or `java` block is a program, run where it stands. `java` programs have Curator's jars.
-3. `<!-- file: NAME -->` in front of a block makes it the content of a file in the session's directory.
-4. `<!-- not run: REASON -->` in front of a block says that no test runs it here, and why.
-5. `<!-- listens: PORT PORT -->` in front of a block that starts servers with `&`: the next blocks wait for those ports.
-6. Every other block is `text`: output, or a piece of configuration.
+Rules for a page:
+1. A `sh` block holds commands. All blocks of a page share one shell, so later blocks can use what earlier ones start.
+2. A `python` or `java` block is a program, run at that point. Java programs have Curator's jars.
+3. `<!-- file: NAME -->` before a block writes the block to a file in the session's directory.
+4. `<!-- not run: REASON -->` before a block keeps it from being run.
+5. `<!-- listens: PORT PORT -->` must precede a block that starts servers with `&`. Later blocks wait for those ports.
+6. Every other block is `text`, or a configuration language such as `yaml`.
 """

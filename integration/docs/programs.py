@@ -1,6 +1,6 @@
-"""The commands that the documents call, under their usual names in one folder: wrappers around the peers.
+"""Creates a folder with the commands that the documents call, under their usual names.
 
-A reader has Kafka's and ZooKeeper's own archives with scripts in them; the tests have the same programs as jars.
+A reader has the scripts of Kafka's and ZooKeeper's distributions. The tests have only the jars, and wrap those.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ log4j.appender.out.layout.ConversionPattern=[%d] %p %m (%c)%n
 
 
 def _write(folder: Path, name: str, command: Sequence[str], main_class: str = "") -> None:
-    """`main_class`: of a Java program that takes flags from the variable that zkCli.sh has for them."""
+    """Writes a wrapper script. With `main_class`, the script passes CLIENT_JVMFLAGS to Java, as zkCli.sh does."""
     script = folder / name
     more = f" $CLIENT_JVMFLAGS {main_class}" if main_class else ""
     script.write_text(f'#!/bin/sh\nexec {shlex.join(command)}{more} "$@"\n')
@@ -40,7 +40,7 @@ def _write(folder: Path, name: str, command: Sequence[str], main_class: str = ""
 
 
 def make_programs(folder: Path) -> None:
-    """Fills `folder`, which goes in front of PATH."""
+    """Writes all commands into `folder`, which the caller puts first on PATH."""
     folder.mkdir(parents=True)
     java = require_java()
     log4j = folder / "log4j.properties"
@@ -60,6 +60,6 @@ def make_programs(folder: Path) -> None:
 
 
 def environment(programs: Path, home: Path) -> dict[str, str]:
-    """A plain user's: nothing of the caller's settings reaches what a page starts."""
+    """Returns a minimal environment, so that the developer's settings do not affect a page's commands."""
     path = os.pathsep.join([str(programs), "/usr/local/bin", "/usr/bin", "/bin", "/usr/sbin", "/sbin"])
     return {"PATH": path, "HOME": str(home), "LANG": "C.UTF-8", "XDG_CACHE_HOME": str(cache_dir().parent)}

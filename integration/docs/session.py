@@ -1,8 +1,7 @@
-"""One page, typed from top to bottom: a bash script of its blocks, in a network and process space of its own.
+"""Runs the blocks of one page as a bash script, in its own network and PID namespaces.
 
-There the documents' ports (2181, 2379, 9092) are free whatever else runs, and nothing outlives the page. A reader sees
-that a server is up before going on; the script waits for the ports that the page names, all of them: a server opens the
-one that its clients use last.
+In them the documented ports (2181, 2379, 9092) are always free, and no process outlives the page. After a block that
+starts servers, the script waits for all ports that the page lists, because a server may open its client port last.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ wait_listening() {{
     for port in "$@"; do
         until is_listening "$port"; do
             tries=$((tries + 1))
-            if [ "$tries" -gt {LISTEN_TRIES} ]; then echo "nobody listens on port $port" >&2; exit 1; fi
+            if [ "$tries" -gt {LISTEN_TRIES} ]; then echo "nothing listens on port $port" >&2; exit 1; fi
             sleep 0.1
         done
     done
@@ -44,14 +43,14 @@ LOOPBACK_UP = (
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """`output` is both streams; the last line that begins with `:: ` names the block that was reached."""
+    """The result of running a page. In `output`, the last line that starts with `:: ` names the last block reached."""
 
     status: int
     output: str
 
 
 def script_of(page: Page) -> str:
-    """Bash; ends at the first command that fails."""
+    """Returns the page as a bash script that stops at the first failing command."""
     parts = ["set -eu -o pipefail", PRELUDE]
     for block in page.blocks:
         if block.file_name:
@@ -81,7 +80,7 @@ def _here_document(name: str, text: str) -> str:
 
 
 def namespace_command() -> list[str]:
-    """The words in front of a command that give it a network and process space; skips or fails where that can't be."""
+    """Returns the `unshare` prefix that gives a command its own namespaces. Skips the test if that is impossible."""
     unshare = shutil.which("unshare")
     if unshare is None:
         refuse("unshare is not installed (apt-get install util-linux)")
@@ -94,7 +93,7 @@ def namespace_command() -> list[str]:
 
 
 def run_page(page: Page, folder: Path, programs: Path) -> Outcome:
-    """Types the page in `folder`, which is also the reader's home."""
+    """Runs the page in `folder`, which is also the home directory."""
     script = folder.with_name("script.sh")
     script.write_text(script_of(page))
     up = shlex.join(["python", "-c", LOOPBACK_UP])

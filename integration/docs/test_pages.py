@@ -1,4 +1,4 @@
-"""What the documents say is so: each shell block runs, each link leads somewhere."""
+"""The documents are accurate: each shell block runs, and each link and citation resolves."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if page.is_run], ids=lambda page: page.name)
-def test_what_a_reader_would_type_works_from_top_to_bottom(page: Page, programs: Path, tmp_path: Path) -> None:
-    """The whole page is one session, in a network of its own."""
+def test_the_commands_of_a_page_run_from_top_to_bottom(page: Page, programs: Path, tmp_path: Path) -> None:
+    """The whole page runs in one shell, in its own network namespace."""
     folder = tmp_path / "session"
     folder.mkdir()
     outcome = run_page(page, folder, programs)
@@ -35,8 +35,8 @@ def test_what_a_reader_would_type_works_from_top_to_bottom(page: Page, programs:
     assert outcome.output.rstrip().endswith(":: end") or "\n:: end\n" in outcome.output
 
 
-def test_a_page_whose_command_fails_is_told_with_its_place(programs: Path, tmp_path: Path) -> None:
-    """The runner itself can fail: a wrong command, a program with an error, a server that never listens."""
+def test_a_failing_command_is_reported_with_its_line(programs: Path, tmp_path: Path) -> None:
+    """Proves that the runner can fail."""
     path = tmp_path / "page.md"
     path.write_text("```sh\ntrue\n```\n\n```sh\nfalse\n```\n")
     page = read_page(path)
@@ -48,7 +48,7 @@ def test_a_page_whose_command_fails_is_told_with_its_place(programs: Path, tmp_p
 
 
 def test_a_block_without_a_language_and_an_indented_one_are_refused(tmp_path: Path) -> None:
-    """Nothing is passed over in silence."""
+    """Such blocks would otherwise be skipped silently."""
     path = tmp_path / "page.md"
     for text in ("```\nmake\n```\n", "a\n\n    make run\n", "```console\n$ make\n```\n"):
         path.write_text(text)
@@ -57,7 +57,6 @@ def test_a_block_without_a_language_and_an_indented_one_are_refused(tmp_path: Pa
 
 
 def test_blocks_that_are_not_run_say_why_and_files_reach_the_session(tmp_path: Path) -> None:
-    """The two comments do what the package's docstring says."""
     path = tmp_path / "page.md"
     path.write_text("<!-- not run: it stays -->\n```sh\nrm x\n```\n\n<!-- file: a/b.cfg -->\n```text\nx=1\n```\n")
     page = read_page(path)
@@ -72,7 +71,7 @@ def test_blocks_that_are_not_run_say_why_and_files_reach_the_session(tmp_path: P
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_text_blocks_hide_no_commands(page: Page) -> None:
-    """A command that a reader would copy stands in a block that is run, or is marked as not to be."""
+    """A command that a reader would copy must be in a block that is run, or is marked as not run."""
     for block in page.blocks:
         if block.language == "text" and not block.file_name:
             words = {line.split()[0] for line in block.text.splitlines() if line.strip()}
@@ -81,7 +80,7 @@ def test_text_blocks_hide_no_commands(page: Page) -> None:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_links_lead_to_files_and_headings_that_exist(page: Page) -> None:
-    """Links outside of the repository are not followed; the documents need none to be understood."""
+    """External links are not checked."""
     anchors = {other.path: other.anchors for other in PAGES}
     for target, line in page.links:
         if "://" in target or target.startswith("mailto:"):
@@ -102,8 +101,8 @@ def test_the_walks_name_files_that_exist() -> None:
         assert any((ROOT / package / f"{name}.py").exists() for package in ("zkbridge", "etcdcore")), name
 
 
-def test_what_comments_cite_of_the_documents_is_there() -> None:
-    """A page and its heading, named in any source file."""
+def test_pages_and_headings_cited_in_sources_exist() -> None:
+    """Checks every page and heading that a source file names."""
     anchors = {other.name: other.anchors for other in PAGES}
     cited = 0
     for folder in ("etcdcore", "zkbridge", "tests", "integration"):
@@ -116,7 +115,7 @@ def test_what_comments_cite_of_the_documents_is_there() -> None:
 
 
 def test_every_page_of_docs_is_in_the_table_of_contents() -> None:
-    """docs/README.md lists all, and README leads to it."""
+    """docs/README.md lists every page, and README.md links to it."""
     contents = read_page(ROOT / "docs" / "README.md")
     linked = {(contents.path.parent / urldefrag(target)[0]).resolve() for target, _ in contents.links}
     assert {page.path for page in PAGES if page.path.parent == ROOT / "docs"} - {contents.path} <= linked

@@ -1,7 +1,7 @@
-"""Every flag of etcdcore that does something, in groups: each group is one server that answers over gRPC and HTTP.
+"""Starts installed servers with every flag that has an effect. Each group of flags is one etcdcore server.
 
-Compiled code fails where it runs first, and most paths behind a flag run only with it; so each value differs from the
-default.
+A mistake in compiled code shows only when that code runs, and most code behind a flag runs only with the flag. Each
+value therefore differs from the default.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ RANGE: Final = b"\x0a\x01k"
 ANSWER_TIMEOUT_S: Final = 30.0
 STORE_PASSWORD: Final = "secret"
 SASL: Final = {"mechanism": "DIGEST-MD5", "username": "bob", "password": "secret"}
-"""As kazoo has it: the one user of `Places.users`."""
+"""kazoo's SASL options for the only user in `FlagFiles.users`."""
 
 
-class Places:
-    """Files and ports that flags name, made when they are asked for."""
+class FlagFiles:
+    """Creates, on demand, the certificates and other files that flags refer to."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -67,7 +67,7 @@ class Places:
         return self.authority.revoke(self.authority.issue("bob", "bob"))
 
     def key_pair(self) -> tuple[Path, Path]:
-        """The keys of tokens: public, private."""
+        """Writes an RSA key pair for signing tokens, and returns the public and the private file."""
         key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
         public, private = self.folder / "token.pub", self.folder / "token.key"
         public.write_bytes(key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
@@ -75,7 +75,7 @@ class Places:
         return public, private
 
     def stores(self) -> tuple[Path, Path]:
-        """As Java's programs have them: the server's certificate with its key, and whom it trusts."""
+        """Writes the server's key store and trust store in PKCS12, and returns their paths."""
         key = load_pem_private_key(Path(self.server.key_file).read_bytes(), None)
         assert isinstance(key, EllipticCurvePrivateKey)
         own, authority = (
@@ -90,7 +90,7 @@ class Places:
 
     @cached_property
     def users(self) -> Path:
-        """SASL's, as ZooKeeper's server has them."""
+        """A JAAS file with the SASL users, in ZooKeeper's format."""
         file = self.folder / "jaas.conf"
         user = f'user_{SASL["username"]}="{SASL["password"]}"'
         file.write_text(f"Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required {user}; }};")
@@ -98,7 +98,7 @@ class Places:
 
 
 class SelfSigned(OurEtcd):
-    """Its certificates are of its own making."""
+    """An etcdcore server that generates its own certificates."""
 
     @property
     def client_url(self) -> str:
@@ -110,7 +110,7 @@ class SelfSigned(OurEtcd):
 
     @property
     def own_certificate(self) -> Path:
-        """There once it has started."""
+        """The path of the generated certificate, which exists once the server has started."""
         return self.data_dir / "fixtures" / "client" / "cert.pem"
 
     def channel(self) -> grpc.Channel:
@@ -122,16 +122,16 @@ class SelfSigned(OurEtcd):
 
 @dataclass(frozen=True, slots=True)
 class FlagGroup:
-    """Words of one command line. The clients' port has TLS and asks for a certificate, or has TLS, or none."""
+    """The flags of one etcdcore server, and the kind of TLS that its ports use."""
 
     name: str
-    words: Callable[[Places], list[str]]
-    asks_certificate: bool = False
+    words: Callable[[FlagFiles], list[str]]
+    requires_certificate: bool = False
     is_self_signed: bool = False
     peer_scheme: str = "http"
 
 
-def _measured(places: Places) -> list[str]:
+def _observability(flag_files: FlagFiles) -> list[str]:
     return [
         "--metrics=extensive",
         f"--listen-metrics-urls=http://127.0.0.1:{free_port()}",
@@ -139,13 +139,13 @@ def _measured(places: Places) -> list[str]:
         "--warning-apply-duration=1ns",
         "--log-level=debug",
         "--log-format=console",
-        f"--log-outputs={places.folder / 'rotated.log'}",
+        f"--log-outputs={flag_files.folder / 'rotated.log'}",
         "--enable-log-rotation",
         '--log-rotation-config-json={"maxsize": 1, "maxbackups": 1}',
     ]
 
 
-def _bounded(places: Places) -> list[str]:
+def _limits(flag_files: FlagFiles) -> list[str]:
     return [
         "--snapshot-count=1",
         "--snapshot-catchup-entries=10",
@@ -183,18 +183,18 @@ def _bounded(places: Places) -> list[str]:
     ]
 
 
-def _secure(places: Places) -> list[str]:
+def _secure(flag_files: FlagFiles) -> list[str]:
     return [
-        f"--client-crl-file={places.revoked}",
+        f"--client-crl-file={flag_files.revoked}",
         "--client-cert-allowed-hostname=localhost",
-        f"--peer-cert-file={places.server.cert_file}",
-        f"--peer-key-file={places.server.key_file}",
-        f"--peer-trusted-ca-file={places.authority.ca_file}",
+        f"--peer-cert-file={flag_files.server.cert_file}",
+        f"--peer-key-file={flag_files.server.key_file}",
+        f"--peer-trusted-ca-file={flag_files.authority.ca_file}",
         "--peer-client-cert-auth",
-        f"--peer-client-cert-file={places.client.cert_file}",
-        f"--peer-client-key-file={places.client.key_file}",
+        f"--peer-client-cert-file={flag_files.client.cert_file}",
+        f"--peer-client-key-file={flag_files.client.key_file}",
         "--peer-cert-allowed-cn=alice",
-        f"--peer-crl-file={places.revoked}",
+        f"--peer-crl-file={flag_files.revoked}",
         "--tls-min-version=TLS1.2",
         "--tls-max-version=TLS1.2",
         "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
@@ -202,19 +202,19 @@ def _secure(places: Places) -> list[str]:
     ]
 
 
-def _peer_hostname(places: Places) -> list[str]:
+def _peer_hostname(flag_files: FlagFiles) -> list[str]:
     """This flag needs a CA, and excludes the `--peer-cert-allowed-cn` of the group `secure`."""
     return [
-        f"--peer-cert-file={places.server.cert_file}",
-        f"--peer-key-file={places.server.key_file}",
-        f"--peer-trusted-ca-file={places.authority.ca_file}",
+        f"--peer-cert-file={flag_files.server.cert_file}",
+        f"--peer-key-file={flag_files.server.key_file}",
+        f"--peer-trusted-ca-file={flag_files.authority.ca_file}",
         "--peer-client-cert-auth",
         "--peer-cert-allowed-hostname=localhost",
     ]
 
 
-def _self_signed(places: Places) -> list[str]:
-    public, private = places.key_pair()
+def _self_signed(flag_files: FlagFiles) -> list[str]:
+    public, private = flag_files.key_pair()
     return [
         "--auto-tls",
         "--peer-auto-tls",
@@ -225,15 +225,15 @@ def _self_signed(places: Places) -> list[str]:
     ]
 
 
-def _grpcio(places: Places) -> list[str]:
+def _grpcio(flag_files: FlagFiles) -> list[str]:
     http = f"--listen-client-http-urls=http://127.0.0.1:{free_port()}"
     return ["--grpc-server=grpcio", "--metrics=extensive", http, "--warning-unary-request-duration=1ns"]
 
 
 GROUPS: Final = (
-    FlagGroup("measured", _measured),
-    FlagGroup("bounded", _bounded),
-    FlagGroup("secure", _secure, asks_certificate=True),
+    FlagGroup("observability", _observability),
+    FlagGroup("limits", _limits),
+    FlagGroup("secure", _secure, requires_certificate=True),
     FlagGroup("peer-hostname", _peer_hostname, peer_scheme="https"),
     FlagGroup("self-signed", _self_signed, is_self_signed=True),
     FlagGroup("grpcio", _grpcio),
@@ -241,13 +241,13 @@ GROUPS: Final = (
 
 
 def serve_once(group: FlagGroup, folder: Path) -> None:
-    """Start it, put and get, and read /metrics and /health."""
-    places = Places(folder)
-    words = group.words(places)
+    """Starts a server with the group's flags, and checks put, get, watch, /health, /metrics and the gateway."""
+    flag_files = FlagFiles(folder)
+    words = group.words(flag_files)
     certificates = None
-    if group.asks_certificate:
-        files = (places.authority.ca_file, places.server.cert_file, places.server.key_file)
-        pair = (places.client.cert_file, places.client.key_file)
+    if group.requires_certificate:
+        files = (flag_files.authority.ca_file, flag_files.server.cert_file, flag_files.server.key_file)
+        pair = (flag_files.client.cert_file, flag_files.client.key_file)
         certificates = Certificates(*map(Path, files), *map(Path, pair))
     kind = SelfSigned if group.is_self_signed else OurEtcd
     with kind(folder / "server", words, certificates=certificates, peer_scheme=group.peer_scheme) as server:
@@ -259,8 +259,8 @@ def serve_once(group: FlagGroup, folder: Path) -> None:
             watch = channel.stream_stream(WATCH_PATH)(iter([WATCH]), timeout=ANSWER_TIMEOUT_S)
             assert next(watch)
             watch.cancel()
-        alone = [word.partition("=")[2] for word in words if word.startswith("--listen-client-http-urls=")]
-        url = alone[0] if alone else server.client_url
+        http_urls = [word.partition("=")[2] for word in words if word.startswith("--listen-client-http-urls=")]
+        url = http_urls[0] if http_urls else server.client_url
         context = _context(server)
         assert '"health":"true"' in _get(f"{url}/health", context)
         assert "etcd_server_id" in _get(f"{url}/metrics", context)
@@ -288,10 +288,10 @@ def _get(url: str, context: ssl.SSLContext | None, body: bytes | None = None) ->
     return text
 
 
-def bridge_words(places: Places) -> list[str]:
-    """Every flag of a bridge with a store of its own, but where its data and clients are, and the file."""
+def bridge_flags(flag_files: FlagFiles) -> list[str]:
+    """Returns every flag of a server with an embedded store, except --data-dir, --client-addr and --config."""
     peer = f"https://127.0.0.1:{free_port()}"
-    keys, trusted = places.stores()
+    keys, trusted = flag_files.stores()
     return [
         f"--secure-client-addr=127.0.0.1:{free_port()}",
         f"--key-store={keys}",
@@ -299,11 +299,11 @@ def bridge_words(places: Places) -> list[str]:
         f"--trust-store={trusted}",
         f"--trust-store-password={STORE_PASSWORD}",
         "--client-auth=want",
-        f"--jaas-config={places.users}",
+        f"--jaas-config={flag_files.users}",
         "--force-new-cluster",
         "--corrupt-check-time=1",
         "--peer-cert-allowed-cn=alice",
-        f"--peer-crl-file={places.revoked}",
+        f"--peer-crl-file={flag_files.revoked}",
         "--name=n1",
         f"--initial-cluster=n1={peer}",
         "--initial-cluster-state=new",
@@ -312,9 +312,9 @@ def bridge_words(places: Places) -> list[str]:
         f"--listen-peer-urls={peer}",
         "--heartbeat-interval=50",
         "--election-timeout=500",
-        f"--peer-cert-file={places.server.cert_file}",
-        f"--peer-key-file={places.server.key_file}",
-        f"--peer-trusted-ca-file={places.authority.ca_file}",
+        f"--peer-cert-file={flag_files.server.cert_file}",
+        f"--peer-key-file={flag_files.server.key_file}",
+        f"--peer-trusted-ca-file={flag_files.authority.ca_file}",
         "--peer-client-cert-auth",
         "--read-only-mode",
         f"--etcd-addr=127.0.0.1:{free_port()}",
@@ -343,5 +343,5 @@ def bridge_words(places: Places) -> list[str]:
 
 
 def address_of(words: list[str], flag: str) -> str:
-    """Reads `--flag=host:port`."""
+    """Returns the `host:port` of `--flag=host:port`."""
     return next(word.partition("=")[2] for word in words if word.startswith(f"--{flag}="))

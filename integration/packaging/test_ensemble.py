@@ -1,4 +1,4 @@
-"""`make ensemble` as somebody tries it out: who is killed is missed and comes back, and one signal ends all."""
+"""`make ensemble` restarts a killed server, stops all servers on one signal, and reports a server that fails."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from tests.waiting import wait_until
 
 WAIT_S = 300
 FIRST_PORTS = (30100, 30200, 30300)
-"""Three in a row each, which `free_port` gives nobody."""
+"""Each is the first of three consecutive ports, outside the range of `free_port`."""
 
 
 @pytest.fixture(scope="module")
 def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where the servers are installed, once for all tests."""
+    """The virtual environment that all tests of this file share."""
     return tmp_path_factory.mktemp("ensemble") / "venv"
 
 
 def start(environment: Path, data_dir: Path) -> ChildProcess:
-    """What `make ensemble` calls, at work."""
+    """Starts the command that `make ensemble` runs."""
     ports = [str(port) for port in FIRST_PORTS]
     command = [sys.executable, "-m", "zkbridge.packaging.ensemble", str(environment), str(data_dir), "--pure"]
     child = ChildProcess([*command, "--first-ports", *ports], data_dir.with_suffix(".log"))
@@ -35,10 +35,10 @@ def start(environment: Path, data_dir: Path) -> ChildProcess:
     return child
 
 
-def test_a_killed_server_comes_back_and_one_signal_ends_all(environment: Path, tmp_path: Path) -> None:
+def test_a_killed_server_is_restarted_and_one_signal_stops_all(environment: Path, tmp_path: Path) -> None:
     ensemble = start(environment, tmp_path / "data")
     try:
-        wait_until(lambda: "end: Ctrl-C" in ensemble.log_text(), WAIT_S, "the servers are started")
+        wait_until(lambda: "to stop all: Ctrl-C" in ensemble.log_text(), WAIT_S, "the servers are started")
         hosts = re.search(r"ZooKeeper clients: (\S+);", ensemble.log_text())
         victim = re.search(r"kill -9 (\d+)", ensemble.log_text())
         assert hosts is not None and victim is not None
@@ -46,10 +46,10 @@ def test_a_killed_server_comes_back_and_one_signal_ends_all(environment: Path, t
         client.start(WAIT_S)
         client.create("/kept")
         os.kill(int(victim[1]), signal.SIGKILL)
-        assert client.retry(client.exists, "/kept"), "the others have it"
+        assert client.retry(client.exists, "/kept"), "the other servers have the znode"
         client.stop()
         client.close()
-        wait_until(lambda: "n1 is back" in ensemble.log_text(), WAIT_S, "the killed server is started again")
+        wait_until(lambda: "n1 has restarted" in ensemble.log_text(), WAIT_S, "the killed server is started again")
         returned = KazooClient(f"127.0.0.1:{FIRST_PORTS[0]}", timeout=60)
         returned.start(WAIT_S)
         assert returned.exists("/kept")
@@ -60,7 +60,7 @@ def test_a_killed_server_comes_back_and_one_signal_ends_all(environment: Path, t
     assert status == 0, ensemble.log_text()
 
 
-def test_who_finds_a_port_taken_says_why_nothing_runs(environment: Path, tmp_path: Path) -> None:
+def test_a_port_in_use_stops_all_servers_and_is_reported(environment: Path, tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", FIRST_PORTS[0] + 1)):
         ensemble = start(environment, tmp_path / "data")
         try:
@@ -68,5 +68,5 @@ def test_who_finds_a_port_taken_says_why_nothing_runs(environment: Path, tmp_pat
             assert ensemble.exit_status() == 1
         finally:
             ensemble.terminate()
-    said = ensemble.log_text()
-    assert "n2 could not go on" in said and str(FIRST_PORTS[0] + 1) in said.partition("n2 could not go on")[2]
+    log_text = ensemble.log_text()
+    assert "n2 failed" in log_text and str(FIRST_PORTS[0] + 1) in log_text.partition("n2 failed")[2]

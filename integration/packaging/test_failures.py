@@ -1,4 +1,4 @@
-"""What a person is told when a build fails: each log is an excerpt of what pip and gcc really say."""
+"""A failed build is reported with its cause. Each log is an excerpt of real output of pip and gcc."""
 
 import pytest
 
@@ -51,18 +51,18 @@ KILLED = """\
         (NO_LIBRARY, failures.NOT_COMPILED),
         (BAD_PYTHON, failures.NOT_TRANSLATED),
         (KILLED, failures.KILLED),
-        ("OSError: [Errno 28] No space left on device", failures.NO_ROOM),
+        ("OSError: [Errno 28] No space left on device", failures.DISK_FULL),
         ("something else", failures.UNKNOWN),
     ],
 )
-def test_the_reason_is_told_apart(log: str, reason: Reason) -> None:
+def test_each_log_is_classified(log: str, reason: Reason) -> None:
     assert find_reason(log) is reason
 
 
-def test_only_what_lies_in_the_sources_is_not_tried_again() -> None:
+def test_only_errors_in_the_sources_count_as_permanent() -> None:
     again = [find_reason(log) for log in (NO_NETWORK, NO_GCC, NO_HEADERS, KILLED)]
-    assert not any(reason.is_of_the_sources for reason in again)
-    assert find_reason(BAD_C).is_of_the_sources and find_reason(BAD_PYTHON).is_of_the_sources
+    assert not any(reason.is_in_sources for reason in again)
+    assert find_reason(BAD_C).is_in_sources and find_reason(BAD_PYTHON).is_in_sources
 
 
 def test_the_line_that_names_the_error_is_shown_however_much_follows() -> None:

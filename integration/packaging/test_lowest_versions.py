@@ -20,9 +20,9 @@ from integration.packaging.flag_groups import (
     RANGE,
     RANGE_PATH,
     SASL,
-    Places,
+    FlagFiles,
     address_of,
-    bridge_words,
+    bridge_flags,
     serve_once,
 )
 from integration.packaging.installed import IMPORT_ALL, Environment
@@ -33,7 +33,7 @@ from integration.peers.requirements import refuse
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 from zkbridge.cli import main as zkbridge_commands
-from zkbridge.packaging.wheels import PACKAGES, ROOT, Form, build_wheel
+from zkbridge.packaging.wheels import PACKAGES, ROOT, BuildKind, build_wheel
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -100,7 +100,7 @@ def install_lowest(directory, *others):
     if sys.version_info[:2] != (3, 11):
         refuse("the lowest versions have wheels only for the lowest supported Python; run this with Python 3.11")
     environment = Environment.create(directory)
-    environment.pip("install", "--only-binary=:all:", build_wheel(Form.PURE), *lowest_versions(), *others)
+    environment.pip("install", "--only-binary=:all:", build_wheel(BuildKind.PURE), *lowest_versions(), *others)
     return environment
 
 
@@ -167,14 +167,16 @@ def test_config_check_reports_on_a_file(lowest, tmp_path):
 
 @runs("zkbridge serve")
 def test_the_bridge_serves_on_all_its_ports(servers_on_lowest, tmp_path):
-    places = Places(tmp_path)
-    words = bridge_words(places)
+    flag_files = FlagFiles(tmp_path)
+    words = bridge_flags(flag_files)
     server = Bridge(tmp_path / "server")
     server.child.command += words
     with server:
         with connected(server.address, sasl_options=SASL) as client:
             client.create("/a", b"one")
-        with connected(address_of(words, "secure-client-addr"), use_ssl=True, ca=places.authority.ca_file) as client:
+        with connected(
+            address_of(words, "secure-client-addr"), use_ssl=True, ca=flag_files.authority.ca_file
+        ) as client:
             assert client.get("/a")[0] == b"one"
         assert call(address_of(words, "etcd-addr"), RANGE_PATH, RANGE)
         for flag, page, text in (("admin-addr", "/commands/ruok", b"ruok"), ("metrics-addr", "/metrics", b"# TYPE")):

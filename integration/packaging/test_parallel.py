@@ -1,4 +1,4 @@
-"""C files are compiled side by side, the first failure is told, and nothing is begun after it."""
+"""C files compile in parallel, the first failure is raised, and nothing starts after it."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ import pytest
 from zkbridge.packaging.parallel_compiler import PROGRESS_VARIABLE, run_all
 
 
-def test_all_are_run_and_as_many_at_once_as_wanted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two meet at a barrier, which one after the other never would; the progress is told."""
+def test_all_targets_run_in_parallel_and_progress_is_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Two calls wait at one barrier, which sequential calls could never pass."""
     progress = tmp_path / "progress"
     monkeypatch.setenv(PROGRESS_VARIABLE, str(progress))
     barrier, done = threading.Barrier(2, timeout=60), set[str]()
@@ -25,9 +25,7 @@ def test_all_are_run_and_as_many_at_once_as_wanted(tmp_path: Path, monkeypatch: 
     assert progress.read_text() == "4 of 4"
 
 
-def test_a_file_that_is_compiled_alone_does_not_hide_how_far_the_others_are(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_single_file_does_not_overwrite_the_progress(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     progress = tmp_path / "progress"
     monkeypatch.setenv(PROGRESS_VARIABLE, str(progress))
     run_all(lambda _: None, ["a", "b"], 1)
@@ -35,8 +33,8 @@ def test_a_file_that_is_compiled_alone_does_not_hide_how_far_the_others_are(
     assert progress.read_text() == "2 of 2"
 
 
-def test_after_a_failure_nothing_else_is_begun() -> None:
-    """And what the compiler said comes through."""
+def test_nothing_starts_after_a_failure() -> None:
+    """The compiler's error reaches the caller."""
     begun: list[str] = []
 
     def run(target: str) -> None:

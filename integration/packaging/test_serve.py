@@ -1,4 +1,4 @@
-"""What make run starts beside the server ends with it, in whatever way it ends."""
+"""The background compiler of `make run` ends with the server, however the server ends."""
 
 from __future__ import annotations
 
@@ -14,27 +14,27 @@ from integration.peers.process import has_ended
 from tests.waiting import wait_until
 from zkbridge.packaging.wheels import ROOT
 
-# A compiler that says who it is and works for ever.
+# A compiler that writes its process ids to a file and never finishes.
 COMPILER = """
 import os, subprocess, sys
 from pathlib import Path
 from zkbridge.packaging import serve
-def build_wheel(form, python):
+def build_wheel(kind, python):
     child = subprocess.Popen(["sleep", "1000"])
     Path(sys.argv[1], "pids").write_text(f"{os.getpid()} {child.pid}")
     child.wait()
 serve.build_wheel, serve.has_compiler = build_wheel, lambda: True
-raise SystemExit(serve.compile_beside(Path(sys.argv[1])))
+raise SystemExit(serve.compile_in_background(Path(sys.argv[1])))
 """
-# One that is done at once.
+# A compiler that finishes quickly.
 DONE = """
 import sys, time
 from pathlib import Path
 from zkbridge.packaging import serve
-serve.build_wheel, serve.has_compiler = lambda form, python: time.sleep(0.5), lambda: True
-raise SystemExit(serve.compile_beside(Path(sys.argv[1])))
+serve.build_wheel, serve.has_compiler = lambda kind, python: time.sleep(0.5), lambda: True
+raise SystemExit(serve.compile_in_background(Path(sys.argv[1])))
 """
-# make run with that compiler, and a server that ends at once or on a signal.
+# `make run` with the compiler script in its second argument.
 RUN = """
 import sys
 from pathlib import Path
@@ -54,14 +54,14 @@ while :; do sleep 0.1; done
 
 
 def start(folder: Path) -> tuple[subprocess.Popen[bytes], list[int]]:
-    """make run, and the processes of its compiler once these are there."""
+    """Starts `make run`, and returns it with the process ids of its compiler."""
     server = folder / "bin" / "zkbridge"
     server.parent.mkdir()
     server.write_text(SERVER)
     server.chmod(0o755)
     run = subprocess.Popen([sys.executable, "-c", RUN, str(folder), COMPILER], cwd=ROOT, start_new_session=True)
     pids = folder / "pids"
-    wait_until(lambda: pids.exists() and len(pids.read_text().split()) == 2, 60, "the compiler is at work")
+    wait_until(lambda: pids.exists() and len(pids.read_text().split()) == 2, 60, "the compiler is running")
     return run, [int(pid) for pid in pids.read_text().split()]
 
 
@@ -73,20 +73,20 @@ def test_the_compiler_has_the_lowest_priority_and_ends_with_the_server(tmp_path:
     wait_until(lambda: all(has_ended(pid) for pid in compiler), 60, "no compiler is left")
 
 
-def test_a_compiler_that_is_done_says_so_and_nothing_else(tmp_path: Path) -> None:
-    """While the server goes on, so its standard input stays open."""
+def test_a_finished_compiler_prints_exactly_one_line(tmp_path: Path) -> None:
+    """The server is still running, so the compiler's standard input stays open."""
     command = [sys.executable, "-c", DONE, str(tmp_path)]
     compiler = subprocess.Popen(
         command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     )
     assert compiler.stdout is not None and compiler.stdin is not None
-    assert compiler.stdout.read() == "zkbridge: compiled: the next start is the fast one\n"
+    assert compiler.stdout.read() == "zkbridge: compilation finished; the next start uses the compiled build\n"
     assert compiler.wait(60) == 0
     compiler.stdin.close()
     compiler.stdout.close()
 
 
-def test_the_compiler_ends_even_if_nobody_could_tell_it(tmp_path: Path) -> None:
+def test_the_compiler_ends_when_make_run_is_killed(tmp_path: Path) -> None:
     run, compiler = start(tmp_path)
     servers = psutil.Process(run.pid).children()
     run.kill()
@@ -99,7 +99,7 @@ def test_the_compiler_ends_even_if_nobody_could_tell_it(tmp_path: Path) -> None:
 
 def test_an_interrupt_from_the_terminal_ends_both_with_the_servers_status(tmp_path: Path) -> None:
     run, compiler = start(tmp_path)
-    # The terminal sends it to the group, of which the compiler is no part.
+    # The terminal signals the foreground process group, to which the compiler does not belong.
     assert os.getpgid(run.pid) == run.pid != os.getpgrp()
     os.killpg(run.pid, signal.SIGINT)
     assert run.wait(60) == 7

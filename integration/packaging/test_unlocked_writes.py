@@ -1,4 +1,4 @@
-"""The C of our own: the log's writes without the interpreter's lock, on real files."""
+"""The C library that writes the WAL without holding the GIL, tested on real files."""
 
 import asyncio
 import errno
@@ -25,7 +25,7 @@ ANSWER_TIMEOUT_S = 60.0
 
 @pytest.fixture
 def library(tmp_path: Path) -> WriteLibrary:
-    """Built as for the wheel."""
+    """The library, compiled as the build hook compiles it."""
     requirements.require_program("gcc", "gcc")
     loaded = load_library(build_library(ROOT, tmp_path))
     assert loaded is not None
@@ -33,7 +33,7 @@ def library(tmp_path: Path) -> WriteLibrary:
 
 
 def serve_one(library: WriteLibrary, descriptor: int, data: bytes, offset: int) -> int:
-    """What the thread is told of one write: 0, or its errno."""
+    """Performs one write through the library, and returns 0 or its errno."""
     writes = UnlockedWrites(library)
     try:
         writes.begin(descriptor, data, offset)
@@ -46,7 +46,7 @@ def serve_one(library: WriteLibrary, descriptor: int, data: bytes, offset: int) 
         writes.close()
 
 
-def test_an_order_is_written_where_it_belongs(library: WriteLibrary, tmp_path: Path) -> None:
+def test_data_is_written_at_its_offset(library: WriteLibrary, tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_bytes(b"." * 10)
     descriptor = os.open(path, os.O_RDWR)
@@ -55,28 +55,28 @@ def test_an_order_is_written_where_it_belongs(library: WriteLibrary, tmp_path: P
     assert path.read_bytes() == b"....a\0b..."
 
 
-def test_the_errno_of_a_write_that_fails_is_told(library: WriteLibrary) -> None:
+def test_a_failed_write_returns_its_errno(library: WriteLibrary) -> None:
     for path, flags, expected in (("/dev/full", os.O_WRONLY, errno.ENOSPC), ("/dev/zero", os.O_RDONLY, errno.EBADF)):
         descriptor = os.open(path, flags)
         assert serve_one(library, descriptor, b"a", 0) == expected
         os.close(descriptor)
 
 
-def test_the_thread_comes_back_when_its_time_is_over(library: WriteLibrary) -> None:
+def test_serve_returns_after_its_timeout(library: WriteLibrary) -> None:
     writes = UnlockedWrites(library)
     assert writes.serve(0.001) == 0
     writes.close()
 
 
 def test_a_signal_does_not_make_the_thread_wait_for_ever(library: WriteLibrary) -> None:
-    """It looks after a full disk by time."""
+    """The thread relies on its timeout to retry after the disk was full."""
     writes = UnlockedWrites(library)
     returned, may_end = threading.Event(), threading.Event()
 
     def serve() -> None:
         writes.serve(10 * ANSWER_TIMEOUT_S)
         returned.set()
-        may_end.wait()  # a thread that has ended must not be sent a signal
+        may_end.wait()  # A thread that has ended must not be sent a signal.
 
     thread = threading.Thread(target=serve)
     before = signal.signal(signal.SIGUSR1, lambda number, frame: None)
@@ -97,7 +97,7 @@ def test_a_signal_does_not_make_the_thread_wait_for_ever(library: WriteLibrary) 
 
 
 class _Files(OsFileOps):
-    """The system's, written to by the library whatever build this is."""
+    """Real file operations that use the library in either build."""
 
     def __init__(self, library: WriteLibrary) -> None:
         super().__init__()
@@ -112,37 +112,37 @@ class _Files(OsFileOps):
         super().write_synced(descriptor, data, offset)
 
 
-def test_the_log_is_written_by_it_and_read_back(library: WriteLibrary, tmp_path: Path) -> None:
+def test_a_log_written_by_the_library_is_read_back(library: WriteLibrary, tmp_path: Path) -> None:
     files = _Files(library)
     count = 400
 
     async def main() -> None:
         durable: list[int] = []
-        heard = asyncio.Event()
+        notified = asyncio.Event()
 
         def on_durable(token: int) -> None:
             durable.append(token)
-            heard.set()
+            notified.set()
 
         wal = Wal.create(tmp_path / "wal", b"metadata", 65536, files)
-        writer = WalWriter(wal, asyncio.get_running_loop(), on_durable, lambda fact: None)
+        writer = WalWriter(wal, asyncio.get_running_loop(), on_durable, lambda failure: None)
         async with asyncio.timeout(ANSWER_TIMEOUT_S):
             for index in range(1, count + 1):
                 writer.append([entry(index, data=bytes(1000))], None, True, index)
                 while index % 10 == 0 and durable[-1:] != [index]:
-                    heard.clear()
-                    await heard.wait()
+                    notified.clear()
+                    await notified.wait()
         await writer.close()
         assert durable == sorted(set(durable))
 
     asyncio.run(main())
     assert [each.index for each in Wal.open(tmp_path / "wal", LogIndex(0), 65536)[1].entries] == [*range(1, count + 1)]
-    # Python writes what begins a segment, and the end of the one before.
+    # Python writes only the start of each segment and the end of the previous one.
     assert files.python_writes <= 2 * len(list((tmp_path / "wal").glob("*.wal")))
 
 
 def make_read_only(path: Path) -> None:
-    """This process's descriptor of the file."""
+    """Replaces this process's descriptor of the file with a read-only one."""
     in_use = next(int(link.name) for link in Path("/proc/self/fd").iterdir() if os.path.realpath(link) == str(path))
     read_only = os.open(path, os.O_RDONLY)
     os.dup2(read_only, in_use)
@@ -151,21 +151,21 @@ def make_read_only(path: Path) -> None:
 
 def test_a_failed_write_ends_the_log(library: WriteLibrary, tmp_path: Path) -> None:
     async def main() -> None:
-        facts: list[WalEvent] = []
-        heard = asyncio.Event()
+        failures: list[WalEvent] = []
+        notified = asyncio.Event()
 
-        def on_failure(fact: WalEvent) -> None:
-            facts.append(fact)
-            heard.set()
+        def on_failure(failure: WalEvent) -> None:
+            failures.append(failure)
+            notified.set()
 
         wal = Wal.create(tmp_path / "wal", b"metadata", 65536, _Files(library))
         writer = WalWriter(wal, asyncio.get_running_loop(), lambda token: None, on_failure)
         make_read_only(wal.files.path)
         writer.append([entry(1)], None, True, 1)
         async with asyncio.timeout(ANSWER_TIMEOUT_S):
-            await heard.wait()
-        assert [type(fact) for fact in facts] == [WalWriteFailed]
-        assert os.strerror(errno.EBADF) in str(facts[0])
+            await notified.wait()
+        assert [type(failure) for failure in failures] == [WalWriteFailed]
+        assert os.strerror(errno.EBADF) in str(failures[0])
         with pytest.raises(WalWriteFailed):
             writer.append([entry(2)], None, True, 2)
         await writer.close()

@@ -24,10 +24,10 @@ from integration.packaging.flag_groups import (
     GROUPS,
     RANGE_PATH,
     SASL,
+    FlagFiles,
     FlagGroup,
-    Places,
     address_of,
-    bridge_words,
+    bridge_flags,
     serve_once,
 )
 from integration.packaging.installed import IMPORT_ALL, Environment
@@ -40,12 +40,12 @@ from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 from zkbridge.config.table.flags import FLAGS as BRIDGE_FLAGS
 from zkbridge.packaging import run_environment, wheels
-from zkbridge.packaging.wheels import PACKAGES, ROOT, Form
+from zkbridge.packaging.wheels import PACKAGES, ROOT, BuildKind
 
-# One file, so one worker builds, once (--dist loadfile); a busy machine compiles for minutes.
+# These tests share one file so that one worker builds the wheels once. A busy machine compiles for minutes.
 pytestmark = pytest.mark.timeout(3600)
 
-# What tests compiled modules and nothing but them; the shells' own tests gain nothing from a second run.
+# Tests that exercise only compiled modules, in addition to the suites of the compiled packages.
 SUITES = (
     "tests/unit/etcdcore/storage/test_engines.py",
     "tests/unit/etcdcore/storage/test_segments.py",
@@ -60,7 +60,7 @@ SUITES = (
 class Installed:
     """A virtual environment with one of the wheels and what it requires, nothing else."""
 
-    form: Form
+    kind: BuildKind
     directory: Path
 
     @property
@@ -72,7 +72,7 @@ class Installed:
         return next(self.directory.glob("lib/python*/site-packages"))
 
     def module_files(self) -> dict[str, Path]:
-        """Every module of both packages, imported, and where it came from."""
+        """Imports every module of both packages, and returns the file of each."""
         command = [str(self.python), "-P", "-c", IMPORT_ALL, ",".join(PACKAGES)]
         done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done.stderr
@@ -80,16 +80,16 @@ class Installed:
         return {name: Path(file) for name, file in files.items()}
 
 
-def install(form: Form, directory: Path) -> Installed:
-    """As make run does it."""
-    assert run_environment.prepare(directory, form) is form, wheels.log_path(form).read_text(errors="replace")[-6000:]
-    return Installed(form, directory)
+def install(kind: BuildKind, directory: Path) -> Installed:
+    """Installs a wheel the way `make run` does."""
+    assert run_environment.prepare(directory, kind) is kind, wheels.log_path(kind).read_text(errors="replace")[-6000:]
+    return Installed(kind, directory)
 
 
 @pytest.fixture(scope="module")
 def pure(tmp_path_factory: pytest.TempPathFactory) -> Installed:
     """The plain wheel, installed."""
-    return install(Form.PURE, tmp_path_factory.mktemp("pure") / "venv")
+    return install(BuildKind.PURE, tmp_path_factory.mktemp("pure") / "venv")
 
 
 @pytest.fixture(scope="module")
@@ -97,11 +97,11 @@ def compiled(tmp_path_factory: pytest.TempPathFactory) -> Installed:
     """The compiled wheel, installed."""
     if not wheels.has_compiler():
         refuse("no C compiler or no Python headers (apt-get install gcc python3-dev, or `make peers` as root does it)")
-    return install(Form.COMPILED, tmp_path_factory.mktemp("compiled") / "venv")
+    return install(BuildKind.COMPILED, tmp_path_factory.mktemp("compiled") / "venv")
 
 
-def test_the_plain_wheel_imports_whole_and_holds_no_object_file(pure: Installed) -> None:
-    wheel = wheels.find_wheel(Form.PURE)
+def test_the_plain_wheel_imports_and_has_no_object_files_or_build_tools(pure: Installed) -> None:
+    wheel = wheels.find_wheel(BuildKind.PURE)
     assert wheel is not None and wheel.name.endswith("-py3-none-any.whl")
     assert [name for name in zipfile.ZipFile(wheel).namelist() if name.endswith((".so", ".c", ".lib"))] == []
     assert [name for name in zipfile.ZipFile(wheel).namelist() if name.startswith("zkbridge/packaging/")] == []
@@ -110,7 +110,7 @@ def test_the_plain_wheel_imports_whole_and_holds_no_object_file(pure: Installed)
     assert all(file.is_relative_to(pure.directory) and file.suffix == ".py" for file in files.values())
 
 
-def test_the_compiled_wheel_imports_whole_and_is_compiled_where_it_should(compiled: Installed) -> None:
+def test_the_compiled_wheel_compiles_exactly_the_listed_modules(compiled: Installed) -> None:
     files = compiled.module_files()
     assert all(file.is_relative_to(compiled.directory) for file in files.values())
     assert files["zkbridge.tree.replica"].suffix == ".so"
@@ -136,7 +136,7 @@ def test_the_command_in_the_plain_builds_log_installs_the_compiled_build(
     compiled: Installed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`compiled` puts the wheel into the cache, so the command compiles nothing."""
-    environment = Environment(install(Form.PURE, tmp_path / "venv").directory)
+    environment = Environment(install(BuildKind.PURE, tmp_path / "venv").directory)
     monkeypatch.setenv("ZKBRIDGE_TEST_PYTHON", str(environment.python))
     monkeypatch.delenv("PYTHONPATH", raising=False)
     with Bridge(tmp_path / "server") as server:
@@ -150,9 +150,9 @@ def test_the_command_in_the_plain_builds_log_installs_the_compiled_build(
         assert f"-zkbridge-{plain_version}, built on" in ask_four_letters(server.port, "srvr")
 
 
-@pytest.fixture(params=list(Form), ids=lambda form: str(form.value))
+@pytest.fixture(params=list(BuildKind), ids=lambda kind: str(kind.value))
 def installed(request: pytest.FixtureRequest) -> Installed:
-    """Each of the two."""
+    """The plain and the compiled installation, one after the other."""
     found: Installed = request.getfixturevalue(request.param.value)
     return found
 
@@ -178,7 +178,7 @@ def test_an_installed_build_serves_a_session_over_a_restart(installed: Installed
         wait_until(lambda: seen == ["/a"], 60.0, "the watch fires, once")
         session = client.client_id
         mapped = {Path(region.path).name for region in psutil.Process(bridge.child.pid).memory_maps()}
-        is_compiled = installed.form is Form.COMPILED
+        is_compiled = installed.kind is BuildKind.COMPILED
         assert any("__mypyc" in name for name in mapped) is is_compiled
         assert build_name() == ("compiled" if is_compiled else "pure Python")
         assert bridge.stop() == 0
@@ -189,7 +189,7 @@ def test_an_installed_build_serves_a_session_over_a_restart(installed: Installed
     assert bridge.stop() == 0
 
 
-def test_an_installed_build_is_kafkas_zookeeper_and_says_which_it_is(
+def test_an_installed_build_serves_kafka_and_reports_its_kind(
     installed: Installed, bridge: Bridge, tmp_path: Path
 ) -> None:
     broker = KafkaBroker(tmp_path / "broker", 1, f"{bridge.address}/kafka")
@@ -201,13 +201,13 @@ def test_an_installed_build_is_kafkas_zookeeper_and_says_which_it_is(
         assert commands.consume(broker.address, "first", 10) == [str(number) for number in range(10)]
     finally:
         broker.child.kill()
-    is_compiled = installed.form is Form.COMPILED
+    is_compiled = installed.kind is BuildKind.COMPILED
     name = "compiled" if is_compiled else "plain Python"
     version = subprocess.run([installed.directory / "bin" / "zkbridge", "--version"], capture_output=True, text=True)
     assert name in version.stdout
     first_line, second_line = bridge.child.log_text().splitlines()[:2]
     assert json.loads(first_line)["build"] == name
-    assert ("make wheels" in second_line) is not is_compiled, "a plain one says how to get the other"
+    assert ("make wheels" in second_line) is not is_compiled, "only the plain build logs how to compile"
     assert f"\nzk_zkbridge_compiled\t{int(is_compiled)}\n" in ask_four_letters(bridge.port, "mntr")
 
 
@@ -220,35 +220,35 @@ def test_the_compiled_server_serves_with_every_flag(
 
 
 def test_every_flag_that_does_something_is_in_a_group(tmp_path: Path) -> None:
-    places = Places(tmp_path)
-    given = {word.removeprefix("--").partition("=")[0] for group in GROUPS for word in group.words(places)}
+    flag_files = FlagFiles(tmp_path)
+    given = {word.removeprefix("--").partition("=")[0] for group in GROUPS for word in group.words(flag_files)}
     named = {"name", "data-dir", "listen-client-urls", "advertise-client-urls", "listen-peer-urls"}
     named |= {"initial-advertise-peer-urls", "initial-cluster", "cert-file", "key-file", "client-cert-auth"}
     named |= {"trusted-ca-file"}
     # Only for a directory that has lost the other members; integration/etcd/cluster/test_growth.py runs it.
     named.add("force-new-cluster")
     working = {flag.name for flag in FLAGS.values() if flag.fate == WORKS and not flag.renamed}
-    # What registers at a discovery cluster is not compiled; integration/etcd/life/test_discovery.py runs it.
+    # The discovery code is not compiled; integration/etcd/life/test_discovery.py runs it.
     given |= {name for name in working if name.startswith("discovery-")}
     assert working - named - given == set(), "put them into a group of flag_groups.py"
 
 
-def test_every_flag_of_the_bridge_is_among_them(tmp_path: Path) -> None:
-    """Apart from the servers, so that a new flag need not wait for a compiler to be missed."""
-    words = bridge_words(Places(tmp_path))
+def test_every_flag_of_the_bridge_is_covered(tmp_path: Path) -> None:
+    """This test starts no server, so it finds a missing flag without waiting for the compiler."""
+    words = bridge_flags(FlagFiles(tmp_path))
     given = {word.removeprefix("--").partition("=")[0] for word in words}
-    # Peers have one kind of certificates and of names; the groups of etcdcore's flags run the other.
+    # The two peer flags exclude others in the list. The groups of etcdcore's flags cover them.
     named = {"data-dir", "client-addr", "config", "peer-auto-tls", "peer-cert-allowed-hostname"}
-    # Those of a store elsewhere: integration/external runs them.
-    elsewhere = {flag.name for flag in BRIDGE_FLAGS if flag.name.startswith("etcd-") and flag.name != "etcd-addr"}
-    assert {flag.name for flag in BRIDGE_FLAGS} - elsewhere - given == named, "put them into flag_groups.bridge_words"
+    # integration/external covers the flags of the external mode.
+    external = {flag.name for flag in BRIDGE_FLAGS if flag.name.startswith("etcd-") and flag.name != "etcd-addr"}
+    assert {flag.name for flag in BRIDGE_FLAGS} - external - given == named, "put them into flag_groups.bridge_flags"
 
 
 def test_the_compiled_bridge_serves_with_every_flag(
     compiled: Installed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("ZKBRIDGE_TEST_PYTHON", str(compiled.python))
-    words = bridge_words(Places(tmp_path))
+    words = bridge_flags(FlagFiles(tmp_path))
     server = Bridge(tmp_path / "server")
     server.child.command += words
     with server:
@@ -265,10 +265,10 @@ def test_the_compiled_bridge_serves_with_every_flag(
         assert server.stop() == 0
 
 
-def test_the_suites_of_the_pure_rooms_pass_on_the_compiled_build(compiled: Installed, tmp_path: Path) -> None:
+def test_the_unit_tests_of_compiled_packages_pass_on_the_compiled_build(compiled: Installed, tmp_path: Path) -> None:
     shutil.copytree(ROOT / "tests", tmp_path / "tests", ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
-    # The generators' tests look for the schema where it lies beside the packages in the sources.
+    # The generators' tests expect the schemas beside the packages.
     shutil.copytree(ROOT / "proto", compiled.packages / "proto", dirs_exist_ok=True)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     environment["PYTHONPATH"] = str(compiled.packages)
@@ -290,25 +290,25 @@ def test_the_suites_of_the_pure_rooms_pass_on_the_compiled_build(compiled: Insta
     assert done.returncode == 0, done.stdout[-8000:] + done.stderr[-2000:]
 
 
-def test_what_does_not_compile_is_installed_plain(
+def test_a_failed_compilation_installs_the_plain_build(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(wheels, "WHEELS", tmp_path / "wheels")
     monkeypatch.setenv("CC", "false")
     venv = tmp_path / "venv"
-    assert run_environment.prepare(venv, Form.COMPILED) is Form.PURE
-    said = capsys.readouterr().out
-    assert "compiling failed" in said and str(wheels.log_path(Form.COMPILED)) in said
-    assert Installed(Form.PURE, venv).module_files()["zkbridge.tree.replica"].suffix == ".py"
-    # The next start doesn't try the same sources again, and says why it is the plain build.
-    assert run_environment.prepare(venv, Form.COMPILED) is Form.PURE
+    assert run_environment.prepare(venv, BuildKind.COMPILED) is BuildKind.PURE
+    log_text = capsys.readouterr().out
+    assert "compiling failed" in log_text and str(wheels.log_path(BuildKind.COMPILED)) in log_text
+    assert Installed(BuildKind.PURE, venv).module_files()["zkbridge.tree.replica"].suffix == ".py"
+    # The next start does not compile the same sources again, and reports why it uses the plain build.
+    assert run_environment.prepare(venv, BuildKind.COMPILED) is BuildKind.PURE
     assert "did not compile" in capsys.readouterr().out
 
 
-def test_without_a_compiler_the_plain_build_is_chosen_with_a_line_that_says_so(
+def test_without_a_compiler_the_plain_build_is_chosen_and_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     # No apt-get on this path either, so nothing is installed.
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert run_environment.choose_form(is_pure_wanted=False) is Form.PURE
+    assert run_environment.choose_kind(is_pure_wanted=False) is BuildKind.PURE
     assert capsys.readouterr().out.count("\n") == 1

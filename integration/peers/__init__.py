@@ -1,7 +1,9 @@
-"""The real things the suites compare with and drive: ZooKeeper, etcd, Kafka, kazoo's own tests, and our own servers.
+"""The real programs that the tests compare with or drive: ZooKeeper, etcd, Kafka, client test suites, and our servers.
 
-Everything downloaded lives in a cache outside the repository and comes through the ordinary package clients.
-Servers run as child processes on free loopback ports with their data in temporary directories on disk.
-Invariants: a peer that is missing skips a test on a developer's machine and fails it where CI=true; every
-process started here ends with the `with` block that started it, or at the latest with the interpreter.
+Start with `process`, then `servers` (ZooKeeper protocol) and `etcd`. Downloads come through the ordinary package
+clients and are cached outside the repository. Servers run as child processes on free loopback ports.
+
+Invariants:
+1. A missing peer skips the test on a developer's machine, and fails it where CI=true.
+2. Every process ends with the `with` block that started it, or at the latest with the interpreter.
 """

@@ -1,4 +1,4 @@
-"""The etcd servers under test: the real one and etcdcore, started, stopped and killed the same way; and etcdctl."""
+"""Runs a real etcd or etcdcore behind one interface, and wraps etcdctl."""
 
 from __future__ import annotations
 
@@ -23,17 +23,17 @@ from tests.waiting import wait_until
 START_TIMEOUT_S = 120.0
 ANSWER_TIMEOUT_S = 5.0
 COMMAND_TIMEOUT_S = 120
-PATIENCE = ("--command-timeout=60s", "--dial-timeout=60s")
-"""For etcdctl, which by itself gives up after 5 s, and after 2 if a connection or a login takes so long."""
+LONG_TIMEOUTS = ("--command-timeout=60s", "--dial-timeout=60s")
+"""Longer timeouts for etcdctl. Its defaults are 5 s for a command and 2 s for connecting or logging in."""
 CHECK_PERF_TIMEOUT_S = 120
-# Get of the key "health", which anybody may ask: etcdctl's own way to see whether a member serves.
+# A read of the key "health" is how etcdctl checks that a member serves.
 RANGE = "/etcdserverpb.KV/Range"
 RANGE_REQUEST = b"\x0a\x06health"
 STATUS = "/etcdserverpb.Maintenance/Status"
 NOT_SERVING = (
     grpc.StatusCode.UNAVAILABLE,
     grpc.StatusCode.UNIMPLEMENTED,
-    # The deadline is over, by our own clock or by the server's.
+    # The deadline passed, on the client or on the server.
     grpc.StatusCode.DEADLINE_EXCEEDED,
     grpc.StatusCode.CANCELLED,
 )
@@ -41,7 +41,7 @@ NOT_SERVING = (
 
 @dataclass(frozen=True, slots=True)
 class Certificates:
-    """Files for TLS on the client port: who signs, the server's pair, and a client's pair if clients must have one."""
+    """The TLS files of a client port: the CA, the server's pair, and a client's pair if one is required."""
 
     authority: Path
     server_certificate: Path
@@ -51,10 +51,10 @@ class Certificates:
 
 
 class EtcdServer(ServerUnderTest):
-    """A server of etcd's v3 API on loopback ports, its data and log under one folder.
+    """An etcd v3 server on loopback ports, with its data and log in one folder.
 
-    `flags` are etcd's own, as a user writes them, and come after those that this class gives. A data folder that exists
-    is opened as it is, so two servers one after the other can share one.
+    `flags` are etcd flags and follow those that this class sets. An existing data directory is opened as it is, so two
+    servers can use the same one in sequence.
     """
 
     kind: str
@@ -93,7 +93,7 @@ class EtcdServer(ServerUnderTest):
 
     @abstractmethod
     def program(self) -> list[str]:
-        """The command without its flags."""
+        """Returns the command without its flags."""
 
     @property
     def address(self) -> str:
@@ -111,7 +111,7 @@ class EtcdServer(ServerUnderTest):
         return f"{self.peer_scheme}://127.0.0.1:{self.peer_port}"
 
     def channel(self) -> grpc.Channel:
-        """A new grpcio channel of its own connection; the caller closes it."""
+        """Opens a grpcio channel with its own connection. The caller closes it."""
         options = [("grpc.use_local_subchannel_pool", 1), ("grpc.max_receive_message_length", -1)]
         if self.certificates is None:
             return grpc.insecure_channel(self.address, options)
@@ -126,15 +126,15 @@ class EtcdServer(ServerUnderTest):
         self.wait_serving()
 
     def wait_serving(self) -> None:
-        """Wait until it answers and the versions are decided on.
+        """Waits until the server responds and the cluster has set its storage version.
 
-        etcd serves a moment before its leader has done so, and on a busy machine that moment is long.
+        etcd serves requests shortly before its leader sets the version, and on a busy machine that gap is long.
         """
         self.wait_answering()
         self._wait(self._has_versions, "has its versions")
 
     def wait_answering(self) -> None:
-        """Wait until a linearizable read is answered, be it by a refusal for want of a user."""
+        """Waits until a linearizable read gets a response. An authentication error counts as one."""
         self._wait(lambda: self._ask(RANGE, RANGE_REQUEST) is not None, "answers")
 
     def _wait(self, condition: Callable[[], bool], what: str) -> None:
@@ -151,7 +151,7 @@ class EtcdServer(ServerUnderTest):
         return status.storageVersion.split(".")[:2] == status.version.split(".")[:2]
 
     def _ask(self, method: str, request: bytes) -> bytes | None:
-        """The answer, empty if it is a refusal; None if nobody serves."""
+        """Returns the response, empty bytes for an error response, or None if the server does not serve yet."""
         if not self.child.is_running():
             raise AssertionError(f"{self.kind} ended while starting")
         with self.channel() as channel:
@@ -172,7 +172,7 @@ class RealEtcd(EtcdServer):
 
 
 class NextEtcd(EtcdServer):
-    """etcd's next minor version, for what its clients may ask of ours."""
+    """etcd's next minor version, whose clients etcdcore must also serve."""
 
     kind = "etcd 3.7"
 
@@ -181,7 +181,7 @@ class NextEtcd(EtcdServer):
 
 
 class OldEtcd(EtcdServer):
-    """A release of etcd that a bridge refuses."""
+    """An etcd release that is too old for zkbridge."""
 
     kind = "old etcd"
 
@@ -189,7 +189,7 @@ class OldEtcd(EtcdServer):
         return [str(golang.install(golang.ETCD_OLD))]
 
     def wait_serving(self) -> None:
-        """It has no storage version to wait for."""
+        """Waits only for a response, because this release reports no storage version."""
         self.wait_answering()
 
 
@@ -215,7 +215,7 @@ TARGETS: dict[str, type[EtcdServer]] = {"etcdcore": OurEtcd, "etcd": RealEtcd}
 
 
 def target_names() -> list[str]:
-    """The servers that a test with one server runs on: both, or with ZKBRIDGE_TEST_ETCD=etcdcore or etcd that one."""
+    """Returns the kinds of server that single-server tests run on: both, or the one in ZKBRIDGE_TEST_ETCD."""
     target = os.environ.get("ZKBRIDGE_TEST_ETCD", "both")
     if target == "both":
         return list(TARGETS)
@@ -226,27 +226,27 @@ def target_names() -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """How a command ended."""
+    """The exit status and the output of a command."""
 
     status: int
     output: str
     errors: str
 
     def checked(self) -> str:
-        """What it wrote to stdout; fails on any other exit status than 0."""
+        """Returns stdout. Fails unless the exit status is 0."""
         assert self.status == 0, f"exit status {self.status}: {self.output[-2000:]}{self.errors[-2000:]}"
         return self.output
 
 
 class Etcdctl:
-    """etcd's own command line client on one server, or on a list of endpoints."""
+    """Runs etcdctl against one server or a list of endpoints."""
 
     def __init__(self, endpoints: str, *flags: str) -> None:
         self.flags = [f"--endpoints={endpoints}", *flags]
 
     @classmethod
     def of(cls, server: EtcdServer, *flags: str) -> Self:
-        """The client of a server, with the certificates that it asks for."""
+        """Returns an etcdctl for the server, with the certificates that the server requires."""
         tls: list[str] = []
         if files := server.certificates:
             tls = [f"--cacert={files.authority}"]
@@ -255,12 +255,12 @@ class Etcdctl:
         return cls(server.client_url, *tls, *flags)
 
     def command(self, *arguments: str) -> list[str]:
-        """The full command, for those who start it themselves."""
-        return [str(golang.install(golang.ETCDCTL)), *PATIENCE, *self.flags, *arguments]
+        """Returns the full command, for callers that start the process themselves."""
+        return [str(golang.install(golang.ETCDCTL)), *LONG_TIMEOUTS, *self.flags, *arguments]
 
     def run(self, *arguments: str, stdin: str = "", timeout_s: float = COMMAND_TIMEOUT_S) -> Answer:
-        """Run to the end."""
-        # No setting of the developer's own may reach it.
+        """Runs a command and returns its result, whatever the exit status."""
+        # The developer's own etcdctl settings must not affect the test.
         environment = {key: value for key, value in os.environ.items() if not key.startswith("ETCDCTL_")}
         done = subprocess.run(
             self.command(*arguments),
@@ -275,12 +275,12 @@ class Etcdctl:
         return Answer(done.returncode, done.stdout, done.stderr)
 
     def check_perf(self, load: str) -> list[str]:
-        """A minute of `check perf`: its lines on throughput, slowest request, deviation, and all of it."""
+        """Runs `check perf` for a minute. Returns the verdicts on throughput, slowest request, deviation and total."""
         answer = self.run("check", "perf", f"--load={load}", timeout_s=CHECK_PERF_TIMEOUT_S)
         verdicts = re.findall(r"^(?:PASS|FAIL|Slowest|Stddev).*", answer.output, re.MULTILINE)
         assert len(verdicts) == 4, answer.output + answer.errors
         return verdicts
 
     def __call__(self, *arguments: str, stdin: str = "") -> str:
-        """What the command wrote to stdout; fails on any other exit status than 0. No flag shortens its patience."""
-        return self.run(*PATIENCE, *arguments, stdin=stdin).checked()
+        """Runs a command with the long timeouts and returns stdout. Fails unless the exit status is 0."""
+        return self.run(*LONG_TIMEOUTS, *arguments, stdin=stdin).checked()

@@ -1,4 +1,4 @@
-"""Several members of one etcd cluster on this machine, ours or real ones: started, stopped, killed and joined alike.
+"""Runs a cluster of etcd or etcdcore members on this machine.
 
 with EtcdCluster(OurEtcd, folder) as cluster:
     cluster.etcdctl()("put", "a", "b")
@@ -21,7 +21,7 @@ LEADER_TIMEOUT_S = 60.0
 
 
 class EtcdCluster:
-    """`members` by their place: m1, m2, ... All get the same flags. Each is an EtcdServer, to be used as such."""
+    """A cluster whose `members` are named m1, m2 and so on. All get the same flags."""
 
     def __init__(
         self,
@@ -53,27 +53,27 @@ class EtcdCluster:
         )
 
     def start(self) -> None:
-        """All at once, until each serves."""
+        """Starts all members at once, and waits until each serves."""
         for member in self.members:
             member.child.spawn()
         for member in self.members:
             member.wait_serving()
 
     def etcdctl(self, *members: EtcdServer, flags: Sequence[str] = ()) -> Etcdctl:
-        """Over these members, or all."""
+        """Returns an etcdctl for the given members, or for all."""
         return Etcdctl(",".join(member.client_url for member in members or self.members), *flags)
 
     def running(self) -> list[EtcdServer]:
-        """Those whose process is there."""
+        """Returns the members whose process is running."""
         return [member for member in self.members if member.child.is_running()]
 
     def ids(self) -> dict[str, int]:
-        """The ids of all that the cluster knows, by name; by peer URL where one has never started."""
+        """Returns the member ids by name. A member that has never started is listed by its peer URL."""
         listed = json.loads(self.etcdctl(*self.running()[:1])("member", "list", "-w", "json"))
         return {member.get("name") or member["peerURLs"][0]: member["ID"] for member in listed["members"]}
 
     def leader(self) -> EtcdServer:
-        """The one that all running members call so; waits for it."""
+        """Waits until all running members agree on a leader, and returns it."""
         found: list[EtcdServer] = []
 
         def is_agreed() -> bool:
@@ -90,18 +90,18 @@ class EtcdCluster:
         return found[0]
 
     def followers(self) -> list[EtcdServer]:
-        """The running ones."""
+        """Returns the running members other than the leader."""
         leader = self.leader()
         return [member for member in self.running() if member is not leader]
 
     def status(self, member: EtcdServer) -> dict[str, Any]:  # Any: etcdctl's JSON
-        """`endpoint status` of one; nothing if it does not answer."""
+        """Returns the member's `endpoint status`, or an empty dict if it does not respond."""
         answer = self.etcdctl(member, flags=["--command-timeout=2s"]).run("endpoint", "status", "-w", "json")
         listed = json.loads(answer.output or "[]")
         return dict(listed[0]["Status"]) if listed else {}
 
     def join(self, name: str, *flags: str, is_learner: bool = False) -> EtcdServer:
-        """One more member, added and started. A cluster is unhealthy until its members were connected for 5 s."""
+        """Adds and starts a member. Retries the addition, which is refused until the members were connected for 5 s."""
         port = free_port()
         url = f"{self.peer_scheme}://127.0.0.1:{port}"
         kind = ["--learner"] if is_learner else []
@@ -132,6 +132,6 @@ class EtcdCluster:
         self.kill()
 
     def kill(self) -> None:
-        """All of them, and waits."""
+        """Kills all members and waits for them to exit."""
         for member in self.members:
             member.kill()

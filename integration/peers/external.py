@@ -1,4 +1,4 @@
-"""The bridge on an etcd cluster of its own, which starts with it."""
+"""Runs zkbridge in the external mode, together with the etcd cluster that it uses."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from integration.peers.servers import Bridge
 
 
 def start_etcd(folder: Path, count: int, kind: str = "etcd", flags: tuple[str, ...] = ()) -> list[EtcdServer]:
-    """A cluster of so many members, serving."""
+    """Starts a cluster of `count` members, and waits until each serves."""
     ports = [free_port() for _ in range(count)]
     peers = ",".join(f"m{number}=http://127.0.0.1:{port}" for number, port in enumerate(ports))
     members = [
@@ -28,15 +28,14 @@ def start_etcd(folder: Path, count: int, kind: str = "etcd", flags: tuple[str, .
     return members
 
 
-def cluster_in_question(folder: Path) -> list[EtcdServer]:
-    """ZKBRIDGE_TEST_ETCD names the server (etcd, or etcdcore in its place), ZKBRIDGE_TEST_ETCD_MEMBERS how many there
-    are."""
+def start_configured_etcd(folder: Path) -> list[EtcdServer]:
+    """Starts the cluster that ZKBRIDGE_TEST_ETCD (etcd or etcdcore) and ZKBRIDGE_TEST_ETCD_MEMBERS describe."""
     kind = os.environ.get("ZKBRIDGE_TEST_ETCD", "etcd")
     return start_etcd(folder, int(os.environ.get("ZKBRIDGE_TEST_ETCD_MEMBERS", "1")), kind)
 
 
 class ExternalBridge(Bridge):
-    """As a user starts it with --etcd-endpoints. The cluster is given, or starts and ends with the bridge."""
+    """A server started with --etcd-endpoints. Unless `etcd` is given, it starts and stops its own cluster."""
 
     def __init__(
         self,
@@ -48,7 +47,7 @@ class ExternalBridge(Bridge):
     ) -> None:
         self.is_etcd_given = etcd is not None
         if etcd is None:
-            etcd = cluster_in_question(folder / "etcd")
+            etcd = start_configured_etcd(folder / "etcd")
         self.etcd = etcd
         self.flags = flags
         super().__init__(folder, settings, port)
@@ -70,8 +69,8 @@ class ExternalBridge(Bridge):
 
 @contextmanager
 def bridges_on_etcd(folder: Path, count: int, settings: Mapping[str, str]) -> Iterator[list[ExternalBridge]]:
-    """So many bridges that serve one tree."""
-    etcd = cluster_in_question(folder / "etcd")
+    """Starts `count` servers on one new etcd cluster."""
+    etcd = start_configured_etcd(folder / "etcd")
     with ExitStack() as stack:
         for member in etcd:
             stack.callback(member.kill)

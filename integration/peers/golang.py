@@ -1,8 +1,8 @@
-"""Programs from the Go module proxy, and Go modules of ours, built into the cache once and with one Go.
+"""Builds Go programs, from the module proxy or from this repository, and caches the binaries.
 
-Every build uses a Go that is new enough for the newest of them. A machine whose package manager only has an older
-one (Debian 12 has 1.19) fetches the toolchain with it: since Go 1.21 toolchains are modules on the proxy, and any Go
-since 1.11 can download a module. The older Go's unpacking drops the executable bits, so they are set again.
+All builds use one Go that is new enough for every program. If the installed Go is older (Debian 12 has 1.19), it
+downloads the newer toolchain: since Go 1.21 toolchains are modules, and any Go since 1.11 can download a module. The
+older Go drops the executable bits when it unpacks, so they are restored.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from integration.peers.requirements import cache_dir, refuse, require_program
 GO_MIN = (1, 26)
 TOOLCHAIN_VERSION = "1.26.8"
 GO_TIMEOUT_S = 1800
-# What a toolchain runs of itself.
+# The files of a toolchain that must be executable.
 TOOLCHAIN_PROGRAMS = ("bin/*", "pkg/tool/*/*")
 
 
@@ -44,7 +44,7 @@ def _program(name: str, module: str, version: str, folder: str = "") -> GoProgra
 
 
 ETCD_VERSION = "3.6.16"
-# The next minor version: ours answers its clients too, and tests ask both.
+# The next minor version. etcdcore serves its clients too, so tests use both.
 ETCD_NEXT_VERSION = "3.7.3"
 # The last release of its line that a bridge refuses.
 ETCD_OLD_VERSION = "3.5.12"
@@ -79,7 +79,7 @@ def _locked(path: Path) -> Iterator[None]:
 
 
 def _environment() -> dict[str, str]:
-    # The go line of a module must not start another download of a toolchain, nor a workspace file above us take part.
+    # Neither a module's go line may trigger a toolchain download, nor may a go.work file in a parent folder apply.
     return {**os.environ, "GOTOOLCHAIN": "local", "GOWORK": "off", "GOFLAGS": "-mod=mod", "CGO_ENABLED": "0"}
 
 
@@ -93,14 +93,14 @@ def _run(command: Sequence[str], folder: Path, what: str) -> str:
 
 
 def _go_version(go: str, folder: Path) -> tuple[int, int]:
-    found = re.search(r"go version go(\d+)\.(\d+)", _run([go, "version"], folder, "which Go is this"))
-    assert found is not None, f"{go} version tells no version"
+    found = re.search(r"go version go(\d+)\.(\d+)", _run([go, "version"], folder, "could not read Go's version"))
+    assert found is not None, f"{go} version printed no version"
     return int(found[1]), int(found[2])
 
 
 @cache
 def require_go() -> str:
-    """The path of a Go tool that is at least GO_MIN: the machine's, or one fetched with it."""
+    """Returns the path of a Go of at least version GO_MIN. Downloads one if the installed Go is older."""
     go = require_program("go", "golang-go")
     base = cache_dir() / "go"
     base.mkdir(exist_ok=True)
@@ -114,12 +114,12 @@ def require_go() -> str:
 
 
 def _fetch_toolchain(go: str, base: Path, toolchain: Path) -> None:
-    system, processor = _run([go, "env", "GOOS", "GOARCH"], base, "which platform is this").split()
+    system, processor = _run([go, "env", "GOOS", "GOARCH"], base, "could not read Go's platform").split()
     module = f"golang.org/toolchain@v0.0.1-go{TOOLCHAIN_VERSION}.{system}-{processor}"
     found = json.loads(_run([go, "mod", "download", "-json", module], base, "no newer Go from the module proxy"))
     part = toolchain.with_name(f"{toolchain.name}.part{os.getpid()}")
     shutil.rmtree(part, ignore_errors=True)
-    # The module cache is read-only, and what is under it belongs to Go alone.
+    # The module cache is read-only and belongs to Go, so the permissions are set on a copy.
     shutil.copytree(found["Dir"], part, copy_function=shutil.copyfile)
     for folder, _, _ in os.walk(part):
         os.chmod(folder, 0o755)
@@ -130,9 +130,9 @@ def _fetch_toolchain(go: str, base: Path, toolchain: Path) -> None:
 
 
 def install(program: GoProgram) -> Path:
-    """The path of a program's binary, built if it is not in the cache yet.
+    """Returns the path of the program's binary, and builds it unless it is cached.
 
-    Its own `go install` would refuse: the modules of etcd replace their siblings. So an empty module requires it.
+    `go install` refuses etcd's modules because they have replace directives, so an empty module requires the program.
     """
     binary = cache_dir() / "go" / f"{program.name}-{program.version}"
     with _locked(binary.with_name(f"{program.name}.lock")):
@@ -151,7 +151,7 @@ def install(program: GoProgram) -> Path:
 
 
 def build_module(folder: Path, package: str = ".") -> Path:
-    """The path of a binary of a Go module in this repository, built again whenever one of its files changed."""
+    """Returns the binary of a Go module in this repository, and rebuilds it if any of its files changed."""
     digest = hashlib.sha256(package.encode())
     for path in sorted(folder.rglob("*")):
         if path.is_file():
@@ -167,10 +167,10 @@ def build_module(folder: Path, package: str = ".") -> Path:
 
 
 def build_test(folder: Path, package: str = ".", replaced: Mapping[str, Mapping[str, Path]] | None = None) -> Path:
-    """The path of the test binary of a package that a Go module in this repository contains or requires.
+    """Returns the test binary of a package that a Go module in this repository contains or requires.
 
-    `replaced`: of required modules, files that are ours instead, by their path in the module. Go replaces no single
-    file of a published module, so the module is copied beside the binaries first.
+    `replaced` maps a required module to the files that replace its own, by their path in the module. Go cannot replace
+    single files, so the module is copied into the cache first.
     """
     digest = hashlib.sha256(package.encode())
     files = [path for path in sorted(folder.rglob("*")) if path.is_file() and path.suffix in (".go", ".mod", ".sum")]
@@ -191,7 +191,7 @@ def build_test(folder: Path, package: str = ".", replaced: Mapping[str, Mapping[
                 copy = binary.with_name(f"{module.replace('/', '_')}-{digest.hexdigest()[:12]}")
                 _copy_module(folder, module, copy, ours, what)
                 _run([require_go(), "mod", "edit", "-replace", f"{module}={copy}", str(module_file)], folder, what)
-            # -mod=mod, as the environment says: what has to be added to go.sum is added to the copy.
+            # The environment sets -mod=mod, so Go adds missing checksums to the copy of go.sum.
             command = [require_go(), "test", f"-modfile={module_file}", "-c", "-o", str(part), package]
             _run(command, folder, what)
             for rest in (module_file, module_file.with_suffix(".sum")):
@@ -207,6 +207,6 @@ def _copy_module(folder: Path, module: str, copy: Path, ours: Mapping[str, Path]
     shutil.copytree(original, copy, copy_function=shutil.copyfile)
     for parent, _, _ in os.walk(copy):
         os.chmod(parent, 0o755)
-    for place, path in ours.items():
-        assert (copy / place).exists(), f"{module} has no file {place}"
-        shutil.copyfile(path, copy / place)
+    for relative_path, path in ours.items():
+        assert (copy / relative_path).exists(), f"{module} has no file {relative_path}"
+        shutil.copyfile(path, copy / relative_path)

@@ -65,7 +65,7 @@ class KafkaBroker:
         session_timeout_ms: int = 12_000,
         zookeeper_login: Path | None = None,
     ) -> None:
-        """`zookeeper_login`: a JAAS file with whom the broker is to ZooKeeper; then its znodes are its own."""
+        """With `zookeeper_login`, a JAAS file, the broker authenticates to ZooKeeper and protects its znodes by ACL."""
         self.folder = folder
         folder.mkdir(parents=True)
         self.broker_id = broker_id
@@ -99,7 +99,7 @@ class KafkaBroker:
         return f"127.0.0.1:{self.sasl_port}"
 
     def start(self) -> None:
-        """Start and wait until the broker says it is up."""
+        """Starts the broker and waits until its log reports that it has started."""
         before = self._start_count()
         self.child.spawn()
 
@@ -118,14 +118,14 @@ class KafkaBroker:
         return re.findall(r"^\[[^\]]*\] (?:ERROR|FATAL) (.*)$", self.child.log_text(), re.MULTILINE)
 
 
-def acknowledged(said: str) -> list[str]:
-    """The values that a kafka-verifiable-producer had acknowledged; fails if one was refused."""
-    assert "producer_send_error" not in said, said[said.index("producer_send_error") - 100 :][:1000]
-    return re.findall(r'"name":"producer_send_success".*?"value":"(\d+)"', said)
+def acknowledged(output: str) -> list[str]:
+    """Returns the acknowledged values in the output of kafka-verifiable-producer. Fails if a send failed."""
+    assert "producer_send_error" not in output, output[output.index("producer_send_error") - 100 :][:1000]
+    return re.findall(r'"name":"producer_send_success".*?"value":"(\d+)"', output)
 
 
 class KafkaCommands:
-    """Kafka's own command classes, each run in a Java process as its shell scripts do."""
+    """Runs Kafka's command-line tools, each in its own Java process as Kafka's scripts do."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -134,7 +134,7 @@ class KafkaCommands:
     def run(
         self, main_class: str, arguments: Sequence[str], timeout_s: int = COMMAND_TIMEOUT_S, expect_success: bool = True
     ) -> str:
-        """What the command wrote to stdout; fails on any other exit status than 0, unless that is expected."""
+        """Runs a tool and returns stdout, or both streams if failure is allowed. Otherwise a nonzero status fails."""
         command = [*_java(self.folder, 256, "WARN", "System.err"), main_class, *arguments]
         done = subprocess.run(command, capture_output=True, text=True, timeout=timeout_s, check=False)
         if expect_success and done.returncode != 0:
@@ -142,32 +142,32 @@ class KafkaCommands:
         return done.stdout if expect_success else done.stdout + done.stderr
 
     def topics(self, broker: str, *arguments: str) -> str:
-        """kafka-topics."""
+        """Runs kafka-topics."""
         return self.run("org.apache.kafka.tools.TopicCommand", ["--bootstrap-server", broker, *arguments])
 
     def configs(self, broker: str, *arguments: str) -> str:
-        """kafka-configs."""
+        """Runs kafka-configs."""
         return self.run("kafka.admin.ConfigCommand", ["--bootstrap-server", broker, *arguments])
 
     def acls(self, broker: str, *arguments: str) -> str:
-        """kafka-acls."""
+        """Runs kafka-acls."""
         return self.run("kafka.admin.AclCommand", ["--bootstrap-server", broker, *arguments])
 
     def produce(self, brokers: str, topic: str, count: int, client_config: Path | None = None) -> str:
-        """kafka-verifiable-producer: the numbers 0 to count - 1, each acknowledged."""
+        """Sends the numbers 0 to count - 1 with kafka-verifiable-producer and acks=all. Returns its output."""
         arguments = ["--bootstrap-server", brokers, "--topic", topic, "--max-messages", str(count), "--acks", "-1"]
         if client_config is not None:
             arguments += ["--producer.config", str(client_config)]
         return self.run("org.apache.kafka.tools.VerifiableProducer", arguments)
 
     def producer(self, brokers: str, topic: str, throughput: int) -> ChildProcess:
-        """A kafka-verifiable-producer that goes on, so many records a second, until SIGTERM; see `acknowledged`."""
+        """Returns an unstarted producer that sends `throughput` records a second until SIGTERM. See `acknowledged`."""
         arguments = ["--bootstrap-server", brokers, "--topic", topic, "--acks", "-1", "--throughput", str(throughput)]
         command = [*_java(self.folder, 256, "WARN", "System.err"), "org.apache.kafka.tools.VerifiableProducer"]
         return ChildProcess([*command, *arguments], self.folder / f"{topic}.log")
 
     def consume(self, brokers: str, topic: str, count: int, client_config: Path | None = None) -> list[str]:
-        """kafka-console-consumer from the beginning: so many values, or what came within a time."""
+        """Reads the topic from the beginning. Returns `count` values, or fewer if the consumer times out."""
         arguments = ["--bootstrap-server", brokers, "--topic", topic, "--from-beginning"]
         arguments += ["--max-messages", str(count), "--timeout-ms", "100000"]
         if client_config is not None:

@@ -1,4 +1,4 @@
-"""Java classpaths through Maven: one generated pom a peer, its jars copied into the cache once."""
+"""Downloads the jars of Java programs with Maven, and caches them."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ PARTS = ("groupId", "artifactId", "version", "classifier")
 
 
 def install_jars(name: str, coordinates: Sequence[str]) -> Path:
-    """The folder that holds the jars of `group:artifact:version[:classifier]` coordinates and of all they depend on.
+    """Returns the folder with the jars of `group:artifact:version[:classifier]` coordinates and their dependencies.
 
-    Several test processes may ask at once: the first one downloads under a file lock, into a folder that gets its
-    final name only when complete.
+    Several test processes may call this at once. The first downloads under a file lock, into a folder that gets its
+    final name only when it is complete.
     """
     digest = hashlib.sha256("\n".join(coordinates).encode()).hexdigest()[:12]
     jars = cache_dir() / "jars" / f"{name}-{digest}"

@@ -1,4 +1,4 @@
-"""A child process with its output in a file, and the waiting that goes with it."""
+"""Runs servers as child processes with their output in a file, and allocates their ports."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ import psutil
 TERMINATE_TIMEOUT_S = 90.0
 SERVER_PORTS = (12000, 30000)
 PORT_LANES = 8
-"""So many processes never choose the same port: pytest's workers, and one for whoever is none."""
+"""The number of disjoint sets of ports: one for each pytest worker, and one for a process that is no worker."""
 _alive: list[subprocess.Popen[bytes]] = []
 _given_ports: set[int] = set()
 _kept_ports: set[int] = set()
@@ -38,7 +38,7 @@ atexit.register(_end_all)
 
 @cache
 def _own_ports() -> Iterator[int]:
-    """Those of this process that are not kept, in a random order, round and round."""
+    """Cycles in random order through this process's ports, and skips the reserved ones."""
     worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
     lane = int(worker) + 1 if worker else 0
     ports = list(range(SERVER_PORTS[0] + lane % PORT_LANES, SERVER_PORTS[1], PORT_LANES))
@@ -47,11 +47,10 @@ def _own_ports() -> Iterator[int]:
 
 
 def free_port() -> int:
-    """A loopback port that nobody listens on at the moment, and that nobody else is given for a long time.
+    """Returns a loopback port that is free now and is not returned again for a long time.
 
-    Its server may be yet to start, or stopped to come back. Not one of those that the system gives to outgoing
-    connections: a client that knocks on its stopped server's port would now and then be given that very port, connect
-    to itself and keep the server from coming back.
+    Its server may start later, or be stopped and restarted. The port is outside the kernel's ephemeral range. Otherwise
+    a client that retries a stopped server could get that same port, connect to itself and block the restart.
     """
     for port in itertools.islice(_own_ports(), 100):
         with socket.socket() as probe:
@@ -65,12 +64,12 @@ def free_port() -> int:
 
 
 def keep_given_ports() -> None:
-    """The ports that `free_port` has given so far are never given again."""
+    """Reserves the ports that `free_port` has returned so far, so that it never returns them again."""
     _kept_ports.update(_given_ports)
 
 
 def has_ended(pid: int) -> bool:
-    """Also true of an orphan for which nobody waits."""
+    """Returns whether the process has exited. A zombie counts as exited."""
     try:
         return psutil.Process(pid).status() == psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
@@ -78,7 +77,7 @@ def has_ended(pid: int) -> bool:
 
 
 def ask_four_letters(port: int, word: str, timeout_s: float = 30.0, host: str = "127.0.0.1") -> str:
-    """What a server answers to a four-letter word; empty if nobody answers."""
+    """Returns the server's reply to a four-letter word, or an empty string if the connection fails."""
     try:
         with socket.create_connection((host, port), timeout=timeout_s) as conn:
             conn.sendall(word.encode())
@@ -101,20 +100,20 @@ class ChildProcess:
 
     @property
     def pid(self) -> int:
-        """The process id; only while it runs."""
+        """The process id. Available only while the process runs."""
         assert self.process is not None, "not started"
         return self.process.pid
 
     def is_running(self) -> bool:
-        """Whether the process lives."""
+        """Returns whether the process is running."""
         return self.process is not None and self.process.poll() is None
 
     def exit_status(self) -> int | None:
-        """The status once the process has ended; minus the signal's number if one has ended it."""
+        """Returns the exit status, the negated number of the signal that ended the process, or None before it ends."""
         return None if self.process is None else self.process.poll()
 
     def spawn(self) -> None:
-        """Start the process; its output is appended to the log."""
+        """Starts the process and appends its output to the log."""
         assert not self.is_running(), "already running"
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
@@ -127,11 +126,11 @@ class ChildProcess:
         _alive.append(self.process)
 
     def kill(self) -> None:
-        """kill -9, and wait for the end."""
+        """Sends SIGKILL and waits for the process to exit."""
         self._end(signal.SIGKILL)
 
     def terminate(self) -> int:
-        """SIGTERM; the exit status. A process that doesn't end in time is killed, and that is an error."""
+        """Sends SIGTERM and returns the exit status. Kills the process and fails if it does not exit in time."""
         return self._end(signal.SIGTERM)
 
     def _end(self, number: signal.Signals) -> int:
@@ -153,12 +152,12 @@ class ChildProcess:
         return status
 
     def log_text(self) -> str:
-        """Everything the process wrote so far, over all its starts, but for a line that it is still writing."""
+        """Returns the complete lines that the process has written, over all its starts."""
         text = self._log()
         return text[: text.rfind("\n") + 1]
 
     def log_tail(self, size: int = 4000) -> str:
-        """The end of the log, for messages."""
+        """Returns the end of the log, for failure messages."""
         return self._log()[-size:]
 
     def _log(self) -> str:
@@ -166,24 +165,24 @@ class ChildProcess:
 
 
 class ServerUnderTest(ABC):
-    """A server that is a child process; it runs for the time of a `with` and is killed at the end."""
+    """A server in a child process. A `with` block starts it, and kills it at the end."""
 
     child: ChildProcess
 
     @abstractmethod
     def start(self) -> None:
-        """Start and wait until it serves."""
+        """Starts the server and waits until it serves."""
 
     def stop(self) -> int:
-        """SIGTERM and wait; the exit status."""
+        """Sends SIGTERM and returns the exit status."""
         return self.child.terminate()
 
     def kill(self) -> None:
-        """kill -9 and wait."""
+        """Sends SIGKILL and waits for the server to exit."""
         self.child.kill()
 
     def restart(self) -> None:
-        """Stop if it runs, start on the same data and ports."""
+        """Stops the server if it is running, and starts it on the same data and ports."""
         if self.child.is_running():
             self.stop()
         self.start()

@@ -1,4 +1,4 @@
-"""Several servers of one ZooKeeper ensemble on this machine, real ones or ours, started from the very same files.
+"""Runs an ensemble of ZooKeeper or zkbridge servers on this machine, from identical configuration files.
 
 with Quorum(OurMember, folder) as quorum:
     quorum.leader().kill()
@@ -45,31 +45,31 @@ class QuorumMember(ZooKeeperServer):
         data.mkdir(parents=True, exist_ok=True)
         (data / "myid").write_text(f"{server_id}\n")
         self.admin_port: Final = free_port()
-        """Where the AdminServer is, if `admin.enableServer` is true."""
+        """The AdminServer's port, if `admin.enableServer` is true."""
         self.lines: Final = [f"dataDir={data}", f"admin.serverPort={self.admin_port}"]
         if not any(";" in line for line in members):
             self.lines.extend([f"clientPort={port}", "clientPortAddress=127.0.0.1"])
         super().__init__(folder, {**SETTINGS, **settings}, port)
 
     def mode(self) -> str:
-        """What srvr calls it; empty while it does not serve."""
+        """Returns the mode that `srvr` reports, or an empty string while the server does not serve."""
         _, found, rest = ask_four_letters(self.port, "srvr").partition("Mode: ")
         return rest.split("\n")[0] if found else ""
 
     def admin(self, command: str) -> dict[str, Any]:
-        """What the AdminServer answers."""
+        """Returns the AdminServer's reply to a command."""
         with urllib.request.urlopen(f"http://127.0.0.1:{self.admin_port}/commands/{command}", timeout=30) as answer:
             found: dict[str, Any] = json.load(answer)
             return found
 
     def monitor(self) -> dict[str, str]:
-        """What mntr tells, without `zk_`."""
+        """Returns the values of `mntr`, with `zk_` removed from the keys."""
         lines = [line.partition("\t") for line in ask_four_letters(self.port, "mntr").splitlines()]
         return {key.removeprefix("zk_"): value for key, _, value in lines}
 
 
 class RealMember(QuorumMember):
-    """ZooKeeper's own."""
+    """A real ZooKeeper server in an ensemble."""
 
     def build_child(self) -> ChildProcess:
         properties = [f"-D{key}={value}" for key, value in self.settings.items() if key.startswith(BARE_PROPERTIES)]
@@ -79,7 +79,7 @@ class RealMember(QuorumMember):
 
 
 class OurMember(QuorumMember):
-    """A bridge beside its member of the store, told nothing but the files."""
+    """A zkbridge server in an ensemble, configured only by zoo.cfg and myid."""
 
     def build_child(self) -> ChildProcess:
         settings = [f"{key}={value}" for key, value in self.settings.items()]
@@ -91,9 +91,9 @@ class OurMember(QuorumMember):
 
 
 class Quorum:
-    """`members` by their number less one. The last `observers` of them have no vote.
+    """An ensemble in which `members[i]` has the server id i + 1. The last `observers` members do not vote.
 
-    `tells_addresses`: clients can read in `/zookeeper/config` where each member serves them, and Curator's do.
+    With `publishes_addresses`, `/zookeeper/config` lists each member's client address. Curator reads it from there.
     """
 
     def __init__(
@@ -121,15 +121,15 @@ class Quorum:
 
     @property
     def addresses(self) -> str:
-        """All of them, as clients want it."""
+        """The connect string with all members."""
         return ",".join(member.address for member in self.members)
 
     def leader(self) -> QuorumMember:
-        """The one that says so; waits for it."""
+        """Waits until a member reports that it is the leader, and returns it."""
         return self.with_mode("leader")
 
     def with_mode(self, mode: str) -> QuorumMember:
-        """The first member that says so; waits for it."""
+        """Waits until a member reports this mode, and returns the first that does."""
         found: list[QuorumMember] = []
 
         def is_there() -> bool:
@@ -140,7 +140,7 @@ class Quorum:
         return found[0]
 
     def start(self) -> None:
-        """All at once, until each serves."""
+        """Starts all members at once, and waits until each serves."""
         for member in self.members:
             member.child.spawn()
         for member in self.members:
@@ -155,7 +155,7 @@ class Quorum:
         return self
 
     def kill(self) -> None:
-        """Every process that runs."""
+        """Kills all members."""
         for member in self.members:
             member.child.kill()
 
@@ -166,6 +166,6 @@ class Quorum:
 
 
 def server_line(number: int, client_port: int, is_observer: bool = False) -> str:
-    """With ports of its own for the others."""
+    """Returns a `server.N` line with new quorum and election ports."""
     role = "observer" if is_observer else "participant"
     return f"server.{number}=127.0.0.1:{free_port()}:{free_port()}:{role};127.0.0.1:{client_port}"

@@ -1,4 +1,4 @@
-"""What a test needs from the machine: present, or the test is skipped with a clear line (failed where CI=true)."""
+"""Checks what a test needs from the machine. A missing requirement skips the test, or fails it where CI=true."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ def _check_peers_allowed() -> None:
 
 
 def is_ci() -> bool:
-    """Whether nothing may be skipped."""
+    """Returns whether CI=true is set, which forbids skipping tests."""
     return os.environ.get("CI", "").lower() in {"1", "true", "yes"}
 
 
 def refuse(reason: str) -> NoReturn:
-    """Skip the test that asked, or fail it where CI=true."""
+    """Skips the calling test, or fails it where CI=true."""
     if is_ci():
         pytest.fail(f"{reason} (CI=true: nothing may be skipped)", pytrace=False)
     pytest.skip(reason)
 
 
 def require_program(name: str, package: str) -> str:
-    """The path of a program, which on Debian `package` installs."""
+    """Returns the path of a program, or skips the test. `package` is the Debian package that provides it."""
     _check_peers_allowed()
     found = shutil.which(name)
     if found is None and name == "go" and Path("/usr/local/go/bin/go").exists():
@@ -42,12 +42,12 @@ def require_program(name: str, package: str) -> str:
 
 
 def require_java() -> str:
-    """The path of a Java runtime, version 17 or so."""
+    """Returns the path of `java`, or skips the test."""
     return require_program("java", "openjdk-17-jdk-headless")
 
 
 def cache_dir() -> Path:
-    """Where downloads are kept between runs, never inside the repository."""
+    """Returns the folder that keeps downloads between runs. It is outside the repository."""
     _check_peers_allowed()
     base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
     path = Path(base) / "zkbridge"

@@ -1,4 +1,4 @@
-"""The servers under test: a real ZooKeeper and the bridge, started, stopped and killed the same way."""
+"""Runs a standalone ZooKeeper or zkbridge server behind one interface."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ ZOOKEEPER_JARS = (
     "org.xerial.snappy:snappy-java:1.1.10.5",
     "org.slf4j:slf4j-reload4j:2.0.13",
     "commons-cli:commons-cli:1.5.0",
-    # Its metrics provider and its AdminServer, which does not start without these.
+    # For ZooKeeper's metrics provider and its AdminServer.
     f"org.apache.zookeeper:zookeeper-prometheus-metrics:{ZOOKEEPER_VERSION}",
     "org.eclipse.jetty:jetty-server:9.4.57.v20241219",
     "org.eclipse.jetty:jetty-servlet:9.4.57.v20241219",
     "com.fasterxml.jackson.core:jackson-databind:2.15.2",
 )
 START_TIMEOUT_S = 120.0
-# Keys that ZooKeeper reads from bare system properties, where the bridge takes them from its file.
+# Keys that ZooKeeper reads only from system properties. zkbridge reads them from zoo.cfg.
 BARE_PROPERTIES = ("znode.container.", "jute.maxbuffer", "readonlymode.enabled", "zookeeper.", "java.security.")
 DEFAULT_SETTINGS = {
     "tickTime": "2000",
@@ -58,7 +58,7 @@ class ZooKeeperServer(ServerUnderTest):
 
     @abstractmethod
     def build_child(self) -> ChildProcess:
-        """The process, not started yet; called once."""
+        """Returns the server's process, not yet started. Called once."""
 
     @property
     def address(self) -> str:
@@ -70,7 +70,7 @@ class ZooKeeperServer(ServerUnderTest):
         self.wait_serving()
 
     def wait_serving(self) -> None:
-        """Wait until ruok and srvr are answered by a server that serves."""
+        """Waits until `ruok` and `srvr` show that the server serves."""
 
         def serves() -> bool:
             if not self.child.is_running():
@@ -84,7 +84,7 @@ class ZooKeeperServer(ServerUnderTest):
 
 
 def zookeeper_command(folder: Path, lines: Sequence[str], properties: Sequence[str] = ()) -> list[str]:
-    """How ZooKeeper is started with these lines in its zoo.cfg; that file and the one for its log are written here."""
+    """Writes zoo.cfg with these lines and a logging configuration, and returns the command that starts ZooKeeper."""
     java = require_java()
     jars = maven.install_jars("zookeeper", ZOOKEEPER_JARS)
     (folder / "zoo.cfg").write_text("\n".join(lines) + "\n")
@@ -111,10 +111,10 @@ class RealZooKeeper(ZooKeeperServer):
 
 
 class Bridge(ZooKeeperServer):
-    """The bridge with its embedded core, as a user starts it."""
+    """A standalone zkbridge server, started as a user starts it."""
 
     def program(self) -> list[str]:
-        """The first words of its command."""
+        """Returns the command without its flags."""
         return [*our_python(), "-m", "zkbridge", "serve"]
 
     def build_child(self) -> ChildProcess:

@@ -1,4 +1,4 @@
-"""Which server the suites of clients run on."""
+"""Selects the kind of server that client tests run on."""
 
 import os
 
@@ -9,8 +9,7 @@ from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
 
 
 def target_class() -> type[ZooKeeperServer]:
-    """The server that the suites run on: ours, with ZKBRIDGE_TEST_TARGET=external ours on a cluster of etcd, with
-    zookeeper the real one."""
+    """Returns the server class that ZKBRIDGE_TEST_TARGET names: `bridge` (the default), `external` or `zookeeper`."""
     target = os.environ.get("ZKBRIDGE_TEST_TARGET", "bridge")
     if target == "zookeeper":
         return RealZooKeeper

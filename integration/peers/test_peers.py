@@ -1,4 +1,4 @@
-"""The peers themselves: what the suites stand on starts, answers and stops."""
+"""Tests of the test infrastructure: servers start and stop, ports are unique, and programs get installed."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PORT_OF_THE_MODULE = free_port()
 
 
 def test_real_zookeeper_starts_answers_and_keeps_its_port_over_a_restart(real_zookeeper: RealZooKeeper) -> None:
-    """The oracle of all comparisons is really ZooKeeper 3.9."""
+    """The reference server of all comparisons is ZooKeeper 3.9."""
     assert "Zookeeper version: 3.9." in ask_four_letters(real_zookeeper.port, "srvr")
     real_zookeeper.kill()
     real_zookeeper.start()
@@ -26,15 +26,14 @@ def test_real_zookeeper_starts_answers_and_keeps_its_port_over_a_restart(real_zo
 
 
 def test_the_target_stops_on_sigterm_and_starts_again_on_its_data(server: ZooKeeperServer, tmp_path: Path) -> None:
-    """A stop and a start on the same data, as an operator does it."""
     server.stop()
     assert not server.child.is_running()
     server.start()
     assert ask_four_letters(server.port, "ruok") == "imok"
 
 
-def test_a_port_is_given_once_for_a_long_time() -> None:
-    """Whoever has one may be stopped, or yet to start, while the next one asks; other processes have other ports."""
+def test_ports_are_unique_within_and_across_processes() -> None:
+    """A port's server may be stopped or not yet started when the next port is requested, also by another process."""
     ports = {free_port() for _ in range(1000)}
     assert len(ports) == 1000
     script = "from integration.peers.process import free_port; print(*(free_port() for _ in range(1000)))"
@@ -45,13 +44,13 @@ def test_a_port_is_given_once_for_a_long_time() -> None:
 
 
 def test_a_port_that_a_module_took_at_its_import_is_never_given_again() -> None:
-    """The module's tests may run an hour later, when this process has been through all its other ports."""
+    """The module's tests may run an hour later, when this process has cycled through all its other ports."""
     once_round = len(range(*SERVER_PORTS, PORT_LANES))
     assert PORT_OF_THE_MODULE not in {free_port() for _ in range(once_round)}
 
 
 def test_make_installs_every_program_that_a_test_asks_for() -> None:
-    """On a machine with nothing but Python, make and git, as root."""
+    """As root, on a machine that has only Python, make and git, the tiers must install everything else."""
     root = Path(__file__).parents[2]
     asked = {
         name
@@ -66,8 +65,8 @@ def test_make_installs_every_program_that_a_test_asks_for() -> None:
     assert installed <= machine.PROGRAMS.keys()
 
 
-def test_an_installation_goes_on_when_whoever_wants_it_is_killed(tmp_path: Path) -> None:
-    """`make run` installs a compiler beside the server: Ctrl-C must not leave dpkg in the middle of its work."""
+def test_an_installation_finishes_when_its_caller_is_killed(tmp_path: Path) -> None:
+    """`make run` installs a compiler in the background, and Ctrl-C must not interrupt dpkg."""
     program = tmp_path / "apt-get"
     program.write_text(f"#!/bin/sh\necho begun >> {tmp_path}/log\nsleep 1\necho done >> {tmp_path}/log\n")
     program.chmod(0o755)

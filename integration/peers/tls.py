@@ -12,7 +12,7 @@ NETTY: Final = "org.apache.zookeeper.server.NettyServerCnxnFactory"
 
 
 class Stores:
-    """An authority, and a server's two stores in PEM."""
+    """A CA, a server's key store and trust store in PEM, and a client certificate."""
 
     def __init__(self, folder: Path) -> None:
         self.authority: Final = Authority(folder)
@@ -20,13 +20,13 @@ class Stores:
         self.client: Final = self.authority.issue("client", "client")
 
     def write(self, name: str, pair: Pair) -> Path:
-        """A key store with this pair."""
+        """Writes a PEM key store with the pair's key and certificate, and returns its path."""
         path = Path(self.authority.ca_file).with_name(name)
         path.write_bytes(Path(pair.key_file).read_bytes() + Path(pair.cert_file).read_bytes())
         return path
 
     def settings(self, port: int | None) -> dict[str, str]:
-        """What a zoo.cfg says of them. Without a port of its own TLS is spoken where plain clients come in."""
+        """Returns the zoo.cfg settings for TLS. Without `port`, the plain client port also accepts TLS."""
         asking = {"client.portUnification": "true"} if port is None else {"secureClientPort": str(port)}
         return {
             **asking,
@@ -36,7 +36,7 @@ class Stores:
         }
 
     def context(self, pair: Pair | None) -> ssl.SSLContext:
-        """A client's, with a certificate or without one."""
+        """Returns a client's TLS context, which presents `pair` if given."""
         context = ssl.create_default_context(cafile=self.authority.ca_file)
         if pair is not None:
             context.load_cert_chain(pair.cert_file, pair.key_file)

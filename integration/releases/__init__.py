@@ -1,1 +1,1 @@
-"""What released versions promise: their programs keep working, and their data directories open."""
+"""Tests of compatibility with releases: programs written for them keep working, and their data directories open."""

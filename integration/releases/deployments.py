@@ -1,4 +1,4 @@
-"""The servers behind each archived data directory: how they are started, by a release or by the build under test."""
+"""Starts the servers of an archived data directory, with a release or with the build under test."""
 
 import errno
 import socket
@@ -15,12 +15,12 @@ from tests.waiting import wait_until
 ARCHIVES = Path(__file__).parent / "data"
 START_S = 120
 LOCK_PORT, PEER_PORT, ELECTION_PORT = 11790, 11791, 11792
-"""Below the ports that `free_port` gives out, and below those that the kernel gives to outgoing connections."""
+"""These ports are below the range of `free_port` and below the kernel's ephemeral range."""
 
 
 @dataclass(frozen=True)
 class Deployment:
-    """What wrote one archive. `ending` is `term` (SIGTERM) or `kill` (SIGKILL)."""
+    """The setup that wrote one archive. `ending` is `term` (SIGTERM) or `kill` (SIGKILL)."""
 
     release: str
     command: str
@@ -93,7 +93,7 @@ class Server:
 
 
 def peer_host(number: int) -> str:
-    """A loopback address that nothing else uses: a data directory stores it, so a test cannot choose another one."""
+    """Returns a member's fixed loopback address. The data directory stores it, so a test cannot choose another."""
     return f"127.79.0.{number}"
 
 

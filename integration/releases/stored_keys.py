@@ -1,6 +1,6 @@
-"""The etcd keys, history, leases and users in each archive: how they are written, read and exercised.
+"""Writes, reads and exercises the etcd keys, history, leases and users that each archive holds.
 
-The client speaks JSON over HTTP, so that no build under test reads its own answers.
+The client uses JSON over HTTP, so that the build under test never decodes its own responses.
 """
 
 import base64
@@ -83,7 +83,7 @@ def write_keys(port):
 
 
 def read_keys(port, revisions):
-    """Returns all that one member shows of the keys, leases, users, roles and members."""
+    """Returns the keys, leases, users, roles and members as one member reports them."""
     etcd = Gateway(port, "root")
     found = {
         f"revision {revision}": etcd.call("kv/range", revision=revision, **ALL_KEYS) for revision in (0, *revisions)

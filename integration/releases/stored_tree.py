@@ -1,4 +1,4 @@
-"""The znodes and sessions in each archive of zkbridge: how they are written, read and exercised."""
+"""Writes, reads and exercises the znodes and sessions that each zkbridge archive holds."""
 
 import base64
 import hashlib

@@ -37,7 +37,7 @@ def stored_part(tree):
 
 
 @pytest.mark.parametrize("deployment", DEPLOYMENTS, ids=lambda deployment: deployment.name)
-def test_what_a_release_stored_is_served_and_goes_on_working(deployment, tmp_path):
+def test_the_data_of_a_release_is_served_and_can_be_changed(deployment, tmp_path):
     expected = unpack(deployment, tmp_path)
     with running(deployment, our_python(), tmp_path) as servers:
         for server, keys in zip(servers, expected["keys"], strict=True):

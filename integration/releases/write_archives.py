@@ -42,7 +42,7 @@ def write_archive(deployment: Deployment, python: list[str], work: Path) -> None
             else:
                 os.kill(server.child.pid, signal.SIGKILL)
     (packed / "expected.json").write_text(json.dumps(expected, indent=1))
-    # Log segments are preallocated. As sparse files they take no room in the archive.
+    # Log segments are preallocated. As sparse files they take no space in the archive.
     subprocess.run(["cp", "-r", "--sparse=always", *(server.data_dir for server in servers), packed], check=True)
     for path in packed.rglob(SYNCED_FILE_NAME):
         # Earlier releases begin the file with a hash of the boot id, which does not belong into an archive.

@@ -1,11 +1,10 @@
-"""Run by hatch before its compiling hook: what the compiler is told beyond mypyc's own flags, and how it is run.
+"""A hatch build hook that prepares compilation and writes the version into the finished wheel.
 
-An instance outside the garbage collector must never enter CPython's trashcan; trashcan.h says why. The header goes into
-CFLAGS, the one way to the compiler that setuptools leaves open, so that however the wheel is built, it is built so.
-The compiling hook runs a set-up script of its own making; ours is put before it, so that C files compile side by side.
-
-The C of our own is built here: it is a plain library, which no set-up script has a name for.
-When either wheel is packed, the hook writes its version into the packages' `__version__`.
+It runs before the mypyc hook, and does four things:
+1. It adds trashcan.h to CFLAGS, so that every way of building includes it. setuptools offers no other route.
+2. It prepends code to the setup script that the mypyc hook generates, so that C files compile in parallel.
+3. It compiles the WAL's C library. That is a plain shared library, which setuptools cannot build.
+4. After either wheel is packed, it writes the wheel's version into each package's `__version__`.
 """
 
 import os
@@ -23,8 +22,11 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 HEADER = Path(__file__).with_name("trashcan.h")
 STAMP = Path(__file__).with_name("stamp.py")
 FLAGS = "-DNDEBUG -fwrapv -fno-plt"
-"""Setuptools drops the interpreter's own flags once CFLAGS is set. The first two are among them: without NDEBUG every
-macro of CPython checks its arguments. Python's `assert` stays. The third saves a jump for each call into CPython."""
+"""Setuptools drops the interpreter's own flags once CFLAGS is set, so the first two are repeated here.
+
+Without NDEBUG every CPython macro checks its arguments; Python's `assert` is not affected. `-fno-plt` saves a jump for
+each call into CPython.
+"""
 LIBRARY = "etcdcore/storage/unlocked_writes.lib"
 BEFORE_SETUP = """\
 import sys
@@ -39,7 +41,7 @@ parallel_compiler.install(CCompiler, build_ext)
 
 
 def build_library(root: Path, folder: Path) -> Path:
-    """What `unlocked_writes` loads. Raises CalledProcessError."""
+    """Compiles the library that `etcdcore.storage.unlocked_writes` loads. Raises CalledProcessError."""
     source = (root / LIBRARY).with_suffix(".c")
     target = folder / Path(LIBRARY).name
     compiler = shlex.split(os.environ.get("CC") or str(sysconfig.get_config_var("CC")))
@@ -47,20 +49,19 @@ def build_library(root: Path, folder: Path) -> Path:
     return target
 
 
-class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # its configuration's type is of no use here
-    """Puts the header in front of every C file, the parallel compiler into the set-up script, and our library into the
-    wheel."""
+class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # The configuration's type is not used.
+    """The hook that pyproject.toml registers as `custom`."""
 
     PLUGIN_NAME = "custom"
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        """`version` is hatch's name of the kind of wheel."""
+        """Prepares the compiler. `version` is hatch's name for the kind of wheel, not a version number."""
         flags = os.environ.get("CFLAGS", "")
         os.environ["CFLAGS"] = f"{FLAGS} {flags} -include {shlex.quote(str(HEADER))}"
         try:
             import hatch_mypyc.plugin as mypyc_hook
         except ImportError:
-            return  # the plain wheel is being built
+            return  # The plain wheel is being built.
         if sys.platform == "linux":
             self._folder = TemporaryDirectory(prefix="zkbridge-library-")
             library = build_library(Path(self.root), Path(self._folder.name))
@@ -70,7 +71,7 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # its configur
         mypyc_hook.construct_setup_file = lambda *args, **options: before + construct(*args, **options)
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
-        """The wheel is packed."""
+        """Writes the version into the packed wheel, and removes the temporary files."""
         # The project's root is not on the build's import path.
         stamp_wheel = runpy.run_path(str(STAMP))["stamp_wheel"]
         stamp_wheel(Path(artifact_path), self.metadata.version)

@@ -1,9 +1,9 @@
-"""`make ensemble`: three servers on this machine that are one ensemble, to try out what happens when one is lost.
+"""Implements `make ensemble`: runs three servers on this machine as one ensemble, for trying out failover.
 
 python3 -m zkbridge.packaging.ensemble DIRECTORY DATA_DIR [--pure] [--first-ports CLIENT ETCD PEER]
 
-Each has its data and its log below DATA_DIR. One that is killed comes back after a while. One that can't go on by
-itself ends all, and its last lines are shown. Ctrl-C ends all of them; the next start goes on with their data.
+Each server keeps its data and its log below DATA_DIR. A killed server is restarted after a delay. If a server fails by
+itself, all are stopped and the end of its log is printed. Ctrl-C stops all of them and keeps their data.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from zkbridge.packaging.failures import last_lines
-from zkbridge.packaging.run_environment import choose_form, prepare, say
-from zkbridge.packaging.wheels import BuildFailed, Form, find_wheel
+from zkbridge.packaging.run_environment import choose_kind, prepare, report
+from zkbridge.packaging.wheels import BuildFailed, BuildKind, find_wheel
 
 COUNT = 3
 FIRST_PORTS = (2181, 2379, 2391)
-"""For ZooKeeper's clients, etcd's, and the other members. Each member has the next one of each."""
-AWAY_S = 20.0
-"""For so long a killed server is missed."""
-LOOK_S = 0.1
+"""The first server's ports for ZooKeeper clients, etcd clients and peers. The other servers count up from them."""
+RESTART_DELAY_S = 20.0
+"""How long a killed server stays down."""
+POLL_S = 0.1
 
 
 class Server:
@@ -50,33 +50,33 @@ class Server:
         self.process = self.start()
 
     def start(self) -> subprocess.Popen[bytes]:
-        """In a group of its own, so that the terminal's Ctrl-C reaches it through this process only."""
+        """Starts the server in its own session, so that Ctrl-C reaches it only through this process."""
         self.ended_s = None
         with self.log_path.open("ab") as log:
             return subprocess.Popen(self._command, stdout=log, stderr=subprocess.STDOUT, start_new_session=True)
 
     def has_failed(self) -> bool:
-        """Whether it has ended though nobody told it to."""
+        """Returns whether the server exited with an error, as opposed to being stopped or killed."""
         return self.process.poll() not in (None, 0, -signal.SIGTERM, -signal.SIGINT, -signal.SIGKILL)
 
 
 def watch(servers: Sequence[Server], is_ending: threading.Event) -> None:
-    """Has killed servers come back, until one has failed or somebody wants an end."""
-    while not is_ending.wait(LOOK_S) and not any(server.has_failed() for server in servers):
+    """Restarts killed servers until one server fails or `is_ending` is set."""
+    while not is_ending.wait(POLL_S) and not any(server.has_failed() for server in servers):
         now_s = time.monotonic()
         for server in servers:
             if server.process.poll() is None:
                 continue
             if server.ended_s is None:
                 server.ended_s = now_s
-                say(f"{server.name} has ended; it comes back in {AWAY_S:.0f} s")
-            elif now_s - server.ended_s >= AWAY_S:
+                report(f"{server.name} has stopped; restarting it in {RESTART_DELAY_S:.0f} s")
+            elif now_s - server.ended_s >= RESTART_DELAY_S:
                 server.process = server.start()
-                say(f"{server.name} is back; lose it again: kill -9 {server.process.pid}")
+                report(f"{server.name} has restarted; to kill it again: kill -9 {server.process.pid}")
 
 
 def main(arguments: Sequence[str]) -> int:
-    """0 once all have ended after a signal, 1 if one could not go on."""
+    """Returns 0 after a stop by signal, or 1 if the build or a server failed."""
     parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.ensemble")
     parser.add_argument("directory", type=Path)
     parser.add_argument("data_dir", type=Path)
@@ -85,9 +85,9 @@ def main(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     directory, data_dir = options.directory.resolve(), options.data_dir.resolve()
     try:
-        prepare(directory, Form.PURE if find_wheel(Form.COMPILED) is None else choose_form(options.pure))
+        prepare(directory, BuildKind.PURE if find_wheel(BuildKind.COMPILED) is None else choose_kind(options.pure))
     except BuildFailed as error:
-        say(str(error))
+        report(str(error))
         return 1
 
     is_ending = threading.Event()
@@ -97,8 +97,9 @@ def main(arguments: Sequence[str]) -> int:
     servers = [Server(directory, data_dir, options.first_ports, number) for number in range(COUNT)]
     client_port, etcd_port, _ = options.first_ports
     addresses = ",".join(f"127.0.0.1:{client_port + number}" for number in range(COUNT))
-    say(f"ZooKeeper clients: {addresses}; etcd clients: 127.0.0.1:{etcd_port} and the next two ports")
-    say(f"logs: {options.data_dir}/n1.log to n{COUNT}.log; lose one: kill -9 {servers[0].process.pid}; end: Ctrl-C")
+    report(f"ZooKeeper clients: {addresses}; etcd clients: 127.0.0.1:{etcd_port} and the next two ports")
+    report(f"logs: {options.data_dir}/n1.log to n{COUNT}.log")
+    report(f"to kill one server: kill -9 {servers[0].process.pid}; to stop all: Ctrl-C")
     watch(servers, is_ending)
     failed = [server for server in servers if server.has_failed()]
     for server in servers:
@@ -106,7 +107,7 @@ def main(arguments: Sequence[str]) -> int:
     for server in servers:
         server.process.wait()
     for server in failed:
-        say(f"{server.name} could not go on:\n{last_lines(server.log_path.read_text(errors='replace'))}")
+        report(f"{server.name} failed:\n{last_lines(server.log_path.read_text(errors='replace'))}")
     return 1 if failed else 0
 
 

@@ -1,4 +1,4 @@
-"""Why pip failed, in words for the terminal: the network, the compiler or the sources, each with its cure."""
+"""Classifies the log of a failed pip run, so that the user gets the cause and a remedy."""
 
 from __future__ import annotations
 
@@ -10,30 +10,30 @@ LAST_LINES = 12
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """What went wrong. `is_of_the_sources`: the same sources fail again, so it is no use to try."""
+    """A cause of failure. If `is_in_sources` is true, building the same sources again would fail again."""
 
     text: str
-    is_of_the_sources: bool
+    is_in_sources: bool
 
 
 NO_INDEX = Reason(
-    "the Python package index could not be reached, or has not what is needed; check the network and pip's settings "
+    "the Python package index is unreachable or lacks a required package; check the network and pip's settings "
     "(pip config list; pip config debug), then try again",
     False,
 )
-NO_ROOM = Reason("the disk is full; make room in the temporary directory and here, then try again", False)
-KILLED = Reason("the compiler was killed, most likely for want of memory; 2 GiB should be free", False)
+DISK_FULL = Reason("the disk is full; free space in the temporary directory and in this one, then try again", False)
+KILLED = Reason("the compiler was killed, most likely for lack of memory; 2 GiB should be free", False)
 NO_COMPILER = Reason(
     "the C compiler or Python's headers are missing or do not work; on Debian: apt-get install gcc libc6-dev "
     "python3-dev, then try again",
     False,
 )
-NOT_TRANSLATED = Reason("mypyc refused the sources", True)
-NOT_COMPILED = Reason("the C compiler refused the sources, or what mypyc made of them", True)
-UNKNOWN = Reason("no cause is named in what it said", False)
-# In this order: a full disk, say, makes the compiler fail, too.
-SIGNS = (
-    (NO_ROOM, r"No space left on device"),
+NOT_TRANSLATED = Reason("mypyc rejected the sources", True)
+NOT_COMPILED = Reason("the C compiler rejected the sources or mypyc's output", True)
+UNKNOWN = Reason("the log shows no known cause", False)
+# The first match wins. The order matters: a full disk, for example, also makes the compiler fail.
+PATTERNS = (
+    (DISK_FULL, r"No space left on device"),
     (
         NO_INDEX,
         r"No matching distribution found|Could not find a version that satisfies|NewConnectionError|ConnectTimeoutError"
@@ -62,12 +62,12 @@ SIGNS = (
 
 
 def find_reason(log: str) -> Reason:
-    """What the log of a build that failed tells."""
-    return next((reason for reason, sign in SIGNS if re.search(sign, log)), UNKNOWN)
+    """Returns the cause that the log of a failed build shows."""
+    return next((reason for reason, pattern in PATTERNS if re.search(pattern, log)), UNKNOWN)
 
 
 def last_lines(log: str) -> str:
-    """What to show of it: the lines that name an error, if there are any, and the end."""
+    """Returns an excerpt of the log for the terminal: its error lines, then its last lines."""
     lines = [line.rstrip() for line in log.splitlines() if line.strip()]
     errors = [line for line in lines[:-LAST_LINES] if re.search(r"(^|\W)(fatal )?error:", line, re.IGNORECASE)]
     shown = [*errors[:LAST_LINES], *lines[-LAST_LINES:]]

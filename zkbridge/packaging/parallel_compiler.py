@@ -1,7 +1,7 @@
-"""Compiles the C files of an extension side by side; setuptools takes them one after another.
+"""Makes setuptools compile the C files of one extension in parallel.
 
-Imported by the set-up script that the compiling hook runs, beside setuptools and mypyc and nothing else. The biggest
-files are begun first, so that no core waits for one of them at the end.
+The setup script of the mypyc hook imports this file as a top-level module, so it cannot import its siblings. The
+largest files start first, so that no core is idle while one of them finishes.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Any
 
 PROGRESS_VARIABLE = "ZKBRIDGE_COMPILE_PROGRESS"
-"""Names a file that is told how far the compiler is: `done of all`."""
+"""The environment variable that names the file to which progress is written, such as `12 of 260`."""
 
 
 def install(compiler: Any, build_ext: Any) -> None:
-    """Replaces `compile` of distutils' compiler class, and has the command build extensions side by side, too.
+    """Patches distutils' compiler class and the `build_ext` command, both untyped, to work in parallel.
 
-    Beside the large extension each module has a small one of its own. Neither class has types.
+    The second patch is for the small extension that mypyc generates for each module, beside the large shared one.
     """
     compiler.compile = _compile
     build_extensions = build_ext.build_extensions
@@ -42,7 +42,7 @@ def _compile(
     extra_postargs: Any = None,
     depends: Any = None,
 ) -> list[str]:
-    """As CCompiler.compile of distutils, whose signature this is. Raises the first CompileError."""
+    """Replaces distutils' `CCompiler.compile`, with the same signature. Raises the first CompileError."""
     macros, objects, extra_postargs, pp_opts, build = self._setup_compile(
         output_dir, macros, include_dirs, sources, depends, extra_postargs
     )
@@ -60,7 +60,7 @@ def _compile(
 
 
 def run_all(run: Callable[[str], None], targets: list[str], at_once: int) -> None:
-    """Runs each; after the first that fails nothing else is begun."""
+    """Calls `run` for each target, `at_once` at a time. Raises the first failure, and starts nothing after it."""
     failures: list[Exception] = []
 
     def run_unless_one_failed(target: str) -> None:
@@ -76,13 +76,13 @@ def run_all(run: Callable[[str], None], targets: list[str], at_once: int) -> Non
             for count, _ in enumerate(as_completed(running), 1):
                 if failures:
                     raise failures[0]
-                _tell(count, len(targets))
+                _write_progress(count, len(targets))
         except BaseException:
             pool.shutdown(wait=False, cancel_futures=True)
             raise
 
 
-def _tell(count: int, all_of_them: int) -> None:
-    # Each module has a small file of its own behind the large ones, compiled alone: nobody wants to hear `1 of 1`.
-    if all_of_them > 1 and (name := os.environ.get(PROGRESS_VARIABLE)):
-        Path(name).write_text(f"{count} of {all_of_them}")
+def _write_progress(count: int, total_count: int) -> None:
+    # Each module's small extension is compiled on its own. Its `1 of 1` would overwrite the real progress.
+    if total_count > 1 and (name := os.environ.get(PROGRESS_VARIABLE)):
+        Path(name).write_text(f"{count} of {total_count}")

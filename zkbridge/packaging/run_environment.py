@@ -1,9 +1,9 @@
-"""The environment of `make run` and `make bench`: the compiled build where it can be had, the plain one elsewhere.
+"""Installs the current sources into the virtual environment that `make run` and `make bench` use.
 
 python3 -m zkbridge.packaging.run_environment DIRECTORY [--pure]
 
-Does nothing if the directory holds the present sources and version in the wanted form already. Compiling is waited
-for; serve.py starts a server first.
+Installs the compiled build if it can be built, and waits for the compiler; `serve` starts a server without waiting.
+Does nothing if the environment already has these sources and this version in the wanted build.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from zkbridge.packaging import prerequisites
-from zkbridge.packaging.failures import NO_INDEX, NO_ROOM, find_reason, last_lines
+from zkbridge.packaging.failures import DISK_FULL, NO_INDEX, find_reason, last_lines
 from zkbridge.packaging.stamp import wheel_version
 from zkbridge.packaging.wheels import (
     BuildFailed,
-    Form,
+    BuildKind,
     build_wheel,
     digest,
     find_wheel,
@@ -36,105 +36,105 @@ from zkbridge.packaging.wheels import (
 PROGRESS_S = 15.0
 
 
-def say(text: str) -> None:
-    """One line for the person at the terminal."""
+def report(text: str) -> None:
+    """Prints one line for the user."""
     print(f"zkbridge: {text}", flush=True)
 
 
-def choose_form(is_pure_wanted: bool) -> Form:
-    """Compiled if not told otherwise and the machine can do it."""
+def choose_kind(is_pure_wanted: bool) -> BuildKind:
+    """Chooses the compiled build unless the plain one is wanted or no compiler can be provided."""
     if is_pure_wanted:
-        return Form.PURE
+        return BuildKind.PURE
     if not has_compiler():
         prerequisites.provide(["compiler", "headers"])
     if has_compiler():
-        return Form.COMPILED
-    say("no C compiler or no Python headers here, so this is the plain Python build; the compiled one is faster")
-    return Form.PURE
+        return BuildKind.COMPILED
+    report("no C compiler or no Python headers here, so this is the plain Python build; the compiled one is faster")
+    return BuildKind.PURE
 
 
 def failure_path(directory: Path) -> Path:
-    """Holds the digest of sources that did not compile."""
+    """Returns the file that records the digest of sources that failed to compile."""
     return directory / "zkbridge-compile-failed"
 
 
 def has_failed(directory: Path) -> bool:
-    """Whether the present sources did not compile before."""
+    """Returns whether the current sources have already failed to compile."""
     failed = failure_path(directory)
     return failed.exists() and failed.read_text() == digest()
 
 
 class Progress:
-    """What to say of a compiler at work, each time it has something to say."""
+    """Formats progress messages for a running compilation."""
 
-    def __init__(self, form: Form) -> None:
-        self._path = progress_path(form)
+    def __init__(self, kind: BuildKind) -> None:
+        self._path = progress_path(kind)
         self._began = time.monotonic()
 
     def line(self) -> str:
-        """How far it is."""
+        """Returns the current progress message."""
         seconds = int(time.monotonic() - self._began)
         try:
             return f"compiling: {self._path.read_text()} C files, {seconds} s so far"
         except OSError:
-            return f"compiling: fetching the compiler's parts and checking types, {seconds} s so far"
+            return f"compiling: downloading the build tools and checking types, {seconds} s so far"
 
 
 @contextmanager
-def tell_progress(form: Form) -> Iterator[None]:
-    """A line now and then while the compiled wheel is built."""
-    if form is Form.PURE:
+def reporting_progress(kind: BuildKind) -> Iterator[None]:
+    """Prints a progress message every PROGRESS_S seconds while the block builds the compiled wheel."""
+    if kind is BuildKind.PURE:
         yield
         return
-    is_done, progress = threading.Event(), Progress(form)
+    is_done, progress = threading.Event(), Progress(kind)
 
-    def tell() -> None:
+    def report_periodically() -> None:
         while not is_done.wait(PROGRESS_S):
-            say(progress.line())
+            report(progress.line())
 
-    teller = threading.Thread(target=tell, daemon=True)
-    teller.start()
+    reporter = threading.Thread(target=report_periodically, daemon=True)
+    reporter.start()
     try:
         yield
     finally:
         is_done.set()
-        teller.join()
+        reporter.join()
 
 
-def prepare(directory: Path, form: Form) -> Form:
-    """Install the present sources into the virtual environment. Returns the form that it got."""
+def prepare(directory: Path, kind: BuildKind) -> BuildKind:
+    """Installs the current sources into the virtual environment, and returns which build it installed."""
     sources = digest()
     stamp = directory / "zkbridge-installed"
     failed = failure_path(directory)
-    if form is Form.COMPILED and has_failed(directory):
-        say(f"these sources did not compile before, so this is the plain Python build; log: {log_path(form)}")
-        form = Form.PURE
-    if stamp.exists() and stamp.read_text() == f"{form.value} {sources} {version_of(form)}":
-        return form
+    if kind is BuildKind.COMPILED and has_failed(directory):
+        report(f"these sources did not compile before, so this is the plain Python build; log: {log_path(kind)}")
+        kind = BuildKind.PURE
+    if stamp.exists() and stamp.read_text() == f"{kind.value} {sources} {version_of(kind)}":
+        return kind
     python = directory / "bin" / "python"
     library = directory / "lib" / f"python{sys.version_info.major}.{sys.version_info.minor}"
     if not python.exists() or not library.exists():
-        say(f"creating {directory.name}")
+        report(f"creating {directory.name}")
         venv.create(directory, clear=True, with_pip=True)
     stamp.unlink(missing_ok=True)
-    if form is Form.COMPILED and find_wheel(form) is None:
-        say("compiling the hot rooms: about a minute, once until the sources change (make run PURE=1 goes without)")
+    if kind is BuildKind.COMPILED and find_wheel(kind) is None:
+        report("compiling with mypyc; this takes minutes, once for each change of the sources (PURE=1 skips it)")
     try:
-        with tell_progress(form):
-            wheel = build_wheel(form, str(python))
+        with reporting_progress(kind):
+            wheel = build_wheel(kind, str(python))
     except BuildFailed as error:
-        if form is Form.PURE:
+        if kind is BuildKind.PURE:
             raise
-        say(f"compiling failed, so this is the plain Python build: {error}")
-        form = Form.PURE
-        wheel = build_wheel(form, str(python))
-        # Only now: where not even this one can be built, the compiler was not to blame.
-        if error.reason.is_of_the_sources:
+        report(f"compiling failed, so this is the plain Python build: {error}")
+        kind = BuildKind.PURE
+        wheel = build_wheel(kind, str(python))
+        # Recorded only after the plain build succeeded: if that fails too, compilation was not the problem.
+        if error.reason.is_in_sources:
             failed.write_text(sources)
-    say(f"installing {wheel.name} and what it needs")
+    report(f"installing {wheel.name} and its dependencies")
     _install(python, wheel)
-    stamp.write_text(f"{form.value} {sources} {wheel_version(wheel)}")
-    return form
+    stamp.write_text(f"{kind.value} {sources} {wheel_version(wheel)}")
+    return kind
 
 
 def _install(python: Path, wheel: Path) -> None:
@@ -145,20 +145,22 @@ def _install(python: Path, wheel: Path) -> None:
         for arguments in (["uninstall", "-y", "zkbridge"], ["install", str(wheel)]):
             done = subprocess.run([*pip, *arguments], stdout=output, stderr=subprocess.STDOUT, check=False)
     if done.returncode != 0:
-        said = log.read_text(errors="replace")
-        reason = find_reason(said)
-        why = reason.text if reason in (NO_INDEX, NO_ROOM) else "see its last words"
-        raise SystemExit(f"zkbridge: pip could not install {wheel.name}: {why}\n{last_lines(said)}\n  whole log: {log}")
+        log_text = log.read_text(errors="replace")
+        reason = find_reason(log_text)
+        why = reason.text if reason in (NO_INDEX, DISK_FULL) else "see the end of its output"
+        raise SystemExit(
+            f"zkbridge: pip could not install {wheel.name}: {why}\n{last_lines(log_text)}\n  full log: {log}"
+        )
 
 
 def main(arguments: Sequence[str]) -> int:
-    """The exit status."""
+    """Returns the exit status."""
     parser = argparse.ArgumentParser(prog="python3 -m zkbridge.packaging.run_environment")
     parser.add_argument("directory", type=Path)
     parser.add_argument("--pure", action="store_true", help="plain Python, nothing compiled")
     options = parser.parse_args(arguments)
     try:
-        prepare(options.directory.resolve(), choose_form(options.pure))
+        prepare(options.directory.resolve(), choose_kind(options.pure))
     except BuildFailed as error:
         raise SystemExit(f"zkbridge: {error}") from error
     except KeyboardInterrupt:

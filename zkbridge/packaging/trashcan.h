@@ -1,8 +1,8 @@
-/* Included before every C file that mypyc makes; set by compile_hook.py.
+/* compile_hook.py includes this header before every C file that mypyc generates.
 
-   mypyc frees the instances of every class by way of CPython's trashcan, which keeps what nests deeper than 50 in a
-   list that runs through the garbage collector's header. Instances of a class with acyclic=True have no such header:
-   the list would be written over the last bytes of whatever lies before them in memory. So these are freed at once. */
+   mypyc frees every instance through CPython's trashcan. The trashcan defers deallocations that nest more than 50 deep,
+   and links the deferred objects through their garbage collector header. Instances of an acyclic=True class have no
+   such header, so the link would overwrite the end of the preceding object. This file frees them immediately instead. */
 
 #ifndef PY_SSIZE_T_CLEAN
 #define PY_SSIZE_T_CLEAN
@@ -13,8 +13,8 @@
 #define _PyTrash_cond(op, dealloc) \
     (PyType_HasFeature(Py_TYPE(op), Py_TPFLAGS_HAVE_GC) && (_PyTrash_cond)(op, dealloc))
 #elif PY_VERSION_HEX < 0x030E0000
-/* Here the condition is in the macro itself. No class of ours holds another of its kind but in a list, a dict or a set,
-   and these keep the nesting of deallocators within bounds. From 3.14 on CPython looks for the header by itself. */
+/* In 3.13 the condition is inside the macro, so the trashcan is disabled. Our classes nest only through lists, dicts
+   and sets, which limit the depth themselves. From 3.14 on, CPython checks for the header. */
 #undef Py_TRASHCAN_BEGIN
 #undef Py_TRASHCAN_END
 #define Py_TRASHCAN_BEGIN(op, dealloc) do {

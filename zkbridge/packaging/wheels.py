@@ -1,9 +1,9 @@
-"""The plain wheel and the compiled one, built in a copy of the sources and kept until these change.
+"""Builds the plain or the compiled wheel in a copy of the sources, and caches it until they change.
 
-`python3 -m zkbridge.packaging.wheels compiled|pure [DIRECTORY]` builds one, copies it into the directory if there is
-one, and prints its path. pyproject.toml says what is compiled and how; here is only where, since the compiling hook
-writes beside the sources and moves pyproject.toml aside while it works. A new commit with the same sources only
-gives the cached wheel its new version.
+`python3 -m zkbridge.packaging.wheels compiled|pure [DIRECTORY]` builds one, copies it into the directory if given, and
+prints its path. pyproject.toml defines what is compiled. The copy is needed because the mypyc hook writes beside the
+sources and renames pyproject.toml while it works. A new commit with the same sources only gives the cached wheel a new
+version.
 """
 
 from __future__ import annotations
@@ -37,27 +37,27 @@ TOOLS = ROOT / "zkbridge" / "packaging"
 WHEELS = ROOT / "build" / "wheels"
 
 
-class Form(Enum):
-    """Which of the two wheels."""
+class BuildKind(Enum):
+    """The plain build or the compiled build."""
 
     PURE = "pure"
     COMPILED = "compiled"
 
 
 class BuildFailed(Exception):
-    """pip could not build the wheel; `log` has all it said, the text the reason and its end."""
+    """pip could not build the wheel. The message has the cause and an excerpt; `log` has the full output."""
 
-    def __init__(self, form: Form, log: Path) -> None:
-        said = log.read_text(errors="replace")
+    def __init__(self, kind: BuildKind, log: Path) -> None:
+        log_text = log.read_text(errors="replace")
         self.log = log
-        self.reason = find_reason(said)
+        self.reason = find_reason(log_text)
         super().__init__(
-            f"the {form.value} wheel could not be built: {self.reason.text}\n{last_lines(said)}\n  whole log: {log}"
+            f"the {kind.value} wheel could not be built: {self.reason.text}\n{last_lines(log_text)}\n  full log: {log}"
         )
 
 
 def has_compiler() -> bool:
-    """Whether extensions can be built: a C compiler and this interpreter's headers."""
+    """Returns whether a C compiler and this interpreter's headers are installed."""
     return not prerequisites.find_missing(["compiler", "headers"])
 
 
@@ -67,7 +67,7 @@ def _sources() -> list[Path]:
 
 
 def digest() -> str:
-    """A name for the present sources, as this interpreter would build them."""
+    """Returns a hash of the current sources, the interpreter and the platform. It is the key of the wheel cache."""
     state = hashlib.sha256(f"{sys.version} {sysconfig.get_platform()}".encode())
     for path in [*_sources(), ROOT / "pyproject.toml", *(ROOT / name for name in COMPILE_FILES), TOOLS / "wheels.py"]:
         state.update(f"{path.relative_to(ROOT)}\0{path.stat().st_size}\0".encode())
@@ -75,48 +75,48 @@ def digest() -> str:
     return state.hexdigest()[:16]
 
 
-def version_of(form: Form) -> str:
-    """The version that a wheel of the present commit has."""
-    return build_version(ROOT, is_compiled=form is Form.COMPILED)
+def version_of(kind: BuildKind) -> str:
+    """Returns the version that a wheel of the current commit has."""
+    return build_version(ROOT, is_compiled=kind is BuildKind.COMPILED)
 
 
-def log_path(form: Form) -> Path:
-    """Where the last build of this form left its output."""
-    return WHEELS / f"{form.value}.log"
+def log_path(kind: BuildKind) -> Path:
+    """Returns the file with the output of the last build of this kind."""
+    return WHEELS / f"{kind.value}.log"
 
 
-def progress_path(form: Form) -> Path:
-    """Where the compiler says how many C files of how many are done."""
-    return WHEELS / f"{form.value}.progress"
+def progress_path(kind: BuildKind) -> Path:
+    """Returns the file to which the compiler writes how many C files are done."""
+    return WHEELS / f"{kind.value}.progress"
 
 
-def find_wheel(form: Form) -> Path | None:
-    """The wheel of the present sources, if it was built before. It may have an earlier commit's version."""
-    return next((WHEELS / f"{form.value}-{digest()}").glob("*.whl"), None)
+def find_wheel(kind: BuildKind) -> Path | None:
+    """Returns the cached wheel of the current sources, if any. It may have an earlier commit's version."""
+    return next((WHEELS / f"{kind.value}-{digest()}").glob("*.whl"), None)
 
 
-def build_wheel(form: Form, python: str = sys.executable) -> Path:
-    """The wheel of the present sources, built by `python`'s pip unless it is there. Raises BuildFailed."""
-    version = version_of(form)
+def build_wheel(kind: BuildKind, python: str = sys.executable) -> Path:
+    """Returns the wheel of the current sources, built with `python`'s pip unless it is cached. Raises BuildFailed."""
+    version = version_of(kind)
     WHEELS.mkdir(parents=True, exist_ok=True)
-    # `make run` may compile beside a server while `make bench` asks for the same: one of them does it.
-    with (WHEELS / f"{form.value}.lock").open("w") as lock:
+    # `make run` may be compiling in the background when `make bench` needs the same wheel. Only one builds it.
+    with (WHEELS / f"{kind.value}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        wheel = find_wheel(form) or _build(form, python, version)
+        wheel = find_wheel(kind) or _build(kind, python, version)
         return wheel if wheel_version(wheel) == version else stamp_wheel(wheel, version)
 
 
-def _build(form: Form, python: str, version: str) -> Path:
-    # The name is taken before the copy: sources that change meanwhile get another name, so they are built again.
-    kept = WHEELS / f"{form.value}-{digest()}"
+def _build(kind: BuildKind, python: str, version: str) -> Path:
+    # The digest is computed before the copy, so sources that change during the build are built again next time.
+    kept = WHEELS / f"{kind.value}-{digest()}"
     with tempfile.TemporaryDirectory(prefix="zkbridge-wheel-") as name:
         copy, built = Path(name) / "sources", Path(name) / "wheel"
         _copy_sources(copy)
-        _run_pip(form, python, version, copy, built)
-        for old in WHEELS.glob(f"{form.value}-*"):
+        _run_pip(kind, python, version, copy, built)
+        for old in WHEELS.glob(f"{kind.value}-*"):
             shutil.rmtree(old)
-        # Complete, then under its name: a builder may be stopped at any time.
-        part = WHEELS / f"part-{form.value}"
+        # The folder gets its final name only when it is complete, because a build may be interrupted at any time.
+        part = WHEELS / f"part-{kind.value}"
         shutil.rmtree(part, ignore_errors=True)
         shutil.copytree(built, part)
         part.rename(kept)
@@ -130,23 +130,23 @@ def _copy_sources(target: Path) -> None:
         shutil.copyfile(path, copied)
 
 
-def _run_pip(form: Form, python: str, version: str, sources: Path, target: Path) -> None:
-    switch = "true" if form is Form.COMPILED else "false"
-    progress = str(progress_path(form))
+def _run_pip(kind: BuildKind, python: str, version: str, sources: Path, target: Path) -> None:
+    switch = "true" if kind is BuildKind.COMPILED else "false"
+    progress = str(progress_path(kind))
     environment = {**os.environ, COMPILE_VARIABLE: switch, VERSION_VARIABLE: version, PROGRESS_VARIABLE: progress}
-    progress_path(form).unlink(missing_ok=True)
+    progress_path(kind).unlink(missing_ok=True)
     command = [python, "-m", "pip", "wheel", "--no-deps", "--disable-pip-version-check", "-v", "-w", str(target)]
-    log = log_path(form)
+    log = log_path(kind)
     with log.open("wb") as output:
         done = subprocess.run(
             [*command, str(sources)], env=environment, stdout=output, stderr=subprocess.STDOUT, check=False
         )
     if done.returncode != 0:
-        raise BuildFailed(form, log)
+        raise BuildFailed(kind, log)
 
 
 def _python_with_pip() -> str:
-    """This interpreter; of Debian's, which comes without pip, an environment that has it."""
+    """Returns this interpreter, or that of a new virtual environment if this one lacks pip, as Debian's does."""
     if importlib.util.find_spec("pip") is not None:
         return sys.executable
     environment = WHEELS / f"python{sys.version_info.major}.{sys.version_info.minor}"
@@ -164,9 +164,9 @@ def copy_wheel(wheel: Path, directory: Path) -> Path:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """The exit status."""
+    """Returns the exit status."""
     try:
-        wheel = build_wheel(Form(arguments[0]), _python_with_pip())
+        wheel = build_wheel(BuildKind(arguments[0]), _python_with_pip())
     except BuildFailed as error:
         print(f"zkbridge: {error}", file=sys.stderr)
         return 1

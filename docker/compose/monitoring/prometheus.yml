@@ -1,4 +1,4 @@
-# Asks the bridge for its metrics every five seconds.
+# Scrapes the bridge every five seconds.
 global:
   scrape_interval: 5s
 

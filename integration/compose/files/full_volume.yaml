@@ -1,4 +1,4 @@
-# A bridge on a volume of few megabytes. Kept in memory, so that it is filled in a moment; it goes with its container.
+# A bridge on a small volume. The volume is in memory, so it fills quickly and disappears with its container.
 services:
   bridge:
     image: ${IMAGE}

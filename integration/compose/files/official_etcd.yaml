@@ -1,4 +1,4 @@
-# As people write it for etcd's official image: its settings in the environment, its data on a volume.
+# A typical file for etcd's official image: its settings in the environment, its data on a volume.
 services:
   etcd:
     image: ${IMAGE}

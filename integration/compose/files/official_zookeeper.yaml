@@ -1,4 +1,4 @@
-# As people write it for ZooKeeper's official image: three settings in the environment, a volume, Kafka beside it.
+# A typical file for ZooKeeper's official image: three settings in the environment, a volume, Kafka beside it.
 services:
   zookeeper:
     image: ${IMAGE}

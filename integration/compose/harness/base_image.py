@@ -1,7 +1,7 @@
-"""The base image from Debian's packages, for where no registry is reached: debootstrap into `docker import`.
+"""Builds the Debian base image with debootstrap, for machines that reach no registry.
 
-What this machine needs to reach its package indexes (a certificate authority of its own, an apt proxy, pip's settings)
-is laid over the image, so that Dockerfiles stay as a user builds them.
+The image gets this machine's settings for package indexes (CA certificates, apt proxy, pip configuration), so that the
+Dockerfiles need no changes.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from integration.peers.requirements import cache_dir, refuse, require_program
 
 DEBOOTSTRAP_TIMEOUT_S = 1200
 COMMAND_TIMEOUT_S = 300
-# Slim images come without.
+# Debian's slim images omit these too.
 LEFT_OUT = ("usr/share/doc", "usr/share/man", "usr/share/locale", "var/cache/apt", "var/lib/apt/lists")
-# Read by pip and by apt in every image above this one.
+# pip and apt read this file in every image that is based on this one.
 AUTHORITIES = Path("etc/machine-authorities.crt")
 PIP_SETTINGS = ("index-url", "extra-index-url", "trusted-host", "timeout")
 
 
 def base_tarball(codename: str) -> Path:
-    """A tar file of a minimal Debian, made once: half a minute and 100 MB."""
+    """Returns a cached tar file of a minimal Debian. Creating it takes half a minute and 100 MB."""
     overlay = _overlay()
     digest = hashlib.sha256("".join(f"{path}\n{text}" for path, text in sorted(overlay.items())).encode())
     tarball = cache_dir() / "docker" / f"{codename}-{digest.hexdigest()[:12]}.tar"
@@ -57,7 +57,7 @@ def _make(codename: str, overlay: dict[str, str], tarball: Path) -> None:
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
         part = tarball.with_name(f"{tarball.name}.part{os.getpid()}")
-        # Without the devices, which Docker makes by itself.
+        # Docker creates the device files itself.
         pack = ["tar", "--numeric-owner", "--exclude=./dev/*", "-C", str(root), "-cf", str(part), "."]
         subprocess.run(pack, timeout=COMMAND_TIMEOUT_S, check=True)
         part.rename(tarball)
@@ -66,7 +66,7 @@ def _make(codename: str, overlay: dict[str, str], tarball: Path) -> None:
 
 
 def _mirror(codename: str) -> str | None:
-    """Where this machine's apt takes that release from; none if it has another one."""
+    """Returns the mirror from which this machine's apt gets the release, or None if it uses another release."""
     if shutil.which("apt-get") is None:
         return None
     command = ["apt-get", "indextargets", "--format", "$(CODENAME) $(REPO_URI)", "Created-By: Packages"]
@@ -76,7 +76,7 @@ def _mirror(codename: str) -> str | None:
 
 
 def _overlay() -> dict[str, str]:
-    """Files of the image, by path, that this machine's way to its package indexes asks for."""
+    """Returns, by path, the files that the image needs to reach this machine's package indexes."""
     overlay: dict[str, str] = {}
     pip = {name: value for name in PIP_SETTINGS if (value := _pip_setting(name))}
     if authorities := _authorities():
@@ -91,7 +91,7 @@ def _overlay() -> dict[str, str]:
 
 
 def _authorities() -> str | None:
-    """The certificates that this machine's pip trusts, if they are not the ones that pip brings along."""
+    """Returns the CA certificates that this machine configures for pip, or None if pip uses its own."""
     path = _pip_setting("cert") or os.environ.get("SSL_CERT_FILE")
     return Path(path).read_text() if path and Path(path).is_file() else None
 

@@ -1,4 +1,4 @@
-"""One container of our image, as `docker run` makes it: for what the environment and the command become."""
+"""Runs one container of our image with `docker run`, to test how it treats its environment and command."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ TIMEOUT_S = 180.0
 
 
 class Container:
-    """It runs, or has ended."""
+    """A container that is running or has exited."""
 
     def __init__(self, engine: Engine, identity: str) -> None:
         self.engine = engine
         self.identity = identity
 
     def port(self, inside: int) -> int:
-        """The port of this machine that leads to the one inside."""
+        """Returns the host port that is published for a container port."""
         return int(self.engine("port", self.identity, str(inside)).splitlines()[0].rpartition(":")[2])
 
     def ask(self, word: str) -> str:
-        """What it answers to a four-letter word, once it answers at all."""
+        """Retries a four-letter word until the server replies, and returns the reply."""
         port = self.port(2181)
         answers: list[str] = []
 
@@ -38,12 +38,12 @@ class Container:
         return answers[-1]
 
     def logs(self) -> str:
-        """What it has written to both streams."""
+        """Returns the container's stdout and stderr."""
         done = self.engine.run("logs", self.identity)
         return done.stdout + done.stderr
 
     def wait_ended(self) -> int:
-        """Its exit status."""
+        """Waits until the container exits, and returns its exit status."""
         return int(self.engine("wait", self.identity, timeout_s=TIMEOUT_S))
 
 
@@ -55,7 +55,7 @@ def container(
     flags: Sequence[str] = (),
     words: Sequence[str] = (),
 ) -> Iterator[Container]:
-    """Port 2181 is published on this machine; the container and its volumes are gone at the end."""
+    """Runs a container with port 2181 published. Removes it and its volumes at the end."""
     variables = [part for key, value in environment.items() for part in ("--env", f"{key}={value}")]
     label = ["--label", f"{LABEL}={PREFIX}{os.getpid()}-container"]
     made = engine("run", "--detach", "--publish", "127.0.0.1::2181", *label, *variables, *flags, image, *words)

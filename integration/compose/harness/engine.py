@@ -1,4 +1,4 @@
-"""A Docker engine for the suite: the one that answers already, or one of our own that is stopped after its last user.
+"""Provides a Docker engine: the one that is running, or a private one that stops after its last user.
 
 `python -m integration.compose.harness.engine start` keeps one running and prints its address; `stop` ends it.
 """
@@ -22,12 +22,12 @@ import pytest
 
 from integration.peers.requirements import cache_dir, refuse
 
-# Its socket's path has to be short, so it does not lie in the cache.
+# The path of a socket must be short, so this folder is not in the cache.
 RUN_FOLDER = Path("/run/zkbridge-docker")
 SOCKET = RUN_FOLDER / "docker.sock"
 PID_FILE = RUN_FOLDER / "docker.pid"
 LOG = RUN_FOLDER / "dockerd.log"
-# Present as long as a person wants the engine to stay.
+# This file exists between `start` and `stop`, and keeps the engine running.
 KEPT = RUN_FOLDER / "kept"
 START_TIMEOUT_S = 120.0
 STOP_TIMEOUT_S = 120.0
@@ -39,7 +39,7 @@ PACKAGES = "docker.io docker-compose iptables debootstrap"
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    """An engine that answers, and the programs that speak with it."""
+    """A running Docker engine, and the docker and compose commands for it."""
 
     docker: str
     compose: tuple[str, ...]
@@ -48,7 +48,7 @@ class Engine:
     def run(
         self, *arguments: str, stdin: bytes | None = None, timeout_s: float = COMMAND_TIMEOUT_S
     ) -> subprocess.CompletedProcess[str]:
-        """One docker command to its end, whatever its exit status."""
+        """Runs a docker command and returns its result, whatever the exit status."""
         done = subprocess.run(
             [self.docker, *arguments], input=stdin, capture_output=True, timeout=timeout_s, check=False
         )
@@ -56,7 +56,7 @@ class Engine:
         return subprocess.CompletedProcess(done.args, done.returncode, output, errors)
 
     def __call__(self, *arguments: str, stdin: bytes | None = None, timeout_s: float = COMMAND_TIMEOUT_S) -> str:
-        """What one docker command wrote to stdout; fails on any other exit status than 0."""
+        """Runs a docker command and returns stdout. Fails unless the exit status is 0."""
         done = self.run(*arguments, stdin=stdin, timeout_s=timeout_s)
         assert done.returncode == 0, f"docker {' '.join(arguments)}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
         return done.stdout.strip()
@@ -90,7 +90,7 @@ def _answers(docker: str, host: str | None) -> bool:
 
 @contextmanager
 def _locked() -> Iterator[None]:
-    """One process at a time starts or stops the engine."""
+    """Holds the lock that lets one process at a time start or stop the engine."""
     RUN_FOLDER.mkdir(mode=0o700, parents=True, exist_ok=True)
     with open(RUN_FOLDER / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -99,7 +99,7 @@ def _locked() -> Iterator[None]:
 
 @contextmanager
 def running_engine() -> Iterator[Engine]:
-    """An engine that answers, for as long as the block runs; DOCKER_HOST leads to it."""
+    """Provides a running engine for the block. Sets DOCKER_HOST if it uses the private engine."""
     docker = _docker()
     compose = _compose(docker)
     if _answers(docker, None):
@@ -110,7 +110,7 @@ def running_engine() -> Iterator[Engine]:
     RUN_FOLDER.mkdir(mode=0o700, parents=True, exist_ok=True)
     before = os.environ.get("DOCKER_HOST")
     with open(RUN_FOLDER / "users", "w") as users:
-        # Every user holds a shared lock: the one that gets it alone at its end is the last.
+        # Every user holds a shared lock. A user that can upgrade it to an exclusive lock at its end is the last one.
         with _locked():
             fcntl.flock(users, fcntl.LOCK_SH)
             _start(docker)
@@ -143,7 +143,7 @@ def _start(docker: str) -> None:
         refuse(f"no Docker engine answers and dockerd is not installed (apt-get install {PACKAGES})")
     _mount_control_groups()
     if (pid := _dockerd_pid()) is not None:
-        refuse(f"the engine with pid {pid} lives and does not answer; its log is {LOG}")
+        refuse(f"the engine with pid {pid} is running but does not respond; its log is {LOG}")
     PID_FILE.unlink(missing_ok=True)
     for flags, environment in _attempts():
         command = [dockerd, "--data-root", str(cache_dir() / "docker" / "engine"), "--host", f"unix://{SOCKET}"]
@@ -155,14 +155,14 @@ def _start(docker: str) -> None:
         if _wait_answer(docker, process):
             return
     end = LOG.read_text(errors="replace")[-3000:]
-    refuse(f"dockerd does not start here, by no kind of iptables nor without; its log ends:\n{end}")
+    refuse(f"dockerd does not start here, with or without iptables; its log ends:\n{end}")
 
 
 def _attempts() -> Iterator[tuple[list[str], Mapping[str, str]]]:
-    """How dockerd is tried, one after the other: what one kernel or sandbox has another one lacks."""
-    # 1. As the machine's iptables does it.
+    """Yields the flags and environments with which to try dockerd, because kernels and sandboxes differ."""
+    # 1. The machine's default iptables.
     yield [], os.environ
-    # 2. With the kernel's older interface, only for dockerd: the machine's own choice stays.
+    # 2. Legacy iptables, for dockerd only. The machine's default is not changed.
     legacy = shutil.which("iptables-legacy")
     if legacy is not None:
         programs = RUN_FOLDER / "bin"
@@ -172,10 +172,10 @@ def _attempts() -> Iterator[tuple[list[str], Mapping[str, str]]]:
             program.unlink(missing_ok=True)
             program.symlink_to(Path(legacy).with_name(f"{name}-legacy"))
         yield [], {**os.environ, "PATH": f"{programs}:{os.environ['PATH']}"}
-    # 3. Without: networks of containers and published ports work, through Docker's proxy; only the way out does not.
+    # 3. No iptables. Container networks and published ports work through Docker's proxy; outbound traffic does not.
     without = ["--iptables=false", "--ip-masq=false"]
     yield without, os.environ
-    # 4. On a file system that overlays can't lie on.
+    # 4. No iptables, and a storage driver for file systems that do not support overlays.
     yield [*without, "--storage-driver=vfs"], os.environ
 
 
@@ -193,17 +193,17 @@ def _wait_answer(docker: str, process: subprocess.Popen[bytes]) -> bool:
 
 
 def _mount_control_groups() -> None:
-    """A sandbox may have none mounted, and no container runs without."""
+    """Mounts the cgroup file system if it is missing, as in some sandboxes. No container runs without it."""
     if (CONTROL_GROUPS / "cgroup.controllers").exists() or (CONTROL_GROUPS / "devices").exists():
         return
     subprocess.run(["mount", "-t", "cgroup2", "cgroup2", str(CONTROL_GROUPS)], capture_output=True, check=False)
 
 
 def _dockerd_pid() -> int | None:
-    """The process of the pid file, if it is still an engine: numbers are used again."""
+    """Returns the pid in the pid file if that process is still dockerd. Pids are reused."""
     try:
         pid = int(PID_FILE.read_text())
-        # Empty for a process that has ended and that nobody has asked for yet.
+        # The command line of a zombie is empty.
         command = Path(f"/proc/{pid}/cmdline").read_bytes()
     except (OSError, ValueError):
         return None
@@ -217,7 +217,7 @@ def _stop() -> None:
     os.kill(pid, signal.SIGTERM)
     deadline = time.monotonic() + STOP_TIMEOUT_S
     while _dockerd_pid() == pid:
-        # It may be our child, and would stay in the table of processes.
+        # dockerd may be our child, and would then remain a zombie.
         with contextlib.suppress(ChildProcessError):
             os.waitpid(pid, os.WNOHANG)
         if time.monotonic() > deadline:
@@ -226,7 +226,7 @@ def _stop() -> None:
 
 
 def main(words: Sequence[str]) -> int:
-    """`start` or `stop` an engine that stays between runs."""
+    """Starts or stops an engine that persists between test runs. Returns the exit status."""
     if list(words) not in (["start"], ["stop"]):
         print("usage: python -m integration.compose.harness.engine start|stop", file=sys.stderr)
         return 2

@@ -1,8 +1,10 @@
-"""The images that the suite's containers run: ours from the tree, the others pulled, or built if no registry answers.
+"""Provides the tests' images. Ours is built from the sources. Others are pulled, or built as stand-ins.
 
-Stand-ins have the public images' tags, since the compose files are run as they are. So they are made only in an engine
-of our own or in CI, never in the engine of a person, who would find a "zookeeper" there that is none.
-By hand: `python -m integration.compose.harness.images debian:bookworm-slim`, while an engine of `engine start` runs.
+A stand-in has the same programs as a public image, from Debian, Maven Central or the Go proxy. It takes the public
+image's tag, because the compose files run unchanged. It is therefore built only in the tests' private engine or in CI,
+where it cannot mislead a developer.
+
+To provide one image: `python -m integration.compose.harness.images debian:bookworm-slim`, after `engine start`.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ CLIENT = "zkbridge-stand-in/client:1"
 ZOOKEEPER = "zookeeper:3.9"
 KAFKA = f"apache/kafka:{KAFKA_VERSION}"
 ETCD = f"quay.io/coreos/etcd:{golang.ETCD.version}"
-# Debian's version, since that is what a stand-in can be; the compose file's own is newer.
+# The stand-in uses Debian's package, so this is Debian's version. The compose file's default is newer.
 PROMETHEUS = "prom/prometheus:v2.42.0"
 ALL = (PRODUCT, CLIENT, ZOOKEEPER, KAFKA, ETCD, PROMETHEUS)
 LABEL = "zkbridge.stand-in"
@@ -49,14 +51,14 @@ BUILD_TIMEOUT_S = 1500
 
 @dataclass(frozen=True, slots=True)
 class StandIn:
-    """A folder with a Dockerfile; the image that it builds upon; and what of the cache lies beside the Dockerfile."""
+    """The recipe of a stand-in image: its Dockerfile's folder, its base image, and cached files for its context."""
 
     folder: Path
     base: str | None
     files: Callable[[], Mapping[str, Path]]
 
     def digest(self) -> str:
-        """Differs when the image has to be built again; the cache's names tell their versions."""
+        """Returns a hash that changes when the image must be rebuilt. The names of cached files hold their versions."""
         digest = hashlib.sha256()
         for path in sorted(self.folder.iterdir()):
             digest.update(path.name.encode() + path.read_bytes())
@@ -65,7 +67,7 @@ class StandIn:
         return digest.hexdigest()[:16]
 
     def write_context(self, target: IO[bytes]) -> None:
-        """The build's context as a tar file."""
+        """Writes the build context as a tar file."""
         with tarfile.open(fileobj=target, mode="w") as context:
             for path in sorted(self.folder.iterdir()):
                 context.add(path, path.name, filter=_executable)
@@ -74,7 +76,7 @@ class StandIn:
 
 
 def _executable(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    """Equal bits wherever the tree was checked out."""
+    """Normalizes the mode, owner and time of a file, so that the context is the same in every checkout."""
     is_program = member.isdir() or member.name.endswith(".sh") or member.name.startswith("bin/")
     member.mode = 0o755 if is_program else 0o644
     member.uid = member.gid = member.mtime = 0
@@ -98,7 +100,7 @@ def _etcd_programs() -> Mapping[str, Path]:
     return {f"bin/{program.name}": golang.install(program) for program in programs}
 
 
-# By the last word of the image's name: whoever's registry it comes from, the stand-in is the same.
+# The key is the last component of the image's name, so the registry does not matter.
 STAND_INS_BY_NAME = {
     "client": StandIn(STAND_INS / "client", BASE, _no_files),
     "java": StandIn(STAND_INS / "java", BASE, _no_files),
@@ -110,7 +112,7 @@ STAND_INS_BY_NAME = {
 
 
 def provide(engine: Engine, image: str) -> str:
-    """The image, present in the engine: found, pulled, or built. Several processes may ask at once."""
+    """Finds, pulls or builds the image, and returns its name. Several processes may call this at once."""
     if image == PRODUCT:
         with _locked(image):
             _build_product(engine)
@@ -131,7 +133,7 @@ def provide(engine: Engine, image: str) -> str:
         if stand_in is None:
             refuse(f"{image} can't be pulled, and the suite has no way to build it")
         _check_may_build(engine, image)
-    # Outside of the lock: a base has a lock of its own.
+    # The base image has its own lock, so it is provided outside this one.
     if stand_in.base is not None:
         provide(engine, stand_in.base)
     with _locked(image):
@@ -141,7 +143,7 @@ def provide(engine: Engine, image: str) -> str:
 
 
 def _is_present(engine: Engine, image: str, digest: str | None = None) -> bool:
-    """Whether the engine has it: a public one, or a stand-in that was built from what is here now."""
+    """Returns whether the engine has the public image, or a stand-in that is up to date."""
     found = engine.run("image", "inspect", "--format", f'{{{{index .Config.Labels "{LABEL}"}}}}', image)
     built_from = found.stdout.strip()
     return found.returncode == 0 and (digest is None or built_from in ("", "<no value>", digest))
@@ -149,13 +151,13 @@ def _is_present(engine: Engine, image: str, digest: str | None = None) -> bool:
 
 def _is_pulled(engine: Engine, image: str) -> bool:
     pulled = engine.run("pull", "--quiet", image, timeout_s=PULL_TIMEOUT_S)
-    _say(f"{image}: {'pulled' if pulled.returncode == 0 else 'no registry gives it'}")
+    _report(f"{image}: {'pulled' if pulled.returncode == 0 else 'not available from a registry'}")
     return pulled.returncode == 0
 
 
 def _check_may_build(engine: Engine, image: str) -> None:
     if not (engine.is_ours or is_ci()):
-        refuse(f"{image} can't be pulled, and a stand-in is not put into an engine that is not the suite's own")
+        refuse(f"{image} can't be pulled, and stand-ins are built only in the tests' private engine")
 
 
 def _import_base(engine: Engine, image: str) -> None:
@@ -178,13 +180,13 @@ def _build_product(engine: Engine) -> None:
 
 
 def _build(engine: Engine, image: str, arguments: Sequence[str], context: IO[bytes] | None) -> None:
-    """docker build, on the machine's own network: that of containers may have no way out. Its steps are shown."""
+    """Runs `docker build` and prints its steps. Uses the host network, since containers may lack outbound access."""
     command = [engine.docker, "build", "--network", "host", *arguments]
     environment = dict(os.environ)
     if engine.is_ours:
-        # The builder that takes a base image from the engine and asks no registry for it.
+        # The classic builder takes the base image from the engine without contacting a registry.
         environment["DOCKER_BUILDKIT"] = "0"
-    _say(f"building {image}")
+    _report(f"building {image}")
     lines: list[str] = []
     with subprocess.Popen(
         command, stdin=context or subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment
@@ -193,13 +195,13 @@ def _build(engine: Engine, image: str, arguments: Sequence[str], context: IO[byt
         for line in process.stdout:
             lines.append(line.decode(errors="replace"))
             if lines[-1].startswith("Step "):
-                _say(f"  {image}: {lines[-1].strip()[:100]}")
+                _report(f"  {image}: {lines[-1].strip()[:100]}")
         status = process.wait(BUILD_TIMEOUT_S)
     if status != 0:
         refuse(f"{image} could not be built: {''.join(lines)[-4000:]}")
 
 
-def _say(text: str) -> None:
+def _report(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
@@ -213,13 +215,13 @@ def _locked(image: str) -> Iterator[None]:
 
 
 def main(names: Sequence[str]) -> int:
-    """Provide the images that are named, or all that the suite builds; the exit status."""
+    """Provides the named images, or all of them. Returns the exit status."""
     try:
         with running_engine() as engine:
             for image in names or ALL:
                 provide(engine, image)
     except (pytest.skip.Exception, pytest.fail.Exception) as missing:
-        _say(str(missing))
+        _report(str(missing))
         return 1
     return 0
 

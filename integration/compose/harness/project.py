@@ -1,10 +1,9 @@
-"""A compose file that runs: its services are started, asked, killed, cut off and thrown away.
+"""Runs a compose file as a project, through pytest-docker's executor.
 
-pytest-docker's executor speaks with compose. Every project has a name, networks, volumes and ports of its own, so that
-suites may run beside each other; whatever happens in its block, nothing of it is left afterwards. What a suite left
-that was killed itself is thrown away by the next one (`sweep`).
+Every project has its own name, networks, volumes and ports, so test runs can overlap. A project is removed when its
+block ends. `sweep` removes the projects of test runs that were killed.
 
-A command that only compose version 2 has (`up --wait`) is not used: Debian's is version 1.
+Debian has Compose version 1, so features of version 2, such as `up --wait`, are not used.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ LABEL = "com.docker.compose.project"
 
 
 class Project:
-    """One running compose file, with those that were put on top of it. `environment` fills their variables."""
+    """A compose project made of one or more files. `environment` holds the values of their variables."""
 
     def __init__(self, engine: Engine, files: Sequence[Path], name: str, environment: Mapping[str, str]) -> None:
         self.engine = engine
@@ -39,13 +38,13 @@ class Project:
         self.environment = dict(environment)
 
     def command(self, changes: Mapping[str, str]) -> str:
-        """How compose is called. `changes`: what the variables are this time."""
+        """Returns the shell command that calls compose, with `changes` overriding the project's variables."""
         environment = {**self.environment, **changes}
         variables = " ".join(shlex.quote(f"{key}={value}") for key, value in environment.items())
         return f"env {variables} {shlex.join(self.engine.compose)}"
 
     def compose(self, words: str, **changes: str) -> str:
-        """What one compose command printed; it fails on any other exit status than 0."""
+        """Runs a compose command and returns its output. Fails unless the exit status is 0."""
         output: bytes = DockerComposeExecutor(self.command(changes), self.files, self.name).execute(words)
         return output.decode(errors="replace")
 
@@ -55,18 +54,18 @@ class Project:
         return f"{self.name}_default"
 
     def up(self, *services: str) -> None:
-        """Starts them, or all, and waits until those with a health check are healthy."""
+        """Starts the given services, or all, and waits until they are healthy."""
         self.compose(f"up -d {' '.join(services)}")
         for service in services or self.services():
             self.wait_healthy(service)
 
     def services(self) -> list[str]:
-        """Those that run or have run."""
+        """Returns the services that have a container, running or not."""
         shown = '{{.Label "com.docker.compose.service"}}'
         return self.engine("ps", "--all", "--filter", f"label={LABEL}={self.name}", "--format", shown).split()
 
     def container(self, service: str) -> str:
-        """The id of its container, whether it runs or not."""
+        """Returns the id of the service's container, running or not."""
         found = self.engine(
             "ps", "--all", "--quiet", "--filter", f"label={LABEL}={self.name}", "--filter", f"label={_label(service)}"
         ).split()
@@ -74,13 +73,13 @@ class Project:
         return found[0]
 
     def state(self, service: str) -> dict[str, object]:
-        """What the engine knows of its container: Status, ExitCode, Health, …"""
+        """Returns the `State` of the service's container from `docker inspect`: Status, ExitCode, Health and so on."""
         text = self.engine("inspect", "--format", "{{json .State}}", self.container(service))
         state: dict[str, object] = json.loads(text)
         return state
 
     def wait_healthy(self, service: str) -> None:
-        """Until its health check says so; a service without one need only run."""
+        """Waits until the service runs and its health check, if it has one, passes."""
 
         def is_healthy() -> bool:
             state = self.state(service)
@@ -94,34 +93,34 @@ class Project:
             raise AssertionError(f"{error}; {self.state(service)}; its log ends:\n{end}") from None
 
     def wait_ended(self, service: str) -> int:
-        """Its exit status, once it has ended."""
+        """Waits until the service's container exits, and returns its exit status."""
         wait_until(lambda: self.state(service)["Status"] == "exited", HEALTHY_TIMEOUT_S, f"{service} ends")
         status = self.state(service)["ExitCode"]
         assert isinstance(status, int)
         return status
 
     def logs(self, service: str) -> str:
-        """Everything that its present container has written."""
+        """Returns the output of the service's current container."""
         done = self.engine.run("logs", self.container(service))
         return done.stdout + done.stderr
 
     def ask(self, service: str, *words: str, user: str = "", timeout_s: float = 120) -> str:
-        """What a command in its container printed."""
+        """Runs a command in the service's container and returns its output."""
         flags = ["--user", user] if user else []
         return self.engine("exec", *flags, self.container(service), *words, timeout_s=timeout_s)
 
-    def run_beside(self, image: str, *words: str, stdin: bytes | None = None, timeout_s: float = 120) -> str:
-        """What a container of its own on the same network printed: a client that knows services by their names."""
-        return self.engine(*self.beside(image, *words), stdin=stdin, timeout_s=timeout_s)
+    def run_client(self, image: str, *words: str, stdin: bytes | None = None, timeout_s: float = 120) -> str:
+        """Runs a command in a new container on the project's network, and returns its output."""
+        return self.engine(*self.client_arguments(image, *words), stdin=stdin, timeout_s=timeout_s)
 
-    def beside(self, image: str, *words: str) -> Sequence[str]:
-        """The words of `docker` that run such a container."""
+    def client_arguments(self, image: str, *words: str) -> Sequence[str]:
+        """Returns the docker arguments that run a command in a new container on the project's network."""
         entry = ["--entrypoint", words[0]]
         return ("run", "--rm", "--interactive", "--network", self.network, *self._labels(), *entry, image, *words[1:])
 
     @contextmanager
-    def staying_beside(self, image: str, *words: str) -> Iterator[str]:
-        """Such a container that goes on beside the block; its id."""
+    def background_client(self, image: str, *words: str) -> Iterator[str]:
+        """Runs a background container on the project's network during the block, and yields its id."""
         flags = ["--detach", "--network", self.network, *self._labels(), "--entrypoint", words[0]]
         container = self.engine("run", *flags, image, *words[1:])
         try:
@@ -130,7 +129,7 @@ class Project:
             self.engine.run("rm", "--force", "--volumes", container)
 
     def _labels(self) -> list[str]:
-        # So that they are swept with the rest.
+        # With this label the container is removed together with the project.
         return ["--label", f"{LABEL}={self.name}"]
 
 
@@ -140,11 +139,11 @@ def _label(service: str) -> str:
 
 @contextmanager
 def project(engine: Engine, file: Path, environment: Mapping[str, str], *on_top: Path) -> Iterator[Project]:
-    """The file under a name of its own; nothing is started yet, and nothing is left at the end."""
+    """Creates a project with a unique name, without starting it. Removes all its resources at the end."""
     name = f"{PREFIX}{os.getpid()}-{file.stem.replace('_', '-')}"
     made = Project(engine, (file, *on_top), name, environment)
     cleanup = [f"down --volumes --remove-orphans --timeout {STOP_TIMEOUT_S}"]
-    # Its set-up is outside of its clean-up, so the start is ours.
+    # pytest-docker does not clean up after a failed setup, so the caller starts the services inside the block.
     with get_docker_services(made.command({}), made.files, name, [], cleanup):
         try:
             yield made
@@ -153,7 +152,7 @@ def project(engine: Engine, file: Path, environment: Mapping[str, str], *on_top:
 
 
 def sweep(engine: Engine) -> None:
-    """Throws away what suites left whose process is gone."""
+    """Removes the containers, networks and volumes of test processes that no longer exist."""
     names = set(engine("ps", "--all", "--format", f'{{{{.Label "{LABEL}"}}}}').split())
     for kind in ("network", "volume"):
         names |= set(engine(kind, "ls", "--format", f'{{{{.Label "{LABEL}"}}}}').split())
@@ -169,7 +168,7 @@ def sweep(engine: Engine) -> None:
 
 
 def _remove_containers(engine: Engine, name: str) -> None:
-    """Those that run beside its services hold the network."""
+    """Removes all containers of the project. Extra client containers would keep its network from being removed."""
     left = engine("ps", "--all", "--quiet", "--filter", f"label={LABEL}={name}").split()
     if left:
         engine.run("rm", "--force", "--volumes", *left)

@@ -1,7 +1,6 @@
-"""The tests of ZooKeeper's C client, built with it from Debian's source package.
+"""Builds and runs the tests of ZooKeeper's C client, from Debian's source package.
 
-The package manager fetches the sources from where it has its packages. Of the tests one file is replaced: the script
-that starts their servers.
+apt fetches the sources from the machine's configured mirror. Only the script that starts the servers is replaced.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ OPTIONS = ("-DWANT_CPPUNIT=ON", "-DWITH_CYRUS_SASL=OFF", "-DWITH_OPENSSL=OFF", "
 
 @dataclass(frozen=True, slots=True)
 class CTests:
-    """How one class of tests ended."""
+    """The result of one class of tests."""
 
     are_good: bool
     passed: int
@@ -43,7 +42,7 @@ class CTests:
 
 
 def install() -> Path:
-    """The path of the test program."""
+    """Returns the path of the test program, and builds it unless it is cached."""
     base = cache_dir() / "zookeeper-c"
     base.mkdir(exist_ok=True)
     with open(base / "lock", "w") as lock:
@@ -62,14 +61,14 @@ def _run(command: Sequence[str | Path], folder: Path) -> None:
 def _build(base: Path) -> None:
     for program, package in (("apt-get", "apt"), ("cmake", "cmake"), ("g++", "g++")):
         require_program(program, package)
-    # A folder that stays: the path of the script that starts servers is compiled into the program.
+    # This folder must stay, because the path of the server script is compiled into the program.
     work = base / "build"
     shutil.rmtree(work, ignore_errors=True)
     work.mkdir()
     _fetch(work)
     (archive,) = work.glob("zookeeper_*.orig.tar.gz")
     with tarfile.open(archive) as members:
-        # Without a filter in Python 3.11 before 3.11.4, which Debian 12 has. apt has checked the archive's digest.
+        # Debian 12's Python is older than 3.11.4 and has no extraction filter. apt has verified the archive's digest.
         members.extractall(work / "source")
     (source,) = (work / "source").iterdir()
     client = source / CLIENT
@@ -85,7 +84,7 @@ def _build(base: Path) -> None:
 
 
 def _fetch(work: Path) -> None:
-    """The source package, by lists of our own: the machine's may have binary packages only."""
+    """Downloads the source package with private source lists, since the machine's may list only binary packages."""
     for name in ("parts", "lists"):
         (work / name).mkdir()
     for path in [*SOURCE_LISTS.glob("sources.list.d/debian.sources"), *SOURCE_LISTS.glob("sources.list")]:
@@ -104,20 +103,20 @@ def _fetch(work: Path) -> None:
 
 
 def run(servers: SuiteServers, folder: Path, name: str, timeout_s: int) -> CTests:
-    """All tests of one class."""
+    """Runs all tests of one class."""
     script = folder / "bin" / "zkServer.sh"
     script.parent.mkdir(parents=True)
     script.write_text(SCRIPT)
     script.chmod(0o755)
-    told = {"SUITES_PYTHON": sys.executable, "SUITES_DAEMON": zk_daemon.__file__, "ZKROOT": str(folder)}
-    with open(folder / "said", "wb") as said:
-        # In a session of its own: what the tests have started ends with them.
+    variables = {"SUITES_PYTHON": sys.executable, "SUITES_DAEMON": zk_daemon.__file__, "ZKROOT": str(folder)}
+    with open(folder / "output", "wb") as output_file:
+        # The tests get their own session, so that the servers they start can be killed with them.
         tests = subprocess.Popen(
             [install(), name],
             cwd=folder,
-            env={**os.environ, **servers.environment, **told},
-            stdout=said,
-            stderr=said,
+            env={**os.environ, **servers.environment, **variables},
+            stdout=output_file,
+            stderr=output_file,
             start_new_session=True,
         )
         try:
@@ -127,5 +126,5 @@ def run(servers: SuiteServers, folder: Path, name: str, timeout_s: int) -> CTest
             with suppress(ProcessLookupError):
                 os.killpg(tests.pid, signal.SIGKILL)
             tests.wait()
-    output = (folder / "said").read_text(errors="replace")
+    output = (folder / "output").read_text(errors="replace")
     return CTests(tests.returncode == 0, len(re.findall(r" : elapsed \d+ : OK", output)), output)

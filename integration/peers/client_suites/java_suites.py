@@ -1,7 +1,7 @@
-"""The JUnit tests that Curator and ZooKeeper publish as jars, run on servers of ours in their own Java process.
+"""Runs the JUnit tests that Curator and ZooKeeper publish as jars against our servers.
 
-Nothing of them is changed. Where they start a ZooKeeper inside that process, a class of `integration/clients/java`
-stands before theirs and starts what `suite_servers` has.
+The jars are unchanged. Classes from `integration/clients/java` precede them on the class path, and start a server from
+`suite_servers` where the tests would start ZooKeeper in their own process.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ JARS = (
     f"org.apache.curator:curator-client:{CURATOR_VERSION}:tests",
     f"org.apache.curator:curator-framework:{CURATOR_VERSION}:tests",
     f"org.apache.curator:curator-recipes:{CURATOR_VERSION}:tests",
-    # What they were compiled with.
+    # The libraries that the tests were compiled with.
     "org.junit.jupiter:junit-jupiter:5.6.2",
     "org.junit.platform:junit-platform-launcher:1.6.2",
     "org.mockito:mockito-core:4.9.0",
@@ -54,14 +54,14 @@ _ENDING = re.compile(r"^(pass|fail|skip) (\d+) (.*)$", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class JavaTests:
-    """How the tests ended, by `Class.method`; a class that could not be set up is there by its own name."""
+    """The results of a run, by `Class.method`. A class whose setup failed is listed under its own name."""
 
     endings: Mapping[str, str]
     """pass, fail or skip."""
     output: str
 
     def check_all_pass(self, count_min: int) -> None:
-        """Fails with the stacks of what failed, or when too few ran."""
+        """Fails with the stack traces if a test failed, or if fewer than `count_min` passed."""
         failed = sorted(name for name, ending in self.endings.items() if ending == "fail")
         assert not failed, f"{failed} failed:\n{self.output[-12000:]}"
         passed = sum(ending == "pass" for ending in self.endings.values())
@@ -69,7 +69,7 @@ class JavaTests:
 
 
 def install() -> str:
-    """The class path: ours first, then all jars."""
+    """Compiles our replacement classes unless they are cached. Returns the class path, with them before the jars."""
     jars = maven.install_jars("suites", JARS)
     sources = sorted(SOURCES.rglob("*.java"))
     digest = hashlib.sha256(str(jars).encode() + b"".join(source.read_bytes() for source in sources)).hexdigest()[:12]
@@ -89,7 +89,7 @@ def install() -> str:
 
 
 def run(servers: SuiteServers, folder: Path, selection: Sequence[str], timeout_s: int) -> JavaTests:
-    """`selection`: lines as `RunTests` reads them: a class, `+Class.method`, `-Class.method`."""
+    """Runs the selected tests. Each line of `selection` is a class, `+Class.method` or `-Class.method`."""
     folder.mkdir(parents=True)
     (folder / "tests").write_text("\n".join(selection) + "\n")
     (folder / "log4j.properties").write_text(
@@ -105,13 +105,13 @@ def run(servers: SuiteServers, folder: Path, selection: Sequence[str], timeout_s
     }
     command = [require_java(), "-Xmx1000m", *(f"-D{key}={value}" for key, value in properties.items())]
     command += ["-cp", install(), "zkbridge.suites.RunTests", str(folder / "tests"), str(TEST_TIMEOUT_S)]
-    with open(folder / "said", "wb") as said, open(folder / "log", "wb") as log:
-        # In a session of its own: what the tests have started ends with them.
+    with open(folder / "output", "wb") as output_file, open(folder / "log", "wb") as log:
+        # The tests get their own session, so that the servers they start can be killed with them.
         java = subprocess.Popen(
             command,
             cwd=folder,
             env={**os.environ, **servers.environment},
-            stdout=said,
+            stdout=output_file,
             stderr=log,
             start_new_session=True,
         )
@@ -123,7 +123,7 @@ def run(servers: SuiteServers, folder: Path, selection: Sequence[str], timeout_s
             with suppress(ProcessLookupError):
                 os.killpg(java.pid, signal.SIGKILL)
             java.wait()
-    output = (folder / "said").read_text(errors="replace")
+    output = (folder / "output").read_text(errors="replace")
     endings = {name: ending for ending, _, name in _ENDING.findall(output)}
     if java.returncode != 0:
         endings["the whole run"] = "fail"

@@ -1,7 +1,7 @@
-"""A pytest plugin for kazoo's own suite: its managed ZooKeeper cluster is ours instead.
+"""A pytest plugin that replaces the ZooKeeper cluster of kazoo's test suite with our servers.
 
-Loaded with `-p` in the pytest process of the suite, before kazoo.testing is imported.
-One server has a port for TLS; those of an ensemble take both kinds on one.
+The suite's pytest process loads it with `-p`, before kazoo.testing is imported. A standalone server has a separate TLS
+port. The servers of an ensemble accept plain and TLS clients on one port.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ SASL_PROVIDER = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
 
 
 class ManagedServer:
-    """What the suite's tests do to one server: run, stop, reset, destroy, ask for its address."""
+    """Adapts one of our servers to the interface that kazoo's tests use."""
 
     def __init__(self, server: ZooKeeperServer, secure_port: int | None = None) -> None:
         self.server = server
@@ -40,7 +40,7 @@ class ManagedServer:
 
     @property
     def running(self) -> bool:
-        """Whether the process lives."""
+        """True while the server's process runs."""
         return self.server.child.is_running()
 
     @property
@@ -49,22 +49,22 @@ class ManagedServer:
         return self.server.port
 
     def run(self) -> None:
-        """Start unless it runs."""
+        """Starts the server unless it is running."""
         if not self.running:
             self.server.start()
 
     def stop(self) -> None:
-        """Stop, keep the data."""
+        """Stops the server and keeps its data."""
         if self.running:
             self.server.stop()
 
     def destroy(self) -> None:
-        """Stop for good."""
+        """Stops the server."""
         self.stop()
 
 
 class ZookeeperCluster:
-    """The suite's cluster: one server or an ensemble, in the folder that the runner has named."""
+    """Replaces kazoo's cluster class: one server or an ensemble, in the folder ZKBRIDGE_KAZOO_FOLDER."""
 
     _count = 0
 
@@ -94,7 +94,7 @@ class ZookeeperCluster:
             self._servers = [ManagedServer(target_class()(folder, settings), secure_port)]
             return
         settings |= self._stores.settings(None)
-        # What the suite's own cluster has: a server without a quorum serves who only reads.
+        # As in kazoo's own cluster, a server without a quorum serves read-only clients.
         settings["readonlymode.enabled"] = "true"
         kind = RealMember if os.environ["ZKBRIDGE_TEST_TARGET"] == "zookeeper" else OurMember
         self._servers = [ManagedServer(member) for member in Quorum(kind, folder, size, settings=settings).members]
@@ -106,7 +106,7 @@ class ZookeeperCluster:
         return iter(self._servers)
 
     def start(self) -> None:
-        """Start what does not run: all at once, since one alone may be no majority."""
+        """Starts all stopped servers at once, since a single one may not reach a quorum."""
         started = [server.server for server in self if not server.running]
         for server in started:
             server.child.spawn()
@@ -114,20 +114,20 @@ class ZookeeperCluster:
             server.wait_serving()
 
     def stop(self) -> None:
-        """Stop all, keep the data."""
+        """Stops all servers and keeps their data."""
         for server in self:
             server.stop()
 
     def terminate(self) -> None:
-        """Stop all for good; the suite may start them again."""
+        """Stops all servers. The suite may start them again."""
         self.stop()
 
     def get_logs(self) -> list[str]:
-        """The last lines, which the suite prints for a failed test."""
+        """Returns the last log lines, which the suite prints for a failed test."""
         return [line for server in self for line in server.server.child.log_tail().splitlines(keepends=True)]
 
     def get_ssl_client_configuration(self) -> dict[str, bytes]:
-        """A client's key and certificate, and who signed them."""
+        """Returns a client's key and certificate, and the CA's certificate."""
         pair, ca_file = self._stores.client, self._stores.authority.ca_file
         paths = {"client_key": pair.key_file, "client_cert": pair.cert_file, "ca_cert": ca_file}
         return {name: Path(path).read_bytes() for name, path in paths.items()}

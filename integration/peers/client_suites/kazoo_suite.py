@@ -1,7 +1,6 @@
-"""kazoo's own test suite, out of its source distribution, run on a server of ours.
+"""Runs kazoo's own test suite, from its unchanged source distribution, against our servers.
 
-The suite wants to manage ZooKeeper processes itself; `kazoo_plugin` gives it a cluster of one server
-of ours in their place. Nothing of the distribution is changed.
+The suite manages ZooKeeper processes itself. `kazoo_plugin` replaces its cluster class.
 """
 
 from __future__ import annotations
@@ -20,24 +19,24 @@ from integration.peers.requirements import cache_dir, refuse
 from integration.peers.servers import ZOOKEEPER_VERSION
 
 KAZOO_VERSION = "2.11.0"
-REFUSED_EARLY = (
-    "`start` wakes when the client is connected, and looks again: if it was refused by then, it tells of a timeout, "
-    "and the test wants to hear of the refusal. `integration.zkcli.test_sasl` has a client with a wrong password"
+RACES_WITH_REFUSAL = (
+    "`start` checks the state again after the client connects, and reports a timeout if the login was refused by then. "
+    "The test expects the refusal. `integration.zkcli.test_sasl` covers a client with a wrong password"
 )
 LEFT_OUT = {
-    "test_lock.py::TestSemaphore::test_handle_session_loss": "ends a session while another thread may be anywhere in "
-    "`acquire`: the client forgets that session, the server does not, and a lock's node that is left of it lives for "
-    "15 s, which is as long as the test waits for the lock",
-    "test_sasl.py::TestLegacySASLDigestAuthentication::test_invalid_sasl_auth": REFUSED_EARLY,
-    "test_sasl.py::TestSASLDigestAuthentication::test_invalid_sasl_auth": REFUSED_EARLY,
+    "test_lock.py::TestSemaphore::test_handle_session_loss": "ends a session while another thread is in `acquire`. "
+    "The client forgets the session but the server does not, so its lock znode can remain for 15 s, which is as long "
+    "as the test waits for the lock",
+    "test_sasl.py::TestLegacySASLDigestAuthentication::test_invalid_sasl_auth": RACES_WITH_REFUSAL,
+    "test_sasl.py::TestSASLDigestAuthentication::test_invalid_sasl_auth": RACES_WITH_REFUSAL,
 }
-"""Tests whose outcome is a matter of luck on any server, and why."""
+"""Tests that are flaky on any server, each with the reason."""
 DOWNLOAD_TIMEOUT_S = 600
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How one test of the suite ended."""
+    """The result of one test of the suite."""
 
     name: str
     status: str
@@ -45,7 +44,7 @@ class Outcome:
 
 
 def install() -> Path:
-    """The folder of the unpacked source distribution, in the cache."""
+    """Returns the cached folder of the unpacked source distribution, and downloads it if needed."""
     base = cache_dir() / "kazoo"
     unpacked = base / f"kazoo-{KAZOO_VERSION}"
     base.mkdir(exist_ok=True)
@@ -65,16 +64,16 @@ def _download(base: Path) -> None:
     if done.returncode != 0:
         refuse(f"pip could not fetch kazoo's source distribution: {done.stderr[-1500:]}")
     with tarfile.open(base / f"kazoo-{KAZOO_VERSION}.tar.gz") as archive:
-        # Without a filter in Python 3.11 before 3.11.4, which Debian 12 has. pip has checked the archive's digest.
+        # Debian 12's Python is older than 3.11.4 and has no extraction filter. pip has verified the archive's digest.
         if hasattr(tarfile, "data_filter"):
             archive.extraction_filter = tarfile.data_filter
         archive.extractall(base)
 
 
 def run(target: str, folder: Path, selection: Sequence[str], timeout_s: int, size: int = 1) -> list[Outcome]:
-    """Run the suite, or the selected test files and ids below kazoo/tests, on a target: bridge or zookeeper.
+    """Runs the suite, or the selected files and test ids below kazoo/tests.
 
-    `size`: how many servers, one on its own or an ensemble.
+    `target` is a value of ZKBRIDGE_TEST_TARGET, and `size` is the number of servers.
     """
     source = install()
     folder.mkdir(parents=True, exist_ok=True)

@@ -1,13 +1,13 @@
-"""An ensemble on which the tests of a client's own suite take turns, each on an empty tree and a port of its own.
+"""Lends one running ensemble, the stage, to one test of a client suite at a time, with an empty tree each time.
 
-Suites start a ZooKeeper for every test, by `zkServer.sh start-foreground CONFIG` or something like it. Three processes
-for each of hundreds of tests take too long, so `zk_server.py`, which stands in for that script, asks the stage instead:
+Suites start a ZooKeeper for every test, with `zkServer.sh start-foreground CONFIG` or similar. Starting three processes
+for each of hundreds of tests takes too long, so the replacement script `zk_server.py` connects to the stage:
 
-    {"port": 12345, "folder": "/tmp/data 42"}   one line, from who wants a server
-    ready                                       the port forwards to the ensemble, and the tree is empty
+    {"port": 12345, "folder": "data 42"}   the request: the test's client port, and its data directory with inode
+    ready                                  the reply: the port forwards to the ensemble, and the tree is empty
 
-It is served as long as the connection that asked stays open. The same folder again is a server that has been restarted:
-the tree stays as it was. Each opening begins at another member, so sessions move when their server is restarted.
+The port is served while the requesting connection stays open. A request with the same folder counts as a restart and
+keeps the tree. Each request starts at the next member, so sessions move when their server is restarted.
 """
 
 from __future__ import annotations
@@ -28,21 +28,21 @@ from etcdcore.proxy.gateway import TcpGateway
 from integration.peers.servers import ZooKeeperServer
 
 SUPER_DIGEST: Final = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
-"""Whose password is `test`; the members' settings must have it."""
+"""The digest of the password `test`. The members must be configured with it."""
 START_TIMEOUT_S: Final = 60
 RETRY_DELAY_S: Final = 1.0
-TURN_TIMEOUT_S: Final = 5
-"""A test that ends gives its port back a moment later. One that is still there wants two servers at once."""
+WAIT_TIMEOUT_S: Final = 5
+"""How long a request waits for the previous test to release the stage. After that the test needs two servers."""
 DELETES_AT_ONCE: Final = 500
 """Some tests leave tens of thousands of znodes."""
 KEPT: Final = {"zookeeper"}
 
 
 class Stage:
-    """Serves an ensemble, which runs already, to one test at a time.
+    """Forwards the port of one test at a time to a running ensemble.
 
-    `is_spread`: the connections of one test go to all members in turn. Otherwise each test has one member: most suites
-    take for granted that a client sees at once what another has written, and no ensemble promises that across members.
+    With `is_spread`, a test's connections go to all members in turn. Otherwise each test uses one member, because most
+    suites assume that a client sees another client's write at once, which no ensemble promises across members.
     """
 
     def __init__(self, members: Sequence[ZooKeeperServer], is_spread: bool = False) -> None:
@@ -50,9 +50,9 @@ class Stage:
         self.is_spread: Final = is_spread
         self.opened = 0
         self.port = 0
-        """Where `zk_server.py` asks."""
+        """The port to which `zk_server.py` sends its requests."""
         self._folder = ""
-        self._turn: Final = asyncio.Lock()
+        self._in_use: Final = asyncio.Lock()
         self._loop: Final = asyncio.new_event_loop()
         self._ended: asyncio.Future[None] = self._loop.create_future()
         self._thread: Final = threading.Thread(target=self._run, name="stage")
@@ -99,15 +99,15 @@ class Stage:
         try:
             wanted = json.loads(await reader.readline())
             try:
-                async with asyncio.timeout(TURN_TIMEOUT_S):
-                    await self._turn.acquire()
+                async with asyncio.timeout(WAIT_TIMEOUT_S):
+                    await self._in_use.acquire()
             except TimeoutError:
                 writer.write(b"taken\n")
                 return
             try:
                 await self._forward(wanted["port"], wanted["folder"], reader, writer)
             finally:
-                self._turn.release()
+                self._in_use.release()
         except (OSError, ValueError) as error:
             writer.write(f"{error}\n".encode())
         finally:
@@ -138,7 +138,7 @@ class Stage:
             await asyncio.wait([gateway])
 
     def clear(self) -> None:
-        """An empty tree, with the root as it is in the beginning; every member has it when this returns."""
+        """Deletes all znodes and resets the root. Every member has applied that when this returns."""
         first = self._clients[0]
         first.sync("/")
         while below := [*_below(first, "/"), *_below(first, "/zookeeper/quota")]:
@@ -150,7 +150,7 @@ class Stage:
                     transaction.delete(path)
                 waiting.append(transaction.commit_async())
             for one in waiting:
-                one.wait()  # If an ephemeral znode was gone before, the next round has the rest.
+                one.wait()  # A batch fails if an ephemeral znode has vanished. The next round retries.
         first.set_acls("/", OPEN_ACL_UNSAFE)
         first.set("/", b"")
         for client in self._clients:
@@ -158,7 +158,7 @@ class Stage:
 
 
 def _below(client: KazooClient, root: str) -> list[str]:
-    """Parents before their children, all of a level asked for at once."""
+    """Lists all znodes below `root`, parents first. Requests each level in parallel."""
     found: list[str] = []
     level = [root]
     while level:

@@ -1,4 +1,4 @@
-"""Servers for suites of clients that start a ZooKeeper themselves: what they get in its place, ours or the real one.
+"""Provides servers, ours or real ones, to client test suites that normally start ZooKeeper themselves.
 
 with suite_servers(folder) as servers:
     run_the_suite(environment=servers.environment, zookeeper_bin=servers.script.parent)
@@ -33,31 +33,31 @@ SETTINGS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class SuiteServers:
-    """What a suite is told."""
+    """The script and the environment with which a suite starts its servers."""
 
     script: Path
     """Called as ZooKeeper's own `zkServer.sh start-foreground CONFIG`; see `zk_server`."""
     environment: Mapping[str, str]
-    """What the script needs, by way of the suite."""
+    """The variables that the suite must pass on to the script."""
     stage: Stage
 
     def without_stage(self) -> SuiteServers:
-        """The script starts a new standalone server for each test, with that test's settings."""
+        """Returns a copy whose script starts a new standalone server for each test, with that test's settings."""
         return replace(self, environment={zk_server.COMMAND: self.environment[zk_server.COMMAND]})
 
 
 def is_whole() -> bool:
-    """Whether each client suite runs whole, as in `make test-long`, or in its short form."""
+    """Returns whether client suites run in full, as in `make test-long`, or in their short form."""
     return bool(os.environ.get("ZKBRIDGE_WHOLE_SUITES"))
 
 
 def member_kind() -> type[QuorumMember]:
-    """ZooKeeper's own members with ZKBRIDGE_TEST_TARGET=zookeeper, to judge a failure by."""
+    """Returns our member class, or ZooKeeper's with ZKBRIDGE_TEST_TARGET=zookeeper, to check a failure against it."""
     return RealMember if os.environ.get("ZKBRIDGE_TEST_TARGET") == "zookeeper" else OurMember
 
 
 def command_of(kind: type[QuorumMember], folder: Path) -> list[str]:
-    """The words before a configuration's path."""
+    """Returns the command that starts a server, without the path of its configuration file."""
     if kind is RealMember:
         return zookeeper_command(folder, [])[:-1]
     return [*our_python(), "-m", "zkbridge", "serve", "--config"]
@@ -67,19 +67,19 @@ def command_of(kind: type[QuorumMember], folder: Path) -> list[str]:
 def _ensemble(
     kind: type[QuorumMember], folder: Path, settings: Mapping[str, str]
 ) -> Iterator[Sequence[ZooKeeperServer]]:
-    """Three servers of one tree, with ZKBRIDGE_TEST_TARGET=external bridges on a real etcd."""
+    """Starts an ensemble of three, or three servers on a real etcd with ZKBRIDGE_TEST_TARGET=external."""
     if os.environ.get("ZKBRIDGE_TEST_TARGET") == "external":
         with bridges_on_etcd(folder, 3, settings) as bridges:
             yield bridges
     else:
-        # Clients that knew the members' own addresses would go on there when a test stops its server.
+        # A client that knew the members' real addresses would reconnect there when a test stops its server.
         with Quorum(kind, folder, settings=settings, tells_addresses=False) as quorum:
             yield quorum.members
 
 
 @contextmanager
 def suite_servers(folder: Path, settings: Mapping[str, str] | None = None) -> Iterator[SuiteServers]:
-    """An ensemble of three for the tests that want one server, and the script that starts what others want."""
+    """Starts a shared ensemble for tests that need one server, and writes the script that starts any other server."""
     kind = member_kind()
     folder.mkdir(parents=True, exist_ok=True)
     script = folder / "bin" / "zkServer.sh"

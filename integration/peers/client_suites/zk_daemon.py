@@ -1,9 +1,9 @@
-"""The other verbs of ZooKeeper's `zkServer.sh`, as the C client's tests call it; `zk_server` is what runs behind them.
+"""Replaces the `zkServer.sh` that the C client's tests call. It runs `zk_server` as a background process.
 
-    python zk_daemon.py start|stop|status CONFIG          a member of theirs
-    python zk_daemon.py startClean|start|startCleanReadOnly|stop [HOST:PORT]   their one server, at port 22181
+    python zk_daemon.py start|stop|status CONFIG                               a member of an ensemble
+    python zk_daemon.py startClean|start|startCleanReadOnly|stop [HOST:PORT]   the single server, on port 22181
 
-ZKROOT names the folder of it all.
+ZKROOT names the folder for all files.
 """
 
 import contextlib
@@ -21,8 +21,8 @@ PEER_PORTS = (22881, 22882, 22883)
 TIMEOUT_S = 180
 
 
-def one_server(verb: str) -> Path:
-    """The configuration that the verb is about, written for a start."""
+def standalone_config(verb: str) -> Path:
+    """Returns the single server's configuration file, and writes it first if the verb starts the server."""
     folder = Path(os.environ["ZKROOT"]) / "one"
     config = folder / "zoo.cfg"
     if not verb.startswith("start"):
@@ -33,7 +33,7 @@ def one_server(verb: str) -> Path:
     lines = [f"clientPort={PORT}", f"dataDir={folder / 'data'}", "tickTime=500", "4lw.commands.whitelist=*"]
     lines.append(f"maxClientCnxns={os.environ.get('ZKMAXCNXNS', '0')}")
     if verb == "startCleanReadOnly":
-        # One of three, whose others never come.
+        # One member of three. The other two never start.
         (folder / "data" / "myid").write_text("1\n")
         lines += [f"server.{n}=127.0.0.1:{port}:{port + 1000}" for n, port in enumerate(PEER_PORTS, 1)]
         lines += ["initLimit=5", "syncLimit=2", "readonlymode.enabled=true"]
@@ -42,7 +42,7 @@ def one_server(verb: str) -> Path:
 
 
 def mode(config: Path) -> str:
-    """What `srvr` calls it; empty while it does not serve."""
+    """Returns the mode that `srvr` reports, or an empty string while the server does not serve."""
     port = next(line.partition("=")[2] for line in config.read_text().splitlines() if line.startswith("clientPort="))
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", int(port)), timeout=5) as asked:
         asked.sendall(b"srvr")
@@ -52,7 +52,7 @@ def mode(config: Path) -> str:
 
 
 def wait_mode(config: Path) -> str:
-    """What it is, once it is anything."""
+    """Waits until the server serves, and returns its mode. Returns an empty string on timeout."""
     end = time.monotonic() + TIMEOUT_S
     while not (found := mode(config)) and time.monotonic() < end:
         time.sleep(0.05)
@@ -60,7 +60,7 @@ def wait_mode(config: Path) -> str:
 
 
 def start(config: Path) -> None:
-    """Returns at once."""
+    """Starts the server in the background, without waiting for it."""
     command = [
         sys.executable,
         "-S",
@@ -75,13 +75,13 @@ def start(config: Path) -> None:
 
 
 def stop(config: Path) -> None:
-    """Returns when the process has ended; one that does not run is no fault."""
+    """Stops the server if it is running, and waits until it has exited."""
     pid_file = Path(f"{config}.pid")
     if pid_file.exists():
         pid = int(pid_file.read_text())
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
-            # It is nobody's child any more, so it is gone when it has ended.
+            # The server is an orphan, so init reaps it as soon as it exits.
             while True:
                 time.sleep(0.02)
                 os.kill(pid, 0)
@@ -89,10 +89,10 @@ def stop(config: Path) -> None:
 
 
 def main() -> int:
-    """The exit status."""
+    """Returns the exit status."""
     verb, what = sys.argv[1], sys.argv[2] if len(sys.argv) > 2 else ""
     is_member = what.endswith(".conf")
-    config = Path(what) if is_member else one_server(verb)
+    config = Path(what) if is_member else standalone_config(verb)
     if verb == "status":
         print(f"Mode: {wait_mode(config)}")
     elif verb == "stop":

@@ -1,11 +1,11 @@
-"""Stands in for ZooKeeper's `zkServer.sh` in the suites of clients, which call it to start their servers.
+"""Replaces ZooKeeper's `zkServer.sh` in client test suites, which call it to start their servers.
 
     python zk_server.py start-foreground CONFIG
 
-A configuration with `server.N` lines starts that member, ours or ZooKeeper's. One without gets its port from a `stage`,
-if there is one that nobody uses, else a server on its own. Properties in SERVER_JVMFLAGS become lines of the file.
+A configuration with `server.N` lines starts that member. Any other uses the shared ensemble of `stage` if it is free,
+and otherwise starts a standalone server. Properties in SERVER_JVMFLAGS become lines of the configuration.
 
-Runs for every server of every test, so it imports what it needs and no more.
+This script runs for every server of every test, so it keeps its imports small.
 """
 
 import json
@@ -15,13 +15,13 @@ import socket
 import sys
 
 STAGE = "ZKBRIDGE_STAGE"
-"""The environment's name for the port of the stage."""
+"""The environment variable with the stage's port."""
 COMMAND = "ZKBRIDGE_SERVER_COMMAND"
-"""And for the command that starts a server, as JSON; the configuration's path follows it."""
+"""The environment variable with the server's command as JSON. The configuration's path is appended to it."""
 
 
 def settings_of(path: str) -> dict[str, str]:
-    """The file's, and those of the environment, which ZooKeeper reads as system properties."""
+    """Returns the settings of the file, and the system properties in SERVER_JVMFLAGS."""
     found = {}
     with open(path) as lines:
         for line in lines:
@@ -35,14 +35,14 @@ def settings_of(path: str) -> dict[str, str]:
     return found
 
 
-def ask_stage(settings: dict[str, str]) -> None:
-    """Returns if the stage has no place; else when it has ended."""
+def use_stage(settings: dict[str, str]) -> None:
+    """Uses the stage as the server and exits afterwards. Returns only if the stage cannot be used."""
     port = os.environ.get(STAGE)
     if port is None or any(key.startswith("server.") for key in settings):
         return
     with socket.create_connection(("127.0.0.1", int(port))) as stage:
         folder = settings["dataDir"]
-        # One that was deleted and made again is another.
+        # The inode distinguishes a folder that was deleted and created again.
         wanted = {"port": int(settings["clientPort"]), "folder": f"{folder} {os.stat(folder).st_ino}"}
         stage.sendall(json.dumps(wanted).encode() + b"\n")
         with stage.makefile() as answers:
@@ -50,22 +50,22 @@ def ask_stage(settings: dict[str, str]) -> None:
             print(f"the stage says {answer}", flush=True)
             if answer == "taken":
                 return
-            # SIGTERM: the port is given back, and this process ends only when nobody is connected to it any more.
+            # On SIGTERM, release the port, and exit only after the stage has closed its client connections.
             signal.signal(signal.SIGTERM, lambda *_: stage.shutdown(socket.SHUT_WR))
             answers.read()
     sys.exit(0)
 
 
 def main() -> None:
-    """Never returns: this process becomes the server."""
+    """Replaces this process with the server. Never returns."""
     _, verb, path = sys.argv
     assert verb == "start-foreground", verb
     settings = settings_of(path)
-    ask_stage(settings)
+    use_stage(settings)
     whole = f"{path}.whole"
     with open(whole, "w") as lines:
         lines.writelines(f"{key}={value}\n" for key, value in settings.items())
-    # ZooKeeper itself takes some of them as system properties only.
+    # ZooKeeper reads some settings only from system properties.
     os.environ["JAVA_TOOL_OPTIONS"] = os.environ.get("SERVER_JVMFLAGS", "")
     command = [*json.loads(os.environ[COMMAND]), whole]
     os.execvp(command[0], command)

@@ -51,7 +51,7 @@ def test_a_new_version_of_the_same_sources_is_not_built_again(tmp_path, monkeypa
     monkeypatch.setattr(wheels, "WHEELS", tmp_path)
     make_wheel(tmp_path / f"compiled-{wheels.digest()}")
     monkeypatch.setenv(VERSION_VARIABLE, "2.0")
-    assert wheels.build_wheel(wheels.Form.COMPILED, python="false").name == f"zkbridge-2.0-{TAGS}"
+    assert wheels.build_wheel(wheels.BuildKind.COMPILED, python="false").name == f"zkbridge-2.0-{TAGS}"
 
 
 def test_a_copied_wheel_replaces_its_earlier_versions_only(tmp_path):
