@@ -11,9 +11,6 @@ from etcdcore.auth.store import AuthStore
 from etcdcore.errors import CoreError
 from etcdcore.lease.lessor import Lessor
 
-ANONYMOUS_REVISION: Final = 0
-"""The auth revision of a caller that named no user."""
-
 
 @final
 class Permissions:
