@@ -16,7 +16,8 @@ from integration.conformance.config_files import ConfigFile, Written, zookeepers
 from integration.peers import maven
 from integration.peers.servers import ZOOKEEPER_JARS, ZOOKEEPER_VERSION
 from zkbridge.config.load import ConfigError, load_config
-from zkbridge.config.table.zoo_keys import KEYS, Kind, Outcome, ZooKey, find_key
+from zkbridge.config.table.key import Kind, Outcome, ZooKey
+from zkbridge.config.table.zoo_keys import KEYS, find_key
 
 BASE = "dataDir={data}\nclientPort={port}\n"
 NUMBERS = ("7", " 7 ", "+7", "07", "-7", "1h", "0x10", "7.0", "1_0", "", "2147483648", "99999999999999999999")

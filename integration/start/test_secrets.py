@@ -63,7 +63,7 @@ def assert_clean(shown):
 
 
 def test_a_flag_and_its_key_are_marked_alike():
-    assert all(find_key(key).is_secret == flag.is_secret for flag in FLAGS for key in flag.zoo_keys)
+    assert all(find_key(flag.zoo_key).is_secret == flag.is_secret for flag in FLAGS if flag.zoo_key)
     names = [(key.name, key.is_secret) for key in (*KEYS, *FLAGS, *table.KNOWN.values())]
     assert [name for name, is_secret in names if re.search("(?i)password$|super.?digest", name) and not is_secret] == []
 

@@ -12,8 +12,8 @@ from etcdcore.masking import Masker
 from zkbridge import cli
 from zkbridge.commands.serve import flags_of, option_of, refusal_of_certificates, refusal_of_data, refusal_of_users
 from zkbridge.config.check import check_config
-from zkbridge.config.load import FLAGS, ConfigError
-from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER
+from zkbridge.config.load import ConfigError
+from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER, FLAGS
 
 _CHECK_HELP: Final = """Say what becomes of each line of a zoo.cfg: it works, has no effect, or is refused.
 

@@ -8,6 +8,7 @@ import click
 
 from zkbridge import cli
 from zkbridge.config.external_etcd import ExternalEtcd, endpoints_of
+from zkbridge.config.table.settings import ETCD_CACERT, ETCD_CERT, ETCD_KEY, ETCD_PASSWORD, ETCD_USER, PREFIX
 
 if TYPE_CHECKING:
     from zkbridge.backend.external.copying import Place
@@ -22,13 +23,13 @@ Znodes keep their data, ACL, times and versions; sessions end, and ephemerals wi
 @click.command("copy", help=_HELP)
 @click.option("--from", "source", required=True, metavar="DIR|HOST:PORT,...", help="Where the tree is.")
 @click.option("--to", "target", required=True, metavar="DIR|HOST:PORT,...", help="Where it shall be.")
-@click.option("--from-prefix", default="/zk/", show_default=True, help="Prefix of the tree's keys there.")
-@click.option("--to-prefix", default="/zk/", show_default=True, help="Prefix of the new keys.")
-@click.option("--etcd-user", default="", metavar="NAME", envvar="ZKBRIDGE_ETCD_USER", help="Who we are to the cluster.")
-@click.option("--etcd-password", default="", metavar="TEXT", envvar="ZKBRIDGE_ETCD_PASSWORD", help="The password.")
-@click.option("--etcd-cacert", default="", metavar="FILE", help="Who signs the cluster's certificates.")
-@click.option("--etcd-cert", default="", metavar="FILE", help="Our own certificate.")
-@click.option("--etcd-key", default="", metavar="FILE", help="Its key.")
+@click.option("--from-prefix", default=PREFIX.default, show_default=True, help="Prefix of the tree's keys there.")
+@click.option("--to-prefix", default=PREFIX.default, show_default=True, help="Prefix of the new keys.")
+@click.option("--etcd-user", default="", metavar="NAME", envvar="ZKBRIDGE_ETCD_USER", help=ETCD_USER.help)
+@click.option("--etcd-password", default="", metavar="TEXT", envvar="ZKBRIDGE_ETCD_PASSWORD", help=ETCD_PASSWORD.help)
+@click.option("--etcd-cacert", default="", metavar="FILE", help=ETCD_CACERT.help)
+@click.option("--etcd-cert", default="", metavar="FILE", help=ETCD_CERT.help)
+@click.option("--etcd-key", default="", metavar="FILE", help=ETCD_KEY.help)
 def COMMAND(
     source: str,
     target: str,

@@ -6,16 +6,17 @@ import click
 
 from zkbridge import cli
 from zkbridge.config.external_etcd import ExternalEtcd
+from zkbridge.config.table.settings import ETCD_CACERT, ETCD_CERT, ETCD_KEY, PREFIX
 
 
 @click.command("etcd-setup", help=cli.SUBCOMMANDS["etcd-setup"][1])
 @click.option("--etcd-endpoints", required=True, metavar="LIST", envvar="ZKBRIDGE_ETCD_ENDPOINTS", help="HOST:PORT,...")
 @click.option("--etcd-user", default="", metavar="NAME", help="Who may make users, root as a rule.")
 @click.option("--etcd-password", default="", metavar="TEXT", help="The password of that user.")
-@click.option("--etcd-cacert", default="", metavar="FILE", help="Who signs the cluster's certificates.")
-@click.option("--etcd-cert", default="", metavar="FILE", help="A certificate of our own.")
-@click.option("--etcd-key", default="", metavar="FILE", help="Its key.")
-@click.option("--prefix", default="/zk/", show_default=True, help="Prefix of the tree's keys.")
+@click.option("--etcd-cacert", default="", metavar="FILE", help=ETCD_CACERT.help)
+@click.option("--etcd-cert", default="", metavar="FILE", help=ETCD_CERT.help)
+@click.option("--etcd-key", default="", metavar="FILE", help=ETCD_KEY.help)
+@click.option("--prefix", default=PREFIX.default, show_default=True, help="Prefix of the tree's keys.")
 @click.option("--bridge-user", default="zkbridge", show_default=True, help="The user, and role, to be made.")
 @click.option("--bridge-password", required=True, envvar="ZKBRIDGE_ETCD_PASSWORD", help="The password of the new user.")
 def COMMAND(

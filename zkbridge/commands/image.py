@@ -25,12 +25,13 @@ from etcdcore.masking import mask_text
 from etcdcore.text_files import read_text
 from zkbridge.config.launch.image_variables import asked_restrictions
 from zkbridge.config.launch.scripts import DIRECTORY_VARIABLE, script_paths
+from zkbridge.config.table import settings
 from zkbridge.config.table.flags import FLAGS, Flag
 from zkbridge.config.zoo_cfg import is_off, read_zoo_cfg
 
 CONF_DIR_DEFAULT: Final = "/conf"
 DATA_DIR_DEFAULT: Final = "/data"
-SERVER_DEFAULT: Final = "server.1=localhost:2888:3888;2181"
+SERVER_DEFAULT: Final = f"server.1=localhost:2888:3888;{settings.CLIENT_PORT_DEFAULT}"
 HEALTH_TIMEOUT_S: Final = 5.0
 ANSWER_BYTES_MAX: Final = 1 << 16
 ETCD_WORDS: Final = frozenset({"etcd", "etcdcore"})
@@ -40,13 +41,13 @@ USER_ID: Final = 1000
 _KEYS: Final = (
     ("ZOO_DATA_DIR", "dataDir", DATA_DIR_DEFAULT),
     ("ZOO_DATA_LOG_DIR", "dataLogDir", "/datalog"),
-    ("ZOO_TICK_TIME", "tickTime", "2000"),
+    ("ZOO_TICK_TIME", "tickTime", settings.TICK_TIME.default),
     ("ZOO_INIT_LIMIT", "initLimit", "5"),
     ("ZOO_SYNC_LIMIT", "syncLimit", "2"),
     ("ZOO_AUTOPURGE_SNAPRETAINCOUNT", "autopurge.snapRetainCount", "3"),
     ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval", "0"),
-    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns", "60"),
-    ("ZOO_STANDALONE_ENABLED", "standaloneEnabled", "true"),
+    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns", settings.MAX_CLIENT_CNXNS.file_default),
+    ("ZOO_STANDALONE_ENABLED", "standaloneEnabled", settings.STANDALONE_ENABLED.shown_default),
     ("ZOO_ADMINSERVER_ENABLED", "admin.enableServer", "true"),
 )
 _WITHOUT_EFFECT: Final = {
@@ -289,7 +290,7 @@ def _client_address(environment: Mapping[str, str], process: str, server: Sequen
     try:
         found = load_config(flags, environment)
     except ConfigError:
-        return "127.0.0.1", 2181, False
+        return settings.CLIENT_HOST_DEFAULT, settings.CLIENT_PORT_DEFAULT, False
     host, port, is_secure = found.client_host, found.client_port, False
     if port is None:
         assert found.tls is not None and found.tls.port is not None, "there is a port for clients"

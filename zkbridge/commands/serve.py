@@ -13,9 +13,10 @@ import click
 from etcdcore.spelling import closest, did_you_mean
 from zkbridge import __version__, cli
 from zkbridge.build import HOW_TO_COMPILE, build_name, is_compiled
-from zkbridge.config.load import FLAGS, Config, ConfigError, Flag, load_config
+from zkbridge.config.load import Config, ConfigError, load_config
 from zkbridge.config.quorum import wait_own_addresses
-from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER
+from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER, FLAGS, Flag
+from zkbridge.config.table.settings import SECTIONS
 
 _ZOOKEEPER_DATA: Final = "version-2"
 _ZOOKEEPER_EPOCHS: Final = frozenset(("acceptedEpoch", "currentEpoch"))
@@ -23,43 +24,6 @@ _STATE_VARIABLE: Final = "XDG_STATE_HOME"
 _STATE_DIRECTORY: Final = Path(".local") / "state"
 """Below the home directory, as the XDG base directory specification has it."""
 _NO_HOME_DIRECTORY: Final = "zkbridge-data"
-GROUPS: Final = (
-    ("Common", ("data-dir", "client-addr", "etcd-addr", "config", "log-level")),
-    (
-        "Sessions and connections",
-        ("tick-time", "min-session-timeout", "max-session-timeout", "max-client-cnxns", "max-cnxns"),
-    ),
-    (
-        "TLS for clients",
-        (
-            "secure-client-addr",
-            "key-store",
-            "key-store-password",
-            "trust-store",
-            "trust-store-password",
-            "client-auth",
-        ),
-    ),
-    ("Requests", ("outstanding-limit", "jute-maxbuffer", "extended-types", "container-check-interval")),
-    ("Access", ("jaas-config", "super-digest", "skip-acl", "enforce-quota", "four-letter-words")),
-    ("Monitoring", ("admin-addr", "metrics-addr")),
-    (
-        "An etcd cluster as the store",
-        (
-            "etcd-endpoints",
-            "etcd-user",
-            "etcd-password",
-            "etcd-cacert",
-            "etcd-cert",
-            "etcd-key",
-            "etcd-merge",
-            "etcd-max-txn-ops",
-            "etcd-max-request-bytes",
-        ),
-    ),
-    ("Store", ("prefix", "compaction-retention", "wal-segment-bytes", "max-response-bytes", "server-id")),
-)
-"""The sections of `--help`; a flag that is in none of them comes under the last, "Further"."""
 _EXAMPLES: Final = """Examples:
 
   zkbridge serve
@@ -101,8 +65,8 @@ class _Serve(click.Command):
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         records = {option.name: option.get_help_record(ctx) for option in self.get_params(ctx)}
-        for title, names in (*GROUPS, ("Further", tuple(flag.name for flag in FLAGS))):
-            rows = [records.pop(name.replace("-", "_"), None) for name in names]
+        for title, settings in SECTIONS.items():
+            rows = [records.pop(setting.flag_key) for setting in settings if setting.flag]
             found = [row for row in rows if row is not None]
             if found:
                 with formatter.section(title):

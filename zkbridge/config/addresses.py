@@ -5,21 +5,22 @@ import socket
 from ipaddress import ip_address
 
 from zkbridge.config.sources import Sources
-from zkbridge.config.table.flags import FLAG_BY_KEY
+from zkbridge.config.table import settings
+from zkbridge.config.table.setting import Text
 from zkbridge.protocol.server_lines import ServerLine
 
-__all__ = ["client_address", "etcd_address", "every_interface", "flag_address"]
+__all__ = ["check_etcd_address", "client_address", "every_interface", "flag_address"]
 
 
-def flag_address(sources: Sources, flag_key: str, example_port: int) -> tuple[str, int] | None:
+def flag_address(sources: Sources, setting: Text, example_port: int) -> tuple[str, int] | None:
     """Host and port of a flag `HOST:PORT`; None if nobody gave it."""
-    address = sources.text(flag_key, None, "")
+    address = sources.text(setting)
     if not address:
         return None
     match = re.fullmatch(r"(?:\[([^\]]+)\]|([^:\[\]]*)):(\d{1,5})", address)
     if match is None or int(match[3]) > 65535:
         sources.errors.append(
-            f"--{FLAG_BY_KEY[flag_key].name} {address}: expected HOST:PORT, "
+            f"--{setting.flag_name} {address}: expected HOST:PORT, "
             f"as in 127.0.0.1:{example_port} or [::1]:{example_port}"
         )
         return "", 0
@@ -40,17 +41,18 @@ def client_address(
 
     `is_secure`: there is a port for TLS, so that this one may be missing; then the port is None.
     """
-    address = flag_address(sources, "client_addr", 2181)
+    address = flag_address(sources, settings.CLIENT_ADDR, settings.CLIENT_PORT_DEFAULT)
     if address is not None:
         return address
     if not sources.has_file:
-        return every_interface(sources.host("clientPortAddress") or "127.0.0.1"), 2181
-    host = sources.text(None, "clientPortAddress", "")
-    port = sources.number(None, "clientPort", -1, least=0, most=65535)
+        host = sources.host(settings.CLIENT_PORT_ADDRESS) or settings.CLIENT_HOST_DEFAULT
+        return every_interface(host), settings.CLIENT_PORT_DEFAULT
+    host = sources.text(settings.CLIENT_PORT_ADDRESS)
+    port = sources.number(settings.CLIENT_PORT)
     client = None if member is None or my_id not in (None, member.server_id) else member.client
     # ZooKeeper reads 0 as "not set", which is how some files turn the plain port off.
     if port > 0 or (port == 0 and (host or not is_secure)):
-        host = sources.host("clientPortAddress")
+        host = sources.host(settings.CLIENT_PORT_ADDRESS)
         if client is None or my_id is None:
             return every_interface(host), port
         if port != client[1] or (every_interface(host) and not _is_same_host(host, client[0])):
@@ -89,9 +91,9 @@ def resolve(host: str) -> str:
     return str(min(found, key=lambda each: each[0] != socket.AF_INET)[4][0])
 
 
-def etcd_address(sources: Sources) -> str:
+def check_etcd_address(sources: Sources) -> None:
     """HOST:PORT; "" if nobody gave it. As in etcd, whose clients are told of it, HOST is no name but localhost."""
-    address = sources.text("etcd_addr", "etcdAddress", "")
+    address = sources.text(settings.ETCD_ADDR)
     if address:
         match = re.fullmatch(r"(?:\[([^\]]+)\]|([^:\[\]]*)):(\d{1,5})", address)
         if match is None or int(match[3]) > 65535:
@@ -100,7 +102,6 @@ def etcd_address(sources: Sources) -> str:
             sources.errors.append(
                 f"--etcd-addr {address}: expected an IP address or localhost to listen on; 0.0.0.0 is every interface"
             )
-    return address
 
 
 def _can_be_bound(host: str) -> bool:

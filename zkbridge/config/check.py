@@ -8,8 +8,8 @@ from pathlib import Path
 from etcdcore.masking import mask_text
 from zkbridge.config.launch.image_variables import AskedRestriction
 from zkbridge.config.load import Config, ConfigError, build_config, read_settings
-from zkbridge.config.table.flags import FLAGS
-from zkbridge.config.table.zoo_keys import Outcome
+from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY
+from zkbridge.config.table.key import Outcome
 from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, Entry, ZooCfg
 from zkbridge.config.zoo_cfg_files import read_my_id
 
@@ -143,10 +143,8 @@ def _overridden(flags: Mapping[str, str | None]) -> dict[str, str]:
     """Keys of the file that a flag or its variable wins over."""
     return {
         zoo_key: f"--{flag.name} (or {flag.variable})"
-        for flag in FLAGS
+        for zoo_key, flag in FLAG_BY_ZOO_KEY.items()
         if flags.get(flag.key) is not None
-        for zoo_key in flag.zoo_keys
-        if zoo_key != "server.N"
     }
 
 

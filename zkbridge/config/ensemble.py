@@ -1,22 +1,23 @@
-"""The flags of an ensemble, which are etcd's own: each process of an ensemble is a member of an etcd cluster."""
+"""Reads the ensemble flags. They are etcd's flags, because each server embeds one member of an etcd cluster."""
 
 from zkbridge.backend.ensemble_settings import EnsembleSettings
-from zkbridge.config.sources import Sources
+from zkbridge.config.sources import Sources, comma_list
+from zkbridge.config.table import settings
 
 
 def ensemble_settings(sources: Sources) -> EnsembleSettings | None:
-    """None: no flag says anything of other members."""
-    cluster = sources.text("initial_cluster", None, "")
-    listened = sources.text("listen_peer_urls", None, "")
+    """Returns the ensemble that the flags describe, or None without --initial-cluster and --listen-peer-urls."""
+    cluster = sources.text(settings.INITIAL_CLUSTER)
+    listened = sources.text(settings.LISTEN_PEER_URLS)
     if not cluster and not listened:
         return None
-    if sources.text("etcd_endpoints", None, ""):
+    if sources.text(settings.ETCD_ENDPOINTS):
         sources.errors.append("--initial-cluster and --etcd-endpoints: the tree is either in an ensemble or in an etcd")
-    advertised = sources.text("initial_advertise_peer_urls", None, "")
-    name = sources.text("name", None, "default")
+    advertised = sources.text(settings.ADVERTISE_PEER_URLS)
+    name = sources.text(settings.NAME)
     own = ",".join(part.partition("=")[2] for part in cluster.split(",") if part.partition("=")[0] == name)
     advertised, listened = advertised or own or listened, listened or advertised or own
-    return settings_of(sources, name, cluster, _parts(advertised), _parts(listened))
+    return settings_of(sources, name, cluster, comma_list(advertised), comma_list(listened))
 
 
 def settings_of(
@@ -27,29 +28,25 @@ def settings_of(
     listened: tuple[str, ...],
     learners: frozenset[str] = frozenset(),
 ) -> EnsembleSettings:
-    """Who the members are comes from the caller, everything else from the flags."""
+    """Combines the caller's member names and URLs with the remaining ensemble flags."""
     return EnsembleSettings(
         name=name,
         initial_cluster=cluster,
-        initial_cluster_state=sources.choice("initial_cluster_state", None, "new", ("new", "existing")),
-        initial_cluster_token=sources.text("initial_cluster_token", None, "etcd-cluster"),
+        initial_cluster_state=sources.choice(settings.INITIAL_CLUSTER_STATE),
+        initial_cluster_token=sources.text(settings.INITIAL_CLUSTER_TOKEN),
         initial_advertise_peer_urls=advertised,
         listen_peer_urls=listened,
-        heartbeat_interval_ms=sources.number("heartbeat_interval", None, 100, least=1),
-        election_timeout_ms=sources.number("election_timeout", None, 1000, least=1),
+        heartbeat_interval_ms=sources.number(settings.HEARTBEAT_INTERVAL),
+        election_timeout_ms=sources.number(settings.ELECTION_TIMEOUT),
         learners=learners,
-        peer_cert_file=sources.text("peer_cert_file", None, ""),
-        peer_key_file=sources.text("peer_key_file", None, ""),
-        peer_trusted_ca_file=sources.text("peer_trusted_ca_file", None, ""),
-        peer_client_cert_auth=sources.boolean("peer_client_cert_auth", None, False),
-        peer_cert_allowed_cns=_parts(sources.text("peer_cert_allowed_cn", None, "")),
-        peer_cert_allowed_hostnames=_parts(sources.text("peer_cert_allowed_hostname", None, "")),
-        peer_crl_file=sources.text("peer_crl_file", None, ""),
-        peer_auto_tls=sources.boolean("peer_auto_tls", None, False),
-        force_new_cluster=sources.boolean("force_new_cluster", None, False),
-        corrupt_check_time_s=sources.number("corrupt_check_time", None, 0, least=0),
+        peer_cert_file=sources.text(settings.PEER_CERT_FILE),
+        peer_key_file=sources.text(settings.PEER_KEY_FILE),
+        peer_trusted_ca_file=sources.text(settings.PEER_TRUSTED_CA_FILE),
+        peer_client_cert_auth=sources.boolean(settings.PEER_CLIENT_CERT_AUTH),
+        peer_cert_allowed_cns=comma_list(sources.text(settings.PEER_CERT_ALLOWED_CN)),
+        peer_cert_allowed_hostnames=comma_list(sources.text(settings.PEER_CERT_ALLOWED_HOSTNAME)),
+        peer_crl_file=sources.text(settings.PEER_CRL_FILE),
+        peer_auto_tls=sources.boolean(settings.PEER_AUTO_TLS),
+        force_new_cluster=sources.boolean(settings.FORCE_NEW_CLUSTER),
+        corrupt_check_time_s=sources.number(settings.CORRUPT_CHECK_TIME),
     )
-
-
-def _parts(text: str) -> tuple[str, ...]:
-    return tuple(part.strip() for part in text.split(",") if part.strip())

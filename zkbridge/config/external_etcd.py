@@ -1,36 +1,35 @@
-"""The settings of a store that is a cluster of its own: `--etcd-endpoints` and what belongs to it."""
+"""Reads the settings of external mode: `--etcd-endpoints` and the related flags."""
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from zkbridge.config.sources import Sources
+from zkbridge.config.table import settings
+from zkbridge.config.table.setting import from_setting
 
-OPERATIONS_MAX: Final = 128
-"""etcd's default of --max-txn-ops."""
-REQUEST_BYTES_MAX: Final = 1_572_864
-"""etcd's default of --max-request-bytes."""
 _ENDPOINT: Final = re.compile(r"(https?://)?(\[[0-9a-fA-F:]+\]|[^:/\[\]]+):\d{1,5}/?|unixs?:.+")
+_FILE_SETTINGS: Final = (settings.ETCD_CACERT, settings.ETCD_CERT, settings.ETCD_KEY)
 
 
 @dataclass(frozen=True, slots=True)
 class ExternalEtcd:
-    """Where the cluster is, who we are there, and what it takes."""
+    """The endpoints, credentials and request limits of an external etcd cluster."""
 
     endpoints: tuple[str, ...]
-    user: str = ""
-    password: str = field(default="", repr=False)
-    ca_file: str = ""
-    cert_file: str = ""
-    key_file: str = ""
-    operations_max: int = OPERATIONS_MAX
-    request_bytes_max: int = REQUEST_BYTES_MAX
-    is_merging: bool = True
+    user: str = from_setting(settings.ETCD_USER)
+    password: str = from_setting(settings.ETCD_PASSWORD)
+    ca_file: str = from_setting(settings.ETCD_CACERT)
+    cert_file: str = from_setting(settings.ETCD_CERT)
+    key_file: str = from_setting(settings.ETCD_KEY)
+    operations_max: int = from_setting(settings.ETCD_MAX_TXN_OPS)
+    request_bytes_max: int = from_setting(settings.ETCD_MAX_REQUEST_BYTES)
+    is_merging: bool = from_setting(settings.ETCD_MERGE)
 
     @property
     def certificates(self) -> tuple[str, str, str] | None:
-        """Files of the authority, ours and its key; None without TLS."""
+        """The paths of the CA file, the client certificate and its key; None if the connection does not use TLS."""
         has_tls = bool(self.ca_file or self.cert_file) or any(one.startswith("https") for one in self.endpoints)
         return (self.ca_file, self.cert_file, self.key_file) if has_tls else None
 
@@ -40,43 +39,29 @@ def _split(text: str) -> tuple[str, ...]:
 
 
 def endpoints_of(text: str) -> tuple[str, ...]:
-    """The endpoints in `HOST:PORT,...`; none if the text is something else, as the name of a directory."""
+    """Parses `HOST:PORT,...` into endpoints. Returns an empty tuple for any other text, such as a directory name."""
     endpoints = _split(text)
     return endpoints if all(_ENDPOINT.fullmatch(endpoint) for endpoint in endpoints) else ()
 
 
 def external_etcd(sources: Sources) -> ExternalEtcd | None:
-    """None without endpoints: the store is in this process."""
-    text = sources.text("etcd_endpoints", None, "")
-    files = [sources.text(key, None, "") for key in ("etcd_cacert", "etcd_cert", "etcd_key")]
+    """Returns the settings of the external etcd cluster, or None without --etcd-endpoints."""
+    text = sources.text(settings.ETCD_ENDPOINTS)
+    files = {setting.flag_name: path for setting in _FILE_SETTINGS if (path := sources.text(setting))}
     if not text:
-        for name, value in zip(("cacert", "cert", "key"), files, strict=True):
-            if value:
-                sources.errors.append(f"--etcd-{name} {value}: needs --etcd-endpoints")
+        sources.errors.extend(f"--{name} {path}: needs --etcd-endpoints" for name, path in files.items())
         return None
-    endpoints = _split(text)
-    for endpoint in endpoints:
+    etcd = ExternalEtcd(_split(text), **sources.field_values(ExternalEtcd))
+    for endpoint in etcd.endpoints:
         if _ENDPOINT.fullmatch(endpoint) is None:
             sources.errors.append(f"--etcd-endpoints: {endpoint!r}, expected HOST:PORT, as in 10.0.0.1:2379")
-    for name, value in zip(("cacert", "cert", "key"), files, strict=True):
-        if value and not Path(value).is_file():
-            sources.errors.append(f"--etcd-{name} {value}: there is no such file")
-    if bool(files[1]) != bool(files[2]):
+    for name, path in files.items():
+        if not Path(path).is_file():
+            sources.errors.append(f"--{name} {path}: there is no such file")
+    if bool(etcd.cert_file) != bool(etcd.key_file):
         sources.errors.append("--etcd-cert and --etcd-key: one is of no use without the other")
-    user = sources.text("etcd_user", None, "")
-    password = sources.text("etcd_password", None, "")
-    if bool(user) != bool(password):
+    if bool(etcd.user) != bool(etcd.password):
         sources.errors.append("--etcd-user and --etcd-password: one is of no use without the other")
-    if sources.text("etcd_addr", "etcdAddress", ""):
+    if sources.text(settings.ETCD_ADDR):
         sources.errors.append("--etcd-addr: with --etcd-endpoints the store has its own ports; leave one out")
-    return ExternalEtcd(
-        endpoints,
-        user,
-        password,
-        files[0],
-        files[1],
-        files[2],
-        sources.number("etcd_max_txn_ops", None, OPERATIONS_MAX, least=16),
-        sources.number("etcd_max_request_bytes", None, REQUEST_BYTES_MAX, least=65_536),
-        sources.boolean("etcd_merge", None, True),
-    )
+    return etcd

@@ -20,12 +20,14 @@ from typing import Final
 from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.config.addresses import resolve
 from zkbridge.config.ensemble import settings_of
-from zkbridge.config.sources import INT32_MAX, ConfigError, Sources
-from zkbridge.config.zoo_cfg import HAS_NO_EFFECT
+from zkbridge.config.sources import ConfigError, Sources
+from zkbridge.config.table import settings
+from zkbridge.config.table.key import Kind
+from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, read_boolean
 from zkbridge.protocol.server_lines import Membership, MembershipError, ServerLine, members_of
 from zkbridge.types import bracketed
 
-__all__ = ["QuorumPeer", "member_name", "peer_url", "quorum_of", "wait_own_addresses"]
+__all__ = ["QuorumPeer", "check_quorum_auth", "member_name", "peer_url", "quorum_of", "wait_own_addresses"]
 
 EVERY_INTERFACE: Final = "0.0.0.0"
 MY_ID_MAX: Final = 2**63 - 1
@@ -53,16 +55,16 @@ def quorum_of(
     sources: Sources, members: Mapping[str, str], my_id: int | None
 ) -> tuple[ServerLine | None, QuorumPeer | None, EnsembleSettings | None]:
     """This server's line, and what it is among others if it has any. What is wrong is added to the sources' errors."""
-    is_standalone = sources.boolean(None, "standaloneEnabled", True)
-    limits = [sources.number(None, key, 0, least=-INT32_MAX) for key in ("initLimit", "syncLimit")]
+    is_standalone = sources.boolean(settings.STANDALONE_ENABLED)
+    limits = [sources.number(settings.INIT_LIMIT), sources.number(settings.SYNC_LIMIT)]
     try:
-        membership = members_of(members, sources.boolean(None, "multiAddress.enabled", False))
+        membership = members_of(members, sources.boolean(settings.MULTI_ADDRESS))
         if not _has_quorum(membership, is_standalone):
             if not is_standalone:
                 sources.warnings.append(f"{sources.path}: standaloneEnabled: {HAS_NO_EFFECT} without a server.N line")
             return next(iter(membership.lines), None), None, None
         line = _own_line(membership, my_id, limits)
-        listens_everywhere = sources.boolean(None, "quorumListenOnAllIPs", False)
+        listens_everywhere = sources.boolean(settings.QUORUM_LISTEN_ON_ALL_IPS)
         addresses = {
             host: EVERY_INTERFACE if listens_everywhere else _address_of(host) for host, _, _ in line.addresses
         }
@@ -73,6 +75,20 @@ def quorum_of(
         sources.errors.append(f"{sources.path}: {error}")
         # The lines are told once; what they say of the client's address is of no use any more.
         return None, None, None
+
+
+def check_quorum_auth(sources: Sources) -> None:
+    """Adds an error if the `quorum.auth.` keys contradict each other. ZooKeeper rejects the same combinations."""
+    prefix = "quorum.auth."
+    is_server, is_learner = (
+        read_boolean(Kind.BOOL, sources.key_values.get(prefix + name, ""))
+        for name in ("serverRequireSasl", "learnerRequireSasl")
+    )
+    if (is_server or is_learner) and not sources.boolean(settings.QUORUM_SASL):
+        key = "serverRequireSasl" if is_server else "learnerRequireSasl"
+        sources.errors.append(f"{sources.path}: {prefix}{key}: true needs {prefix}enableSasl=true")
+    elif is_server and not is_learner:
+        sources.errors.append(f"{sources.path}: {prefix}serverRequireSasl: true needs {prefix}learnerRequireSasl=true")
 
 
 def member_name(server_id: int) -> str:
@@ -132,20 +148,20 @@ def _ensemble(
     """
     if membership.groups and len(membership.lines) > 1:
         raise MembershipError(f"{membership.groups[0]}: every participant has one vote here; take group and weight out")
-    if sources.boolean(None, "quorum.auth.enableSasl", False):
+    if sources.boolean(settings.QUORUM_SASL):
         raise MembershipError(
             "quorum.auth.enableSasl: members prove themselves by certificates here; take it out, and give "
             "--peer-client-cert-auth with the --peer- files"
         )
-    has_tls = bool(sources.text("peer_cert_file", None, "")) or sources.boolean("peer_auto_tls", None, False)
-    if sources.boolean(None, "sslQuorum", False) and not has_tls:
+    has_tls = bool(sources.text(settings.PEER_CERT_FILE)) or sources.boolean(settings.PEER_AUTO_TLS)
+    if sources.boolean(settings.SSL_QUORUM) and not has_tls:
         raise MembershipError("sslQuorum: true needs --peer-cert-file and --peer-key-file (PEM) here")
     scheme = "https" if has_tls else "http"
     urls = {
         line.server_id: tuple(peer_url(_dialed(host, line is own), port, scheme) for host, port, _ in line.addresses)
         for line in membership.lines
     }
-    settings = settings_of(
+    ensemble = settings_of(
         sources,
         member_name(own.server_id),
         ",".join(f"{member_name(server_id)}={url}" for server_id, its in urls.items() for url in its),
@@ -154,7 +170,7 @@ def _ensemble(
         frozenset(member_name(line.server_id) for line in membership.lines if line.is_observer),
     )
     is_guessed = any(_is_wildcard(host) for host, _, _ in own.addresses)
-    return replace(settings, has_roster=True, is_own_url_guessed=is_guessed)
+    return replace(ensemble, has_roster=True, is_own_url_guessed=is_guessed)
 
 
 def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> tuple[str, ...]:

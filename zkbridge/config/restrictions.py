@@ -12,8 +12,9 @@ from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.config.addresses import every_interface
 from zkbridge.config.launch.image_variables import AskedRestriction
 from zkbridge.config.sources import Sources
-from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY
-from zkbridge.config.table.zoo_keys import JVM_TLS_KEYS, KEY_MASKER, find_key
+from zkbridge.config.table.settings import CLIENT_AUTH
+from zkbridge.config.table.unused_keys import JVM_TLS_KEYS
+from zkbridge.config.table.zoo_keys import KEY_MASKER, find_key
 from zkbridge.config.zoo_cfg import is_off, java_int
 
 __all__ = ["Exposure", "check_restrictions"]
@@ -37,10 +38,9 @@ class Exposure:
     """By key; 0 is no limit."""
 
 
-def check_restrictions(
-    sources: Sources, settings: Mapping[str, str], asked: Sequence[AskedRestriction], exposure: Exposure
-) -> None:
+def check_restrictions(sources: Sources, asked: Sequence[AskedRestriction], exposure: Exposure) -> None:
     """Adds an error for each restriction that the server would not enforce."""
+    settings = sources.key_values
     faults = list(_quorum_faults(settings, exposure.ensemble))
     if exposure.has_tls or (exposure.ensemble is not None and _has_peer_tls(exposure.ensemble)):
         reason = "TLS is not the JVM's here; take it out, and use ssl.enabledProtocols or ssl.ciphersuites"
@@ -50,9 +50,8 @@ def check_restrictions(
             sources.errors.append(f"{sources.path}: {key}: {reason}")
     sources.errors.extend(_flag_faults(sources, exposure))
     for one in asked:
-        flag = FLAG_BY_ZOO_KEY.get(one.key)
         # As in those images, the zoo.cfg's own word on a key wins over the variable.
-        is_decided = one.key in settings or (flag is not None and sources.flag(flag.key) is not None)
+        is_decided = one.key in settings or sources.has_flag_for(one.key)
         if not is_decided and not _holds(one, exposure):
             sources.errors.append(
                 f"{one.variable}: restricts access, but is not applied here; write {one.key}="
@@ -62,7 +61,7 @@ def check_restrictions(
 
 def _flag_faults(sources: Sources, exposure: Exposure) -> Iterator[str]:
     """Flags that ask for certificates on a port that would never see one."""
-    if not exposure.has_tls and sources.text("client_auth", None, "").lower() == "need":
+    if not exposure.has_tls and (sources.flag(CLIENT_AUTH) or "").lower() == "need":
         yield "--client-auth need: no port speaks TLS; give --secure-client-addr, or take the flag out"
     ensemble = exposure.ensemble
     if ensemble is None:

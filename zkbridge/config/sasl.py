@@ -1,51 +1,48 @@
-"""SASL for clients: what flags and a zoo.cfg say of it. The users' file is read by `zkbridge.sasl`, not here.
+"""Reads the SASL settings for clients. `sasl_users` reads the JAAS file that they name.
 
 Source: ZooKeeper ServerCnxnFactory.configureSaslLogin, ZooKeeperServer.processSasl, SASLAuthenticationProvider.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from zkbridge.config.sources import Sources
-from zkbridge.config.table.flags import JAAS_KEY
+from zkbridge.config.table import settings
+from zkbridge.config.table.setting import from_setting
 
-__all__ = ["SaslSettings", "jaas_path", "sasl_settings", "unasked_sasl_keys"]
+__all__ = ["SaslSettings", "jaas_path", "sasl_settings", "unused_sasl_keys_note"]
 
-_KEYS_OF_SASL: Final = ("sasl.serverconfig", "SASLAuthenticationProvider.", "superUser", "letAny", "allowSasl")
+_SASL_PREFIXES: Final = ("sasl.serverconfig", "SASLAuthenticationProvider.", "superUser", "letAny", "allowSasl")
 
 
 @dataclass(frozen=True, slots=True)
 class SaslSettings:
-    """Where the users are, and what becomes of who is none of them."""
+    """The location of the SASL users, and the treatment of clients that fail to authenticate."""
 
     jaas_path: str
-    section: str = "Server"
-    super_password: str = field(default="", repr=False)
-    """That of the user `super`, if the file has one; it wins over the file's."""
-    keeps_refused: bool = False
-    """Whether a client that fails stays, as nobody, unless SASL is enforced."""
+    section: str = settings.JAAS_SECTION.default
+    super_password: str = from_setting(settings.SASL_SUPER_PASSWORD)
+    keeps_refused: bool = from_setting(settings.ALLOW_SASL_FAILED_CLIENTS)
+    """If true, a client stays connected after failing to authenticate, unless SASL is enforced."""
 
 
 def jaas_path(text: str) -> str:
-    """The path in Java's ways to write it: after a second equals sign, which says "no other file", or as a URL."""
+    """Returns the path of a JAAS file without the prefixes that Java allows: `=` (use no other file) and `file:`."""
     return text.removeprefix("=").removeprefix("file:")
 
 
 def sasl_settings(sources: Sources) -> SaslSettings | None:
-    """None if nobody names a file with users."""
-    path = jaas_path(sources.text("jaas_config", JAAS_KEY, ""))
+    """Returns the SASL settings, or None if no JAAS file is configured."""
+    path = jaas_path(sources.text(settings.JAAS_CONFIG))
     if not path:
         return None
-    return SaslSettings(
-        path,
-        sources.text(None, "sasl.serverconfig", "") or "Server",
-        sources.text(None, "SASLAuthenticationProvider.superPassword", ""),
-        sources.boolean(None, "allowSaslFailedClients", False),
-    )
+    section = sources.text(settings.JAAS_SECTION) or settings.JAAS_SECTION.default
+    return SaslSettings(path, section, **sources.field_values(SaslSettings))
 
 
-def unasked_sasl_keys(keys: Iterable[str]) -> str:
-    """What a file says of SASL though nobody names its users, as a line for the log; empty if it says nothing."""
-    found = [key for key in keys if key.startswith(_KEYS_OF_SASL)]
-    return f"{', '.join(found)}: no effect here: no {JAAS_KEY} names the users of SASL" if found else ""
+def unused_sasl_keys_note(keys: Iterable[str]) -> str:
+    """Returns a log message that lists the SASL keys of a server without a JAAS file, or "" if there are none."""
+    found = [key for key in keys if key.startswith(_SASL_PREFIXES)]
+    reason = f"no {settings.JAAS_CONFIG.key} names the users of SASL"
+    return f"{', '.join(found)}: no effect here: {reason}" if found else ""

@@ -1,16 +1,19 @@
-"""docs/settings.md, made from the tables of flags and of keys.
+"""Generates docs/settings.md from the tables of settings and unused keys.
 
-`python -m zkbridge.config.settings_page > docs/settings.md` writes it anew; a test keeps the two equal.
+Run `python -m zkbridge.config.settings_page > docs/settings.md` after a change. A test checks that the page is current.
 """
 
 from collections.abc import Iterator
+from typing import Any
 
 from zkbridge.config.check import report_of
-from zkbridge.config.table.flags import FLAGS, Flag
-from zkbridge.config.table.zoo_keys import KEYS, Outcome, ZooKey
+from zkbridge.config.table.flags import flag_of
+from zkbridge.config.table.key import Outcome
+from zkbridge.config.table.setting import INT32_MAX, Choice, Number, Setting
+from zkbridge.config.table.settings import SECTIONS
+from zkbridge.config.table.unused_keys import UNUSED_KEYS
 from zkbridge.config.zoo_cfg import read_zoo_cfg
 
-_SECRET = " Never shown."
 _SAMPLE = """tickTime=2000
 initLimit=5
 dataDir=data
@@ -19,26 +22,24 @@ autopurge.purgeInterval=1"""
 
 _HEAD = """# Settings
 
-A setting comes from the command line, else from the environment, else from the zoo.cfg that `--config` names, else
-from [JVM flags](jvm-flags.md), else it has its default. With a zoo.cfg, a key that is absent has ZooKeeper's default;
-without one, the defaults are friendlier. An unknown key or `ZKBRIDGE_` variable causes a warning that names the closest
-known one (for keys, in the first 500 lines).
+`zkbridge serve` takes each setting from the first of these sources that has it:
 
-This page is made from the code (`python -m zkbridge.config.settings_page`).
+1. the command-line flag;
+2. the flag's environment variable;
+3. the zoo.cfg that `--config` names;
+4. [JVM flags](jvm-flags.md);
+5. the default.
 
-## Flags and environment
+With a zoo.cfg, an absent key has ZooKeeper's default. Without one, a few defaults are more convenient for development;
+the tables show both. An unknown key or `ZKBRIDGE_` variable causes a warning that suggests the closest known one (for
+keys, in the first 500 lines of the file).
 
-`zkbridge serve` takes these; `zkbridge serve --help` has them in groups.
+`python -m zkbridge.config.settings_page` generates this page from `zkbridge/config/table/`.
 
-| flag | environment | key in a zoo.cfg | default | meaning |
-|---|---|---|---|---|
-"""
-
-_KEYS_HEAD = """
 ## A zoo.cfg
 
-`zkbridge serve --config zoo.cfg` takes a ZooKeeper server's file as it is. What becomes of each of its lines is said by
-`zkbridge config check`, which starts nothing and ends with status 0 if a server would start:
+`zkbridge serve --config zoo.cfg` reads a ZooKeeper server's file unchanged. `zkbridge config check` reports the effect
+of each line without starting a server. It exits with status 0 if a server would start:
 
 <!-- file: zoo.cfg -->
 ```text
@@ -53,89 +54,108 @@ zkbridge config check zoo.cfg
 {report}
 ```
 
-Each key of ZooKeeper 3.9's administrator's guide, and each system property that its server reads, is in one of the
-tables below. A key may stand with or without `zookeeper.` in front, which ZooKeeper takes on the command line of Java
-only. A key that is in none of them is passed over with a warning. The second column says how a value is read:
+The tables below list every key in ZooKeeper 3.9's administrator's guide and every system property that its server
+reads. A key may have the prefix `zookeeper.`, which ZooKeeper accepts only in JVM flags. The file may also set the keys
+that ZooKeeper reads only from JVM flags, such as `jute.maxbuffer`. [differences.md](differences.md#from-zookeeper-39)
+lists the other cases in which zkbridge accepts more than ZooKeeper.
 
-- *whole number*: decimal, or hexadecimal after 0x. Any other value is refused.
-- *true or false*: `yes` and `no` are accepted as well. Any other value is refused.
-- *whole number or the default*: decimal, 0x for hexadecimal, a leading 0 for octal. Any other value means the default.
-- *..., or else false* and *yes, or else no*: only the words named turn the setting on.
-- *..., or else ignored*: any other value causes a warning, and the default applies.
+One `server.N` line describes a standalone server, whose client address is in that line or in `clientPort`. If the file
+`myid` in the data directory names another server, the line's client address is not used. With
+`standaloneEnabled=false`, the server is the leader of an ensemble that others can join. Several lines describe an
+ensemble: all servers use the same file, and `myid` selects each server's line. The server never writes to a
+configuration file.
 
-An empty store type, `ssl.clientAuth`, `ssl.crl`, `ssl.ocsp` or `authProvider.N` is the same as no line. An empty
-address to listen on is 127.0.0.1, as in Java. `enforce.auth.enabled` and `sessionRequireClientSASLAuth` refuse a value
-such as `yes`, which ZooKeeper reads as false.
+## Keys that work
 
-This accepts more than ZooKeeper does; [differences.md](differences.md#from-zookeeper-39) lists the cases.
+This section lists all settings, including those that have only a flag. The column "value" gives the syntax of the key:
 
-One `server.N` line is a standalone server, with its client address in the line or in `clientPort`. If the file `myid`
-in the data directory names another server, the line's client address is not this server's. With
-`standaloneEnabled=false` it is a leader that others can join. Several lines are an ensemble: the same file starts each
-of its servers, and `myid` says which one it is. A `dynamicConfigFile` is read, and no file of yours is ever written.
+| value | accepted in a zoo.cfg | any other value |
+|---|---|---|
+| whole number | decimal, or hexadecimal after `0x` | is an error |
+| whole number or the default | decimal, hexadecimal after `0x`, or octal after `0` | selects the default |
+| true or false | `true`, `false`, `yes` and `no` | is an error |
+| ..., or else false; yes, or else no | the words shown enable the setting | disables it |
+| ..., or else ignored | the values shown | causes a warning and selects the default |
 
-### Keys that work
+- `enforce.auth.enabled` and `sessionRequireClientSASLAuth` reject values such as `yes`, which ZooKeeper reads as false.
+- An empty store type, `ssl.clientAuth`, `ssl.crl`, `ssl.ocsp` or `authProvider.N` counts as absent.
+- An empty listen address means 127.0.0.1, as in Java.
+- A flag without an argument is a switch. Its `--no-` form disables it, and its variable is `true` or `false`.
+"""
 
-| key | value | default in a file | meaning |
-|---|---|---|---|
+_SECTION_HEAD = """
+### {title}
+
+| flag and variable | key | value | default | meaning |
+|---|---|---|---|---|
 """
 
 _NO_EFFECT_HEAD = """
-### Keys without an effect
+## Keys without an effect
 
-The start says so, one line for each reason. An invalid value of such a key causes a warning.
+The server logs these keys at startup, one line for each reason. An invalid value causes a warning.
 
-| keys | why |
+| keys | reason |
 |---|---|
 """
 
 _IGNORED_HEAD = """
-### Keys that are ignored with a warning
+## Keys that are ignored with a warning
 
-They ask for a feature that is missing. The server starts without it and logs `config_key_ignored`.
+These keys request a missing feature. The server starts without the feature and logs `config_key_ignored`.
 
-| keys | what happens instead | values without a warning |
+| keys | behaviour | values without a warning |
 |---|---|---|
 """
 
 _REFUSED_HEAD = """
-### Keys that end the start
+## Keys that prevent startup
 
-They promise what is not done yet. A server without TLS, say, is worse than none where somebody counts on it.
+These keys request a protection that is not implemented. An operator may rely on it, so the server refuses to start.
 
-| keys | why | taken all the same |
+| keys | reason | accepted values |
 |---|---|---|
 """
 
 
 def settings_page() -> str:
-    """The whole page."""
+    """Returns the Markdown text of docs/settings.md."""
     report = report_of(read_zoo_cfg(_SAMPLE), "zoo.cfg", {}, None).text()
-    parts = [_HEAD, *(_flag_row(flag) for flag in FLAGS), _KEYS_HEAD.format(sample=_SAMPLE, report=report)]
-    parts += [_working_row(key) for key in KEYS if key.outcome is Outcome.WORKS]
+    parts = [_HEAD.format(sample=_SAMPLE, report=report)]
+    for title, settings in SECTIONS.items():
+        parts += [_SECTION_HEAD.format(title=title), *map(setting_row, settings)]
     parts += [_NO_EFFECT_HEAD, *_rows_by_reason(Outcome.NO_EFFECT)]
     parts += [_IGNORED_HEAD, *_rows_by_reason(Outcome.IGNORED)]
     parts += [_REFUSED_HEAD, *_rows_by_reason(Outcome.REFUSED)]
     return "".join(parts)
 
 
-def _flag_row(flag: Flag) -> str:
-    name = f"`--{flag.name}`" + (f" {_cell(flag.metavar)}" if flag.metavar else f", `--no-{flag.name}`")
-    default = flag.default + (f"; with a file {flag.file_default}" if flag.file_default else "")
-    keys = ", ".join(f"`{key}`" for key in flag.zoo_keys)
-    meaning = _cell(flag.meaning) + _SECRET * flag.is_secret
-    return f"| {name} | `{flag.variable}` | {keys} | {_cell(default)} | {meaning} |\n"
+def setting_row(setting: Setting[Any]) -> str:
+    """Returns the Markdown table row of one setting."""
+    flag = setting.flag and f"`{setting.flag}`, `{flag_of(setting).variable}`"
+    key = setting.key and f"`{setting.key}`"
+    meaning = _cell(setting.help)
+    if setting.overrides is not None:
+        meaning += f" Overrides `{setting.overrides.key}`."
+    if setting.is_secret:
+        meaning += " Masked in all output."
+    return f"| {flag} | {key} | {_accepted_values(setting)} | {_cell(setting.shown_default)} | {meaning} |\n"
 
 
-def _working_row(key: ZooKey) -> str:
-    kind = " or ".join(f"`{choice}`" for choice in key.choices) or key.kind.value
-    kind += ", or else ignored" if key.is_lenient else ""
-    return f"| `{key.name}` | {kind} | {_cell(key.default)} | {_cell(key.text)}{_SECRET * key.is_secret} |\n"
+def _accepted_values(setting: Setting[Any]) -> str:
+    text = setting.kind.value if setting.key else ""
+    if isinstance(setting, Choice):
+        text = " or ".join(f"`{choice}`" for choice in setting.choices)
+    elif isinstance(setting, Number) and setting.most < INT32_MAX:
+        text = f"{text or 'whole number'} ({setting.least} to {setting.most})"
+    elif isinstance(setting, Number):
+        text = (text or "whole number") + (f" (at least {setting.least})" if setting.least > 0 else "")
+    return text + (", or else ignored" if setting.is_lenient else "")
 
 
 def _rows_by_reason(outcome: Outcome) -> Iterator[str]:
     groups: dict[tuple[str, tuple[str, ...]], list[str]] = {}
-    for key in KEYS:
+    for key in UNUSED_KEYS:
         if key.outcome is outcome:
             groups.setdefault((key.text, key.unless), []).append(f"`{key.name}`")
     for (reason, unless), names in groups.items():

@@ -1,117 +1,129 @@
-"""Where a setting may come from: a flag or its variable, then the zoo.cfg and JVM flags, then the default."""
+"""Reads each setting from its first source: the flag or its variable, the zoo.cfg and JVM flags, or the default."""
 
 import re
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final, TypeVar
 
-from zkbridge.config.table.flags import FLAG_BY_KEY
-from zkbridge.config.table.zoo_keys import Kind, find_key
-from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, INT32_MAX, Entry, ZooCfg, read_boolean, read_number
+from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY, flag_of
+from zkbridge.config.table.setting import Choice, Number, Setting, Switch, settings_of_fields
+from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, Entry, ZooCfg, read_boolean, read_number
 
-__all__ = ["INT32_MAX", "ConfigError", "Sources"]
+__all__ = ["ConfigError", "Sources", "comma_list"]
+
+_Value = TypeVar("_Value")
 
 
 class ConfigError(Exception):
-    """What is wrong with the configuration: one line for each cause, with its cure."""
+    """The configuration is invalid. The message has one line for each problem, with its remedy."""
 
 
 class Sources:
-    """Collects `errors` and `warnings` instead of stopping at the first. An unreadable value of the file was reported
-    when the file was read, and counts as absent here."""
+    """Reads and validates settings, and collects all problems in `errors` and `warnings`.
+
+    A malformed value in the zoo.cfg was reported when the file was parsed, so it counts as absent here.
+    """
 
     def __init__(self, flags: Mapping[str, str | None], zoo_cfg: ZooCfg | None, path: str) -> None:
         self._flags: Final = flags
-        self._settings: Final[Mapping[str, str]] = {} if zoo_cfg is None else zoo_cfg.settings
         self._winners: Final[Mapping[str, Entry]] = {} if zoo_cfg is None else zoo_cfg.winners
+        self.key_values: Final[Mapping[str, str]] = {} if zoo_cfg is None else zoo_cfg.settings
+        """The unparsed value of each key that the zoo.cfg or a JVM flag sets."""
         self.has_file: Final = zoo_cfg is not None and zoo_cfg.shown_text is not None
         self.path: Final = path
         self.errors: Final[list[str]] = [f"{path}: {refusal}" for refusal in (zoo_cfg.refusals if zoo_cfg else ())]
         self.warnings: Final[list[str]] = [f"{path}: {warning}" for warning in (zoo_cfg.warnings if zoo_cfg else ())]
 
-    def flag(self, flag_key: str | None) -> tuple[str, str] | None:
-        """(text, where it stands) of a flag or its variable."""
-        text = None if flag_key is None else self._flags.get(flag_key)
-        if flag_key is None or text is None:
-            return None
-        flag = FLAG_BY_KEY[flag_key]
-        return text.strip(), f"--{flag.name} (or {flag.variable})"
+    def field_values(self, cls: type) -> dict[str, Any]:
+        """Reads the dataclass's `from_setting` fields, and returns them as arguments for its constructor."""
+        return {name: self._read(setting) for name, setting in settings_of_fields(cls).items()}
 
-    def text(self, flag_key: str | None, zoo_key: str | None, default: str, file_default: str | None = None) -> str:
-        found = self.flag(flag_key)
-        if found is not None:
-            return found[0]
-        if zoo_key is not None and zoo_key in self._settings:
-            return self._settings[zoo_key]
-        return file_default if self.has_file and file_default is not None else default
+    def flag(self, setting: Setting[Any]) -> str | None:
+        """Returns the unparsed value of the setting's flag or variable, or None if neither is set."""
+        text = self._flags.get(setting.flag_key)
+        return None if text is None else text.strip()
 
-    def host(self, zoo_key: str) -> str:
-        """A key's address to listen on; empty without the key. Java resolves an empty name to the loopback address."""
-        return (self._settings[zoo_key] or "127.0.0.1") if zoo_key in self._settings else ""
+    def has_flag_for(self, zoo_key: str) -> bool:
+        """Returns True if a flag or its variable overrides the zoo.cfg key."""
+        flag = FLAG_BY_ZOO_KEY.get(zoo_key)
+        return flag is not None and self._flags.get(flag.key) is not None
 
-    def number(
-        self,
-        flag_key: str | None,
-        zoo_key: str | None,
-        default: int,
-        file_default: int | None = None,
-        *,
-        least: int = 0,
-        most: int = INT32_MAX,
-        is_raised: bool = False,
-    ) -> int:
-        """`is_raised`: what is below `least` in a file counts as `least`, since ZooKeeper takes it. A flag's number may
-        have 0x in front."""
-        found = self.flag(flag_key)
-        if found is not None:
-            text, place = found
+    def given(self, setting: Setting[Any]) -> str | None:
+        """Returns the setting's unparsed value from any source, or None if the default applies."""
+        text = self.flag(setting)
+        return self.key_values.get(setting.key) if text is None else text
+
+    def text(self, setting: Setting[str]) -> str:
+        """Returns the setting's value without validating it."""
+        text = self.given(setting)
+        return self._default(setting) if text is None else text
+
+    def host(self, setting: Setting[str]) -> str:
+        """Returns a listen address, or "" if it is unset. As in Java, an empty value means the loopback address."""
+        text = self.given(setting)
+        return "" if text is None else text or "127.0.0.1"
+
+    def number(self, setting: Number) -> int:
+        """Returns an integer setting's value. A value out of bounds adds an error and yields the default."""
+        text = self.given(setting)
+        if text is None:
+            return self._default(setting)
+        entry = None
+        if self.flag(setting) is not None:
             is_number = re.fullmatch(r"-?(\d+|0[xX][0-9a-fA-F]+)", text) is not None
-            number = int(text, 16 if "x" in text.lower() else 10) if is_number else least - 1
+            number = int(text, 16 if "x" in text.lower() else 10) if is_number else setting.least - 1
+        elif (parsed := read_number(setting.kind, text)) is not None:
+            number = max(parsed, setting.least) if setting.is_clamped else parsed
+            entry = self._winners.get(setting.key)
         else:
-            text = self._settings.get(zoo_key or "", "")
-            read = None if zoo_key is None else read_number(_kind_of(zoo_key), text)
-            if read is None:
-                return file_default if self.has_file and file_default is not None else default
-            place = f"{self.path}: {zoo_key}"
-            number = max(read, least) if is_raised else read
-        if not least <= number <= most:
-            fault = f"{place}: {text!r}, expected a whole number from {least} to {most}"
-            entry = self._winners.get(zoo_key or "") if found is None else None
-            if entry is not None and entry.origin and entry.key is not None and not entry.key.restricts:
-                self.warnings.append(f"{fault}; the flag {HAS_NO_EFFECT}")
-                return file_default if self.has_file and file_default is not None else default
-            self.errors.append(fault)
-            return default
-        return number
+            return self._default(setting)
+        if setting.least <= number <= setting.most:
+            return number
+        fault = f"{self._origin(setting)}: {text!r}, expected a whole number from {setting.least} to {setting.most}"
+        # A bad JVM flag prevents startup only if it restricts access.
+        if entry is not None and entry.origin and not setting.restricts:
+            self.warnings.append(f"{fault}; the flag {HAS_NO_EFFECT}")
+            return self._default(setting)
+        self.errors.append(fault)
+        return setting.default
 
-    def boolean(self, flag_key: str | None, zoo_key: str | None, default: bool) -> bool:
-        found = self.flag(flag_key)
-        if found is not None:
-            text, place = found
-            if text.lower() in ("true", "yes"):
-                return True
-            if text.lower() not in ("false", "no"):
-                self.errors.append(f"{place}: {text!r}, expected true or false")
-            return False
-        if zoo_key is None or zoo_key not in self._settings:
-            return default
-        read = read_boolean(_kind_of(zoo_key), self._settings[zoo_key])
-        return default if read is None else read
+    def boolean(self, setting: Switch) -> bool:
+        text = self.flag(setting)
+        if text is not None:
+            if text.lower() not in ("true", "yes", "false", "no"):
+                self.errors.append(f"{self._origin(setting)}: {text!r}, expected true or false")
+            return text.lower() in ("true", "yes")
+        text = self.given(setting)
+        parsed = None if text is None else read_boolean(setting.kind, text)
+        return self._default(setting) if parsed is None else parsed
 
-    def choice(self, flag_key: str | None, zoo_key: str | None, default: str, choices: tuple[str, ...]) -> str:
-        found = self.flag(flag_key)
-        if found is None and zoo_key is not None and zoo_key in self._settings:
-            found = self._settings[zoo_key], f"{self.path}: {zoo_key}"
-        if found is None:
-            return default
-        text, place = found
-        for choice in choices:
+    def choice(self, setting: Choice) -> str:
+        """Returns the choice that the value names, ignoring case. Any other value adds an error."""
+        text = self.given(setting)
+        if text is None:
+            return self._default(setting)
+        for choice in setting.choices:
             if text.lower() == choice.lower():
                 return choice
-        self.errors.append(f"{place}: {text!r}, expected one of {', '.join(choices)}")
-        return default
+        self.errors.append(f"{self._origin(setting)}: {text!r}, expected one of {', '.join(setting.choices)}")
+        return setting.default
+
+    def _read(self, setting: Setting[Any]) -> object:
+        if isinstance(setting, Number):
+            return self.number(setting)
+        if isinstance(setting, Switch):
+            return self.boolean(setting)
+        return self.choice(setting) if isinstance(setting, Choice) else self.text(setting)
+
+    def _default(self, setting: Setting[_Value]) -> _Value:
+        return setting.file_default if self.has_file and setting.file_default is not None else setting.default
+
+    def _origin(self, setting: Setting[Any]) -> str:
+        """Names the flag or the key that supplied the setting's value, for a message."""
+        if self.flag(setting) is None:
+            return f"{self.path}: {setting.key}"
+        return f"--{setting.flag_name} (or {flag_of(setting).variable})"
 
 
-def _kind_of(zoo_key: str) -> Kind:
-    key = find_key(zoo_key)
-    assert key is not None, zoo_key
-    return key.kind
+def comma_list(text: str) -> tuple[str, ...]:
+    """Splits a comma-separated list, and drops surrounding whitespace and empty items."""
+    return tuple(item.strip() for item in text.split(",") if item.strip())

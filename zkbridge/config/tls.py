@@ -1,152 +1,146 @@
-"""TLS for clients: what flags and a zoo.cfg say of it. The files are read by `zkbridge.tls`, not here.
+"""Reads the TLS settings for clients. The package `zkbridge.tls` loads the files that they name.
 
 Source: ZooKeeper ClientX509Util, X509Util, QuorumPeerConfig.parseProperties, NettyServerCnxnFactory.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
 from zkbridge.config.addresses import every_interface, flag_address
-from zkbridge.config.sources import Sources
+from zkbridge.config.sources import Sources, comma_list
+from zkbridge.config.table import settings
+from zkbridge.config.table.setting import Text, from_setting
+from zkbridge.config.table.settings import TLS_PROTOCOLS
 from zkbridge.config.zoo_cfg import HAS_NO_EFFECT
 
-__all__ = ["CLIENT_AUTH", "StoreFile", "TlsSettings", "tls_settings"]
+__all__ = ["SUITES_OF_TLS_13", "StoreFile", "TlsSettings", "tls_settings", "unused_tls_keys_note"]
 
-CLIENT_AUTH: Final = ("need", "want", "none")
-PROTOCOLS: Final = ("TLSv1.2", "TLSv1.3")
 SUITES_OF_TLS_13: Final = frozenset(
     ("TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256")
 )
-HANDSHAKE_TIMEOUT_MS: Final = 5000
-HANDSHAKES_MAX: Final = 4096
-_KEYS_OF_TLS: Final = ("ssl.", "client.certReload", "X509AuthenticationProvider.", "netty.server.outstanding")
-_KEYS_OF_OTHERS: Final = ("ssl.quorum.", "ssl.sslProvider", "ssl.hostnameVerification")
+_TLS_PREFIXES: Final = ("ssl.", "client.certReload", "X509AuthenticationProvider.", "netty.server.outstanding")
+_NEVER_USED_PREFIXES: Final = ("ssl.quorum.", "ssl.sslProvider", "ssl.hostnameVerification")
 
 
 @dataclass(frozen=True, slots=True)
 class StoreFile:
-    """A file with certificates, and how it is opened. `key`: what the file of settings calls its location."""
+    """The path and the password of a key store or a trust store."""
 
     key: str
+    """The zoo.cfg key that sets the path, for error messages."""
     path: str
     password: str = field(default="", repr=False)
     password_path: str = ""
-    """A file that holds the password; it wins."""
+    """The path of a file that holds the password. It overrides `password`."""
 
 
 @dataclass(frozen=True, slots=True)
 class TlsSettings:
-    """A port of its own, the port of plain clients too, or both."""
+    """The TLS settings for clients. They apply to a dedicated TLS port, to the plaintext port, or to both."""
 
     key_store: StoreFile
     trust_store: StoreFile | None = None
     host: str = ""
-    """Empty for every interface."""
+    """The address on which the dedicated TLS port listens; empty for all interfaces."""
     port: int | None = None
-    """The port that speaks TLS alone. None: there is none, and `is_mixed`."""
-    is_mixed: bool = False
-    """Whether the port of plain clients takes those with TLS as well."""
-    client_auth: str = "need"
-    protocols: tuple[str, ...] = PROTOCOLS
+    """The dedicated TLS port; None if there is none, in which case `is_mixed` is true."""
+    is_mixed: bool = from_setting(settings.PORT_UNIFICATION)
+    client_auth: str = from_setting(settings.CLIENT_AUTH)
+    protocols: tuple[str, ...] = TLS_PROTOCOLS
     cipher_suites: tuple[str, ...] = ()
-    """Java's names; empty for OpenSSL's choice."""
-    reloads: bool = False
-    """Whether changed files are read again."""
-    handshake_timeout_ms: int = HANDSHAKE_TIMEOUT_MS
-    handshakes_max: int = HANDSHAKES_MAX
-    super_user: str = ""
-    """Whose certificate may do anything, by its subject."""
+    """The Java names of the allowed cipher suites; empty for OpenSSL's defaults."""
+    reloads: bool = from_setting(settings.CERT_RELOAD)
+    handshake_timeout_ms: int = settings.HANDSHAKE_TIMEOUT.default
+    handshakes_max: int = settings.HANDSHAKES_MAX.default
+    super_user: str = from_setting(settings.X509_SUPER_USER)
 
 
 def tls_settings(sources: Sources) -> TlsSettings | None:
-    """None if no port is to speak TLS. What is wrong is added to the sources' errors."""
+    """Returns the TLS settings, or None if no client port uses TLS. Adds any problems to `sources.errors`."""
     host, port = _secure_address(sources)
-    is_mixed = sources.boolean(None, "client.portUnification", False)
-    if port is None and not is_mixed:
+    if port is None and not sources.boolean(settings.PORT_UNIFICATION):
         return None
-    by_flag = sources.flag("secure_client_addr") is not None
-    key = "secureClientPort" if port is not None else "client.portUnification"
-    asking = "--secure-client-addr" if by_flag else f"{sources.path}: {key}"
-    key_store = _store(sources, "key_store", "ssl.keyStore")
-    trust_store = _store(sources, "trust_store", "ssl.trustStore")
-    client_auth = sources.choice("client_auth", "ssl.clientAuth", "need", CLIENT_AUTH)
+    by_flag = sources.flag(settings.SECURE_CLIENT_ADDR) is not None
+    key = settings.SECURE_CLIENT_PORT.key if port is not None else settings.PORT_UNIFICATION.key
+    origin = "--secure-client-addr" if by_flag else f"{sources.path}: {key}"
+    key_store = _store(sources, settings.KEY_STORE, settings.KEY_STORE_PASSWORD, settings.KEY_STORE_PASSWORD_PATH)
+    trust_store = _store(
+        sources, settings.TRUST_STORE, settings.TRUST_STORE_PASSWORD, settings.TRUST_STORE_PASSWORD_PATH
+    )
+    values = sources.field_values(TlsSettings)
     if key_store is None:
         sources.errors.append(
-            f"{asking}: needs the server's certificate; give --key-store FILE (ssl.keyStore.location)"
+            f"{origin}: needs the server's certificate; give --key-store FILE (ssl.keyStore.location)"
         )
         return None
-    if trust_store is None and client_auth == "need":
+    protocols = _protocols(sources)
+    tls = TlsSettings(
+        key_store=key_store,
+        trust_store=trust_store,
+        host=host,
+        port=port,
+        protocols=protocols,
+        cipher_suites=_cipher_suites(sources, protocols),
+        handshake_timeout_ms=sources.number(settings.HANDSHAKE_TIMEOUT) or settings.HANDSHAKE_TIMEOUT.default,
+        handshakes_max=sources.number(settings.HANDSHAKES_MAX) or settings.HANDSHAKES_MAX.default,
+        **values,
+    )
+    if trust_store is None and tls.client_auth == "need":
         sources.errors.append(
-            f"{asking}: clients must show a certificate, and nobody says who signs it; give --trust-store FILE "
+            f"{origin}: clients must show a certificate, and nobody says who signs it; give --trust-store FILE "
             "(ssl.trustStore.location), or --client-auth none (ssl.clientAuth)"
         )
-    handshakes_max = sources.number(None, "netty.server.outstandingHandshake.limit", 0, is_raised=True)
-    timeout_ms = sources.number(None, "ssl.handshakeDetectionTimeoutMillis", HANDSHAKE_TIMEOUT_MS, is_raised=True)
-    protocols = _protocols(sources)
-    return TlsSettings(
-        key_store,
-        trust_store,
-        host,
-        port,
-        is_mixed,
-        client_auth,
-        protocols,
-        _cipher_suites(sources, protocols),
-        sources.boolean(None, "client.certReload", False),
-        timeout_ms or HANDSHAKE_TIMEOUT_MS,
-        handshakes_max or HANDSHAKES_MAX,
-        sources.text(None, "X509AuthenticationProvider.superUser", ""),
-    )
+    return tls
 
 
-def unasked_keys(settings: dict[str, str]) -> str:
-    """What a file says of TLS though no port speaks it, as a line for the log; empty if it says nothing."""
-    keys = [key for key in settings if key.startswith(_KEYS_OF_TLS) and not key.startswith(_KEYS_OF_OTHERS)]
-    if not keys:
+def unused_tls_keys_note(keys: Iterable[str]) -> str:
+    """Returns a log message that lists the TLS keys of a server without a TLS port, or "" if there are none."""
+    found = [key for key in keys if key.startswith(_TLS_PREFIXES) and not key.startswith(_NEVER_USED_PREFIXES)]
+    if not found:
         return ""
-    return f"{', '.join(keys)}: no effect here: neither secureClientPort nor client.portUnification asks for TLS"
+    return f"{', '.join(found)}: no effect here: neither secureClientPort nor client.portUnification asks for TLS"
 
 
 def _secure_address(sources: Sources) -> tuple[str, int | None]:
-    address = flag_address(sources, "secure_client_addr", 2281)
+    address = flag_address(sources, settings.SECURE_CLIENT_ADDR, 2281)
     if address is not None:
         return address
-    host = sources.text(None, "secureClientPortAddress", "")
-    port = sources.number(None, "secureClientPort", -1, most=65535)
+    port = sources.number(settings.SECURE_CLIENT_PORT)
     if port >= 0:
-        return every_interface(sources.host("secureClientPortAddress")), port
-    if host:
+        return every_interface(sources.host(settings.SECURE_CLIENT_PORT_ADDRESS)), port
+    if sources.text(settings.SECURE_CLIENT_PORT_ADDRESS):
         sources.warnings.append(f"{sources.path}: secureClientPortAddress: {HAS_NO_EFFECT} without secureClientPort")
     return "", None
 
 
-def _store(sources: Sources, flag_key: str, zoo_key: str) -> StoreFile | None:
-    path = sources.text(flag_key, f"{zoo_key}.location", "")
+def _store(sources: Sources, location: Text, password: Text, password_path: Text) -> StoreFile | None:
+    path = sources.text(location)
     if not path:
         return None
-    password = sources.text(f"{flag_key}_password", f"{zoo_key}.password", "")
-    # A flag for the password is meant to count.
-    has_flag = sources.flag(f"{flag_key}_password") is not None
-    password_path = "" if has_flag else sources.text(None, f"{zoo_key}.passwordPath", "")
-    return StoreFile(f"{zoo_key}.location", path, password, password_path)
+    # The password flag overrides the zoo.cfg, including its password file.
+    has_flag = sources.flag(password) is not None
+    return StoreFile(location.key, path, sources.text(password), "" if has_flag else sources.text(password_path))
 
 
 def _protocols(sources: Sources) -> tuple[str, ...]:
-    """Without a word of the file both versions, as ZooKeeper's guide has it."""
-    key = "ssl.enabledProtocols" if sources.text(None, "ssl.enabledProtocols", "") else "ssl.protocol"
-    names = _names(sources.text(None, key, "")) or PROTOCOLS
-    found = tuple(name for name in PROTOCOLS if name in names)
-    unknown = [name for name in names if name not in PROTOCOLS]
+    """Returns the TLS versions to accept. The default is both versions, as ZooKeeper's guide documents."""
+    setting = settings.TLS_ENABLED_PROTOCOLS if sources.text(settings.TLS_ENABLED_PROTOCOLS) else settings.TLS_PROTOCOL
+    names = comma_list(sources.text(setting)) or TLS_PROTOCOLS
+    unknown = [name for name in names if name not in TLS_PROTOCOLS]
     if unknown:
         sources.errors.append(
-            f"{sources.path}: {key}: {unknown[0]!r} is not offered here; use {' or '.join(PROTOCOLS)}"
+            f"{sources.path}: {setting.key}: {unknown[0]!r} is not offered here; use {' or '.join(TLS_PROTOCOLS)}"
         )
-    return found
+    return tuple(name for name in TLS_PROTOCOLS if name in names)
 
 
 def _cipher_suites(sources: Sources, protocols: tuple[str, ...]) -> tuple[str, ...]:
-    """Python's `ssl` module can turn TLS 1.3 off, but it can't choose among that version's suites."""
-    suites = _names(sources.text(None, "ssl.ciphersuites", ""))
+    """Returns the configured cipher suites, and warns if they include only some of the TLS 1.3 suites.
+
+    Python's `ssl` module can disable TLS 1.3, but it cannot choose among that version's suites.
+    """
+    suites = comma_list(sources.text(settings.CIPHER_SUITES))
     unlisted = sorted(SUITES_OF_TLS_13.difference(suites))
     if "TLSv1.3" in protocols and 0 < len(unlisted) < len(SUITES_OF_TLS_13):
         sources.warnings.append(
@@ -154,7 +148,3 @@ def _cipher_suites(sources: Sources, protocols: tuple[str, ...]) -> tuple[str, .
             f"{' and '.join(unlisted)}; list none of the three to turn TLS 1.3 off"
         )
     return suites
-
-
-def _names(text: str) -> tuple[str, ...]:
-    return tuple(name.strip() for name in text.split(",") if name.strip())

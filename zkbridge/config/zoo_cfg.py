@@ -14,7 +14,9 @@ from typing import Final
 from etcdcore.masking import MASK, looks_secret, mask_text
 from etcdcore.spelling import closest, did_you_mean
 from zkbridge.config.table.flags import FLAGS
-from zkbridge.config.table.zoo_keys import KEY_MASKER, KEYS, Kind, Outcome, ZooKey, find_key
+from zkbridge.config.table.key import Kind, Outcome, ZooKey
+from zkbridge.config.table.setting import INT32_MAX
+from zkbridge.config.table.zoo_keys import KEY_MASKER, KEYS, find_key
 from zkbridge.protocol.properties import Property, parse_properties
 
 __all__ = [
@@ -32,7 +34,6 @@ __all__ = [
 ]
 
 PREFIX: Final = "zookeeper."
-INT32_MAX: Final = 2**31 - 1
 _INT64_MAX: Final = 2**63 - 1
 HAS_NO_EFFECT: Final = "has no effect"
 """Stands in each warning about a line that is ignored."""
@@ -217,7 +218,7 @@ def entry_of(one: Property, *, is_key_shown: bool) -> Entry:
 
 def _meant_key(name: str) -> str | None:
     """A key that resembles the name, or the key or flag that a flag's name stands for."""
-    aliases = {flag.name: flag.zoo_keys[0] if flag.zoo_keys else f"the flag --{flag.name}" for flag in FLAGS}
+    aliases = {flag.name: flag.zoo_key or f"the flag --{flag.name}" for flag in FLAGS}
     return closest(name, (key.name for key in KEYS), aliases)
 
 

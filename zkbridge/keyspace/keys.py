@@ -9,6 +9,7 @@ from typing import Final, final
 from zkbridge.backend.external.interface import is_bridge_name
 
 FORMAT_VERSION: Final = 1
+PREFIX_DEFAULT: Final = b"/zk/"
 
 KIND_ZNODE: Final = 0x6E
 KIND_CHILDREN: Final = 0x63
@@ -27,7 +28,7 @@ class Keyspace:
 
     __slots__ = ("children_prefix", "fence_key", "format_key", "prefix", "session_prefix", "znode_prefix")
 
-    def __init__(self, prefix: bytes = b"/zk/") -> None:
+    def __init__(self, prefix: bytes = PREFIX_DEFAULT) -> None:
         self.prefix: Final = prefix
         self.znode_prefix: Final = prefix + b"n"
         self.children_prefix: Final = prefix + b"c"

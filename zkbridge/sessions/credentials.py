@@ -14,6 +14,7 @@ from zkbridge.tree.acl import Credentials
 
 __all__ = [
     "DIGEST_ALGORITHMS",
+    "DIGEST_ALGORITHM_DEFAULT",
     "AuthRules",
     "Credentials",
     "authenticate",
@@ -25,6 +26,7 @@ __all__ = [
     "sasl_credentials",
 ]
 
+DIGEST_ALGORITHM_DEFAULT: Final = "SHA1"
 DIGEST_ALGORITHMS: Final[dict[str, str]] = {
     "SHA1": "sha1",
     "SHA-1": "sha1",
@@ -65,7 +67,7 @@ class AuthRules:
     def __init__(
         self,
         super_digest: str = "",
-        digest_algorithm: str = "SHA1",
+        digest_algorithm: str = DIGEST_ALGORITHM_DEFAULT,
         is_digest_enabled: bool = True,
         skips_acl: bool = False,
         enforced_schemes: frozenset[str] = frozenset(),
@@ -143,7 +145,7 @@ def is_let_in(credentials: Credentials, rules: AuthRules) -> bool:
     return not schemes or not schemes.isdisjoint([scheme for scheme, _ in credentials.ids])
 
 
-def digest_id(user_and_password: str, algorithm: str = "SHA1") -> str:
+def digest_id(user_and_password: str, algorithm: str = DIGEST_ALGORITHM_DEFAULT) -> str:
     """`user:base64(hash(user:password))`; what comes before the first colon is the user.
 
     Source: ZooKeeper DigestAuthenticationProvider.generateDigest.

@@ -9,7 +9,8 @@ import yaml
 from etcdcore.member.shutdown import STOP_DRAIN_S
 from zkbridge.admin.http_port import STOP_S
 from zkbridge.admin.probes import LIVE, READY
-from zkbridge.config.table.flags import FLAG_BY_KEY, FLAGS
+from zkbridge.config.table.flags import FLAGS
+from zkbridge.config.table.settings import ELECTION_TIMEOUT
 from zkbridge.server.app import DRAIN_TIMEOUT_S
 
 DOCKER = Path(__file__).parents[3] / "docker"
@@ -37,7 +38,7 @@ def test_the_manifests_probe_the_pages_for_probes_and_set_what_can_be_set(name: 
 
 def test_whoever_stops_a_server_waits_until_it_can_have_ended() -> None:
     """It answers what is in flight, hands over the lead, decides what it has taken, and closes two ports."""
-    election_s = int(FLAG_BY_KEY["election_timeout"].default) / 1000
+    election_s = ELECTION_TIMEOUT.default / 1000
     longest_s = DRAIN_TIMEOUT_S + election_s + STOP_DRAIN_S + 2 * STOP_S
     for path in SERVERS:
         waits = [int(wait) for wait in GRACE.findall(path.read_text())]

@@ -13,8 +13,9 @@ from etcdcore.masking import MASK
 from etcdcore.text_files import read_text
 from zkbridge.config.launch.scripts import SCRIPT_BYTES_MAX, Evaluation, evaluate_scripts
 from zkbridge.config.sasl import jaas_path
-from zkbridge.config.table.flags import JAAS_KEY
-from zkbridge.config.table.zoo_keys import KEY_MASKER, Outcome, find_key, restrictions_in
+from zkbridge.config.table.key import Outcome
+from zkbridge.config.table.settings import JAAS_CONFIG, JAAS_SECTION
+from zkbridge.config.table.zoo_keys import KEY_MASKER, find_key, restrictions_in
 from zkbridge.config.zoo_cfg import HAS_NO_EFFECT, PREFIX, Entry, ZooCfg, entry_of, is_about_members, with_properties
 from zkbridge.protocol.properties import Property
 from zkbridge.sasl.jaas import JaasError, parse_jaas
@@ -98,7 +99,7 @@ def _tolerated(entry: Entry) -> Entry | None:
         return entry
     if not entry.key.is_bare:
         return None
-    fault = _foreign_jaas_fault(jaas_path(entry.value)) if entry.name == JAAS_KEY else entry.refusal
+    fault = _foreign_jaas_fault(jaas_path(entry.value)) if entry.name == JAAS_CONFIG.key else entry.refusal
     return _ignored(entry, fault) if fault else entry
 
 
@@ -111,7 +112,7 @@ def _foreign_jaas_fault(path: str) -> str:
     try:
         parse_jaas(text)
     except JaasError as error:
-        return "" if re.search(r"\bServer\b", text) else f"{path}: {error}"
+        return "" if re.search(rf"\b{JAAS_SECTION.default}\b", text) else f"{path}: {error}"
     return ""
 
 
@@ -237,13 +238,14 @@ def _ignored(entry: Entry, reason: str) -> Entry:
 
 def _without_client_jaas(entry: Entry, settings: Mapping[str, str]) -> Entry:
     """JVM flags are shared with zkCli and Kafka. Like ZooKeeper, the server ignores a JAAS file that is only theirs."""
-    if entry.name != JAAS_KEY or settings.get("sasl.serverconfig"):
+    if entry.name != JAAS_CONFIG.key or settings.get(JAAS_SECTION.key):
         return entry
     try:
         sections = parse_jaas(read_text(jaas_path(entry.value)))
     except (OSError, JaasError):
         return entry  # the reader of the users reports it
-    return entry if "Server" in sections else _ignored(entry, f"{entry.value} has no section Server")
+    section = JAAS_SECTION.default
+    return entry if section in sections else _ignored(entry, f"{entry.value} has no section {section}")
 
 
 def _report_unreached(evaluation: Evaluation, entries: Sequence[Entry]) -> None:

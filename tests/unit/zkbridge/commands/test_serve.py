@@ -7,8 +7,8 @@ import pytest
 from click.testing import CliRunner, Result
 
 from zkbridge.cli import main
-from zkbridge.commands.serve import GROUPS, default_data_dir
-from zkbridge.config.load import FLAGS
+from zkbridge.commands.serve import default_data_dir
+from zkbridge.config.table.flags import FLAGS
 
 
 def run(*arguments: str, **environment: str) -> Result:
@@ -29,13 +29,6 @@ def test_help_lists_every_flag_once_with_its_variable_the_common_ones_first() ->
         assert len(re.findall(rf"^  --{flag.name} ", text, re.MULTILINE)) == 1, flag.name
     assert "ZKBRIDGE_DATA_DIR" in text
     assert text.index("Common:") < text.index("Sessions and connections:") < text.index("Examples:")
-
-
-def test_every_flag_that_a_group_names_is_one() -> None:
-    known = {flag.name for flag in FLAGS}
-    named = [name for _, names in GROUPS for name in names]
-    assert set(named) <= known
-    assert len(named) == len(set(named))
 
 
 def test_without_a_word_the_data_lies_where_the_users_state_does(tmp_path: Path) -> None:

@@ -24,8 +24,8 @@ def outcome(text: str, **flags: str) -> str:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("tickTime=5", "works: The base unit of time in milliseconds."),
-        ("zookeeper.skipACL=yes", "works: Only `yes` turns every check of ACLs off."),
+        ("tickTime=5", "works: Length of a tick in milliseconds."),
+        ("zookeeper.skipACL=yes", "works: Disable all ACL checks."),
         ("skipACL=true", "works: 'true' is not `yes`, so it counts as no, as for ZooKeeper"),
         ("snapCount=5", "no effect: the store under the znodes has its own log, checkpoints and compaction"),
         ("tikTime=5", "no effect: the bridge doesn't know this key and ignores it"),
@@ -35,7 +35,7 @@ def outcome(text: str, **flags: str) -> str:
         ("ssl.crl=false", "works: It says what is so anyway."),
         ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl", "refused: 'sasl' is not a scheme here"),
         ("server.1=h:1", "refused: 'h:1', expected HOST:PORT:PORT"),
-        ("initLimit=5", "works: An ensemble needs it"),
+        ("initLimit=5", "works: Required in an ensemble"),
     ],
 )
 def test_a_line_works_or_has_no_effect_or_is_refused(text: str, expected: str) -> None:

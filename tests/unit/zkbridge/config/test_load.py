@@ -7,7 +7,6 @@ import pytest
 from zkbridge.config import quorum
 from zkbridge.config.load import (
     ALL_WORDS,
-    FLAGS,
     AdminSettings,
     Config,
     ConfigError,
@@ -15,7 +14,8 @@ from zkbridge.config.load import (
     build_config,
     load_config,
 )
-from zkbridge.config.table.zoo_keys import PROMETHEUS_PROVIDER
+from zkbridge.config.table.flags import FLAGS
+from zkbridge.config.table.settings import PROMETHEUS_PROVIDER
 from zkbridge.config.zoo_cfg import read_zoo_cfg
 
 

@@ -4,7 +4,9 @@ import pytest
 
 from zkbridge.config.check import report_of
 from zkbridge.config.load import build_config, load_config
-from zkbridge.config.table.zoo_keys import KEYS, PROMETHEUS_PROVIDER, Outcome
+from zkbridge.config.table.key import Outcome
+from zkbridge.config.table.settings import PROMETHEUS_PROVIDER
+from zkbridge.config.table.zoo_keys import KEYS
 from zkbridge.config.zoo_cfg import read_zoo_cfg
 
 BASE = "dataDir=d\nclientPort=1\n"

@@ -4,7 +4,9 @@ import pytest
 
 from zkbridge.commands.serve import refusal_of_data
 from zkbridge.config.load import ConfigError, load_config
-from zkbridge.config.table.zoo_keys import JVM_TLS_KEYS, KEYS, PROMETHEUS_PROVIDER, find_key
+from zkbridge.config.table.settings import PROMETHEUS_PROVIDER
+from zkbridge.config.table.unused_keys import JVM_TLS_KEYS
+from zkbridge.config.table.zoo_keys import KEYS, find_key
 
 TLS = "secureClientPort=2\nssl.keyStore.location=/k\nssl.trustStore.location=/t"
 STORE = "ssl.keyStore.location=/k\nssl.trustStore.location=/t"

@@ -17,7 +17,7 @@ def test_the_page_is_what_the_code_says() -> None:
 def test_every_flag_and_every_key_is_on_the_page() -> None:
     text = settings_page()
     for flag in FLAGS:
-        assert f"| `--{flag.name}`" in text
+        assert f"| `--{flag.name} {flag.metavar}".rstrip() + "`" in text
         assert f"`{flag.variable}`" in text
     for key in KEYS:
         assert f"`{key.name}`" in text
@@ -25,4 +25,4 @@ def test_every_flag_and_every_key_is_on_the_page() -> None:
 
 def test_flags_name_keys_of_the_table() -> None:
     names = {key.name for key in KEYS}
-    assert {key for flag in FLAGS for key in flag.zoo_keys} <= names
+    assert {flag.zoo_key for flag in FLAGS if flag.zoo_key} <= names

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.zkbridge.config.test_load import config_of, errors_of
-from zkbridge.config.tls import HANDSHAKE_TIMEOUT_MS, HANDSHAKES_MAX, StoreFile, TlsSettings
+from zkbridge.config.tls import StoreFile, TlsSettings
 
 BASE = "dataDir=/d\nclientPort=2181\n"
 STORES = "ssl.keyStore.location=/k.p12\nssl.trustStore.location=/t.pem\n"
@@ -80,8 +80,8 @@ def test_the_rest_is_read_as_zookeeper_reads_it() -> None:
     assert (tls.handshake_timeout_ms, tls.handshakes_max, tls.super_user) == (70, 7, "CN=root,O=x")
     text = "ssl.protocol=TLSv1.3\nssl.handshakeDetectionTimeoutMillis=0\nnetty.server.outstandingHandshake.limit=-1"
     tls = tls_of(f"secureClientPort=1\n{STORES}{text}")
-    assert (tls.protocols, tls.handshake_timeout_ms) == (("TLSv1.3",), HANDSHAKE_TIMEOUT_MS)
-    assert tls.handshakes_max == HANDSHAKES_MAX
+    assert (tls.protocols, tls.handshake_timeout_ms) == (("TLSv1.3",), 5000)
+    assert tls.handshakes_max == 4096
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zkbridge.config.table.zoo_keys import KEYS, Kind, Outcome, ZooKey, find_key
+from zkbridge.config.table.key import Kind, Outcome, ZooKey
+from zkbridge.config.table.zoo_keys import KEYS, find_key
 from zkbridge.config.zoo_cfg import java_int, read_zoo_cfg
 
 

@@ -192,7 +192,7 @@ def test_config_check_shows_where_each_setting_comes_from(conf):
     assert [(line.origin, line.text, line.reason) for line in report.lines[2:]] == [
         ("SERVER_JVMFLAGS", "-Dzookeeper.maxCnxns=1", f"{origin} wins over it"),
         ("JVMFLAGS", "-Dzookeeper.clientPort=5", "line 2 of the file wins over it"),
-        (origin, "-Dzookeeper.maxCnxns=2", "Connections in all; 0 or less is no limit."),
+        (origin, "-Dzookeeper.maxCnxns=2", "Maximum number of client connections in total; 0 means no limit."),
     ]
     assert f"\n{origin}\n" in report.text() and "JVMFLAGS: -Xmx1g: no effect" in report.text()
 

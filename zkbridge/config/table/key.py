@@ -1,0 +1,56 @@
+"""Describes a zoo.cfg key: what the server does with it, and how its value is parsed."""
+
+from dataclasses import dataclass
+from enum import Enum
+
+
+class Outcome(Enum):
+    """The server's treatment of a zoo.cfg key."""
+
+    WORKS = "works"
+    NO_EFFECT = "no effect"
+    """The key tunes something that this server does not have. The server logs the reason."""
+    IGNORED = "ignored"
+    """The key requests a missing feature. The server starts and logs a warning."""
+    REFUSED = "refused"
+    """The server would be unsafe without the requested feature, so it does not start."""
+
+
+class Kind(Enum):
+    """The syntax of a key's value. Each kind accepts at least the values that ZooKeeper accepts for the key."""
+
+    TEXT = "text"
+    INT = "whole number"
+    """A 32-bit integer, in decimal or in hexadecimal after 0x."""
+    LONG = "whole number, 64 bit"
+    PROPERTY_INT = "whole number or the default"
+    """An integer as Java's Integer.getInteger parses it (also 0x and octal). Any other value selects the default."""
+    BOOL = "true or false"
+    """A strict boolean: `true`, `false`, `yes` or `no`."""
+    TRUE = "true, or else false"
+    """A boolean as Java's Boolean.parseBoolean parses it: every value but `true` is false."""
+    TRUE_OR_YES = "true or yes, or else false"
+    YES = "yes, or else no"
+    """A boolean that is true only for the lower-case word `yes`."""
+    CHOICE = "one of a list"
+    WORD = "one of a list, in any case"
+
+
+@dataclass(frozen=True, slots=True)
+class ZooKey:
+    """A known zoo.cfg key. `Setting` documents the boolean attributes."""
+
+    name: str
+    """The key without the prefix `zookeeper.`. A trailing `.N` or `.*` matches any suffix."""
+    outcome: Outcome
+    text: str
+    """The description of a key that works; for any other key, the reason for its outcome."""
+    kind: Kind = Kind.TEXT
+    choices: tuple[str, ...] = ()
+    unless: tuple[str, ...] = ()
+    """The values that a refused or ignored key accepts silently, because they request nothing that is missing."""
+    is_secret: bool = False
+    is_lenient: bool = False
+    restricts: bool = False
+    grants: bool = False
+    is_bare: bool = False
