@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from integration.peers.client_suites import c_suite
-from integration.peers.client_suites.suite_servers import is_whole, suite_servers
+from integration.peers.client_suites.suite_servers import is_full_run, suite_servers
 
 TIMEOUT_S = 900
 SHORT = {"Zookeeper_multi": 13}
@@ -23,6 +23,6 @@ OTHERS = {"Zookeeper_simpleSystem": 25, "Zookeeper_clientretry": 1, "Zookeeper_r
 @pytest.mark.timeout(3 * TIMEOUT_S)
 def test_the_c_clients_own_tests_pass(tmp_path: Path) -> None:
     with suite_servers(tmp_path / "servers") as servers:
-        for name, count in (SHORT | OTHERS if is_whole() else SHORT).items():
+        for name, count in (SHORT | OTHERS if is_full_run() else SHORT).items():
             found = c_suite.run(servers, tmp_path / name, name, TIMEOUT_S)
-            assert (found.are_good, found.passed) == (True, count), found.output[-8000:]
+            assert (found.is_ok, found.passed) == (True, count), found.output[-8000:]

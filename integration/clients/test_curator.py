@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from integration.peers.client_suites import java_suites
-from integration.peers.client_suites.suite_servers import is_whole, suite_servers
+from integration.peers.client_suites.suite_servers import is_full_run, suite_servers
 
 PACKAGE = "org.apache.curator"
 SHORT = (
@@ -47,7 +47,7 @@ TIMEOUT_S = 3000
 
 @pytest.mark.timeout(TIMEOUT_S + 600)
 def test_curators_own_tests_pass(tmp_path: Path) -> None:
-    classes = [f"{PACKAGE}.{name}" for name in (SHORT + OTHERS if is_whole() else SHORT)]
+    classes = [f"{PACKAGE}.{name}" for name in (SHORT + OTHERS if is_full_run() else SHORT)]
     with suite_servers(tmp_path / "servers") as servers:
         left_out = [f"-{name}" for name in LEFT_OUT]
         java_suites.run(servers, tmp_path / "java", [*classes, *left_out], TIMEOUT_S).check_all_pass(TESTS_MIN)

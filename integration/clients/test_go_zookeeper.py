@@ -11,7 +11,7 @@ import pytest
 
 from integration.etcd import go_tests
 from integration.peers import golang
-from integration.peers.client_suites.suite_servers import is_whole, suite_servers
+from integration.peers.client_suites.suite_servers import is_full_run, suite_servers
 from integration.peers.servers import ZOOKEEPER_VERSION
 
 MODULE = Path(__file__).parent / "gozk"
@@ -40,7 +40,7 @@ def binary() -> Path:
 
 @pytest.mark.timeout(TIMEOUT_S + 300)
 def test_the_suite_of_go_zookeeper_passes(tmp_path: Path) -> None:
-    flags = [] if is_whole() else [f"-test.skip=^({'|'.join(LONG)})$"]
+    flags = [] if is_full_run() else [f"-test.skip=^({'|'.join(LONG)})$"]
     with suite_servers(tmp_path) as servers:
         # Without the version the suite leaves out its tests of reconfig.
         told = {"ZOOKEEPER_BIN_PATH": str(servers.script.parent), "ZK_VERSION": ZOOKEEPER_VERSION}

@@ -21,7 +21,7 @@ from etcdcore.client.admin import Members
 from integration.conformance import wire
 from integration.conformance.raw_client import EPHEMERAL, RawClient
 from integration.peers.client_suites import kazoo_suite
-from integration.peers.client_suites.suite_servers import is_whole
+from integration.peers.client_suites.suite_servers import is_full_run
 from integration.peers.kazoo_session import connected
 from integration.peers.process import free_port
 from integration.peers.quorum import OurMember, Quorum, server_line
@@ -48,7 +48,7 @@ SETTINGS = {
 @pytest.mark.timeout(SUITE_TIMEOUT_S + 60)
 def test_kazoo_s_own_tests_of_ensembles_pass(tmp_path: Path) -> None:
     """With ZKBRIDGE_WHOLE_SUITES=1 all of its tests run on the three servers."""
-    selection = () if is_whole() else KAZOO_TESTS
+    selection = () if is_full_run() else KAZOO_TESTS
     outcomes = kazoo_suite.run("bridge", tmp_path / "suite", selection, SUITE_TIMEOUT_S, 3)
     failed = {one.name: one.message for one in outcomes if one.status in ("failure", "error")}
     assert failed == {}

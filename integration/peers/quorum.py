@@ -103,7 +103,7 @@ class Quorum:
         count: int = 3,
         observers: int = 0,
         settings: Mapping[str, str] | None = None,
-        tells_addresses: bool = True,
+        publishes_addresses: bool = True,
     ) -> None:
         self.kind: Final = kind
         self.folder: Final = folder
@@ -112,7 +112,7 @@ class Quorum:
         self.lines = [
             server_line(number, port, number > count - observers) for number, port in enumerate(self.clients, 1)
         ]
-        if not tells_addresses:
+        if not publishes_addresses:
             self.lines = [line.partition(";")[0] for line in self.lines]
         self.members: Final = [
             kind(folder / f"s{number}", number, self.lines, self.settings, port)

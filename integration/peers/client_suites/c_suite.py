@@ -36,7 +36,7 @@ OPTIONS = ("-DWANT_CPPUNIT=ON", "-DWITH_CYRUS_SASL=OFF", "-DWITH_OPENSSL=OFF", "
 class CTests:
     """The result of one class of tests."""
 
-    are_good: bool
+    is_ok: bool
     passed: int
     output: str
 

@@ -46,7 +46,7 @@ class SuiteServers:
         return replace(self, environment={zk_server.COMMAND: self.environment[zk_server.COMMAND]})
 
 
-def is_whole() -> bool:
+def is_full_run() -> bool:
     """Returns whether client suites run in full, as in `make test-long`, or in their short form."""
     return bool(os.environ.get("ZKBRIDGE_WHOLE_SUITES"))
 
@@ -73,7 +73,7 @@ def _ensemble(
             yield bridges
     else:
         # A client that knew the members' real addresses would reconnect there when a test stops its server.
-        with Quorum(kind, folder, settings=settings, tells_addresses=False) as quorum:
+        with Quorum(kind, folder, settings=settings, publishes_addresses=False) as quorum:
             yield quorum.members
 
 
