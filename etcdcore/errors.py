@@ -1,7 +1,8 @@
-"""The core's errors: one class for each of etcd's error texts, and the engine's failures.
+"""The errors of etcdcore: one class for each of etcd's error texts, plus engine and Raft failures.
 
-A `CoreError` is an answer: rooms return it as a value, and only a shell may raise it. clientv3 knows an error by its
-text alone, other clients by the gRPC code, so both are exactly etcd's. Source: etcd api/v3rpc/rpctypes/error.go.
+A `CoreError` is an answer to a client. Pure modules return it as a value, and only I/O modules raise it. etcd's Go
+client recognizes an error by its text and other clients by its gRPC code, so both match etcd's exactly. Source: etcd
+api/v3rpc/rpctypes/error.go.
 """
 
 from typing import ClassVar, Final
@@ -24,7 +25,7 @@ UNAUTHENTICATED: Final = 16
 
 
 class CoreError(Exception):
-    """A request that the core refuses or cannot serve. `text` is the wire text, `grpc_code` the gRPC status number."""
+    """The error for a request that is refused or cannot be served. `text` and `grpc_code` are sent to the client."""
 
     text: ClassVar[str] = "etcdserver: unknown error"
     grpc_code: ClassVar[int] = UNKNOWN
@@ -40,11 +41,11 @@ class CoreError(Exception):
 
 
 class EngineError(Exception):
-    """The storage engine failed: the environment's fault, never a client's."""
+    """The storage engine failed. The cause is the environment, never a client's request."""
 
 
 class EngineFull(EngineError):
-    """No room left in the engine's map or on its disk. After a write, everything since the last commit is gone."""
+    """The engine's disk or memory map is full. If a write raises it, all changes since the last commit are lost."""
 
 
 class EngineMapFull(EngineFull):
@@ -52,39 +53,39 @@ class EngineMapFull(EngineFull):
 
 
 class EngineCommitFailed(EngineError):
-    """A commit failed, and the engine is back at its last commit.
+    """A commit failed, and the engine has rolled back to its previous commit.
 
-    Every index built on the engine is ahead of it now: the member must drop store and lessor, open new ones on the
-    engine and apply the log again from the applied index that the engine holds.
+    The in-memory indexes are now ahead of the engine. The member must reload the store and the lessor, and apply the
+    log again from the engine's applied index.
     """
 
 
 class EngineSwapFailed(EngineError):
-    """A rewritten file could not take the old one's place: there is no engine any more, the member has to stop."""
+    """Replacing or reopening the engine's file failed. No engine is open any more, so the member has to stop."""
 
 
 class EngineCorrupt(EngineError):
-    """The engine's file cannot be what we wrote."""
+    """The engine's file holds data that etcdcore cannot have written."""
 
 
 class CommandFormatError(ValueError):
-    """Bytes of a log entry that are not a batch of commands: another version wrote them, or they are damaged."""
+    """A log entry is not a valid batch of commands. It is damaged, or another version wrote it."""
 
 
 class RaftError(Exception):
-    """What Raft cannot do now or with these bytes. Never an answer to a client: the member turns it into one."""
+    """Base class of Raft's internal errors. Clients never see one: the member translates it into a CoreError."""
 
 
 class DecodeError(RaftError):
-    """Bytes that are not the encoding of a Raft record or message."""
+    """The bytes are not a valid encoding of a Raft record or message."""
 
 
 class ProposalDropped(RaftError):
-    """Raft did not take the proposal. Nothing was appended, so it may be tried again, here or at the leader."""
+    """Raft did not accept the proposal. Nothing was appended, so it may be retried, here or on the leader."""
 
 
 class ConfChangeRefused(ProposalDropped):
-    """The membership change is impossible now: another one is pending, or it does not fit the configuration."""
+    """Raft refused a membership change, because another one is pending or it does not fit the configuration."""
 
 
 class LogCompacted(RaftError):
@@ -96,7 +97,7 @@ class LogUnavailable(RaftError):
 
 
 class LogLost(RaftError):
-    """This member lacks entries that it has told its leader are on its disk. It must not go on."""
+    """This member has lost log entries that it had acknowledged to the leader as durable. It must stop."""
 
 
 class KeyNotProvided(CoreError):
@@ -150,7 +151,7 @@ class RequestTooLarge(CoreError):
 
 
 class ResponseTooLarge(CoreError):
-    """etcd has no such limit. Nothing was applied."""
+    """The response would exceed `--max-response-bytes`, so nothing was applied. etcd has no such limit."""
 
     text: ClassVar[str] = (
         "etcdserver: response is too large; ask for fewer keys with a limit, or raise --max-response-bytes"
@@ -159,7 +160,10 @@ class ResponseTooLarge(CoreError):
 
 
 class AppliedResponseTooLarge(CoreError):
-    """Its code is UNKNOWN, from which no client concludes that the request had no effect."""
+    """The write was applied, but its response exceeds `--max-response-bytes`.
+
+    The code is UNKNOWN, so that no client concludes that the request had no effect.
+    """
 
     text: ClassVar[str] = "etcdserver: request was applied, but its response is larger than --max-response-bytes"
 
@@ -169,7 +173,7 @@ class AppliedResponseLost(CoreError):
 
 
 class TooManyKeysVisited(CoreError):
-    """etcd has no such limit. Nothing was applied."""
+    """A transaction would visit too many keys, so nothing was applied. etcd has no such limit."""
 
     text: ClassVar[str] = (
         "etcdserver: the compares and deletes of the txn request cover too many keys; remove overlapping ranges"
@@ -238,7 +242,10 @@ class NoSpace(CoreError):
 
 
 class TooManyRequests(CoreError):
-    """etcd sends this one and `NotEnoughStartedMembers` as Unknown, by an oversight that clients have learned."""
+    """Too many requests are in flight.
+
+    etcd sends this error and `NotEnoughStartedMembers` with the code UNKNOWN by oversight, and clients rely on that.
+    """
 
     text: ClassVar[str] = "etcdserver: too many requests"
     grpc_code: ClassVar[int] = UNKNOWN
@@ -441,7 +448,7 @@ class UnhealthyCluster(CoreError):
 
 
 class NoPeerPort(UnhealthyCluster):
-    """There is nothing like it in etcd, whose members always listen for others."""
+    """A membership change needs a peer port, and this member has none. In etcd, every member has one."""
 
 
 class WatchCanceled(CoreError):
@@ -460,9 +467,9 @@ class ClusterCorrupt(CoreError):
 
 
 def is_outcome_unknown(error: CoreError) -> bool:
-    """Whether a write that was answered with this error may have been applied, or may still be.
+    """Returns True if a write that failed with this error may have been applied, or may still be.
 
-    etcd gives the same errors to a write that it has proposed. The two that report a missing response count too, so
+    etcd gives the same errors for a write that it has proposed. The two errors for a missing response count too, so
     every other error means that the write had no effect.
     """
     if isinstance(error, (AppliedResponseTooLarge, AppliedResponseLost)):

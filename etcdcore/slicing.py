@@ -29,11 +29,13 @@ SLICE_S: Final = 0.005
 """A small write takes about five event-loop iterations, so long work delays it by some 25 ms."""
 
 REST_SHARE: Final = 0.25
-"""After a step that overran its slice, long work rests for this share of the overrun. Without the rest, each iteration
-of a small write would wait for another such step."""
+"""After a step overruns its slice, long work pauses for this fraction of the overrun.
+
+Without the pause, a small write would wait for such a step in each of its event-loop iterations.
+"""
 
 REST_S_MIN: Final = 0.001
-"""The resolution of the loop's timers. A shorter rest is skipped."""
+"""The resolution of the loop's timers. A shorter pause is skipped."""
 
 _Result = TypeVar("_Result")
 
@@ -48,13 +50,13 @@ class Slicer:
         self._jobs: Final[deque[Callable[[], None]]] = deque()
         self._deadline_s = 0.0
         self._is_scheduled = False
-        """A slice or a rest has begun, and its end is scheduled."""
+        """True while a slice or a pause is running and its end is scheduled."""
         self._is_in_job = False
         self._is_granted = False
         self._rest_s = 0.0
 
     def has_time(self) -> bool:
-        """Whether the caller may take a step now. If not, it passes its continuation to `defer`."""
+        """Returns True if the caller may run one step now. Otherwise the caller passes its continuation to `defer`."""
         if self._is_granted:  # I3
             self._is_granted = False
             return True
@@ -70,8 +72,10 @@ class Slicer:
             self._begin_slice()
 
     async def run(self, step: Callable[[], _Result]) -> _Result:
-        """Calls `step` now or in a later slice, and returns or raises what it does. If the waiting task is cancelled,
-        `step` is not called."""
+        """Calls `step` now or in a later slice, and returns its result or raises its exception.
+
+        If the waiting task is cancelled, `step` is not called.
+        """
         if self.has_time():
             return step()
         future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
@@ -122,7 +126,7 @@ _slicers: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, Slicer]] = WeakKeyD
 
 
 def current_slicer() -> Slicer:
-    """The slicer of the running event loop. A bridge and its embedded member share it."""
+    """Returns the slicer of the running event loop. A bridge and its embedded member share it."""
     loop = asyncio.get_running_loop()
     slicer = _slicers.get(loop)
     if slicer is None:

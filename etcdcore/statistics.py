@@ -1,8 +1,8 @@
-"""What is counted while the core works: plain integers where things happen, read now and then by who shows them.
+"""Counters and histograms that the store and the member update, and that the metrics endpoints read.
 
-Counting is part of hot paths, so nothing here locks, allocates or knows of metric libraries. Another thread may read
-while one counts: what it sees is a moment old, never torn. Example, bounds (1.0, 2.0): observe(0.5), observe(2.0),
-observe(9.0) leave counts [1, 1, 1] and sum 11.5.
+They are updated on hot paths, so they use no locks and no metrics library. Another thread may read them at any time and
+sees slightly stale values. Example: with bounds (1.0, 2.0), observing 0.5, 2.0 and 9.0 gives the counts [1, 1, 1] and
+the sum 11.5.
 """
 
 from bisect import bisect_left
@@ -10,21 +10,21 @@ from typing import Final, final
 
 
 def exponential_bounds(first: float, factor: float, count: int) -> tuple[float, ...]:
-    """Upper bounds of so many classes, each `factor` times the one before."""
+    """Returns `count` bucket bounds, starting at `first`, each `factor` times the previous one."""
     return tuple(first * factor**power for power in range(count))
 
 
 DISK_BOUNDS_S: Final = exponential_bounds(0.001, 2.0, 14)
-"""Those of etcd's histograms of disk work: 1 ms to 8.192 s."""
+"""The bucket bounds of etcd's disk histograms: 1 ms to 8.192 s."""
 
 
 HANDLING_BOUNDS_S: Final[tuple[float, ...]] = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
-"""Prometheus' own default, which the histogram of calls has in etcd."""
+"""The default bucket bounds of Prometheus, which etcd uses for the duration of gRPC calls."""
 
 
 @final
 class Histogram:
-    """How many observations fell into each class; the last class has no upper bound."""
+    """Counts observations in buckets with the given upper bounds, plus one last bucket without a bound."""
 
     __slots__ = ("bounds", "counts", "highest", "lowest", "sum")
 
@@ -34,7 +34,7 @@ class Histogram:
         self.sum = 0.0
         self.lowest = 0.0
         self.highest = 0.0
-        """The highest of all observations; 0 before there is one."""
+        """The highest observation since `reset_range`, or 0 if there is none."""
 
     @property
     def count(self) -> int:
@@ -49,14 +49,14 @@ class Histogram:
         self.sum += value
 
     def reset_range(self) -> None:
-        """`lowest` and `highest` begin anew; counts and sum go on, as whoever collects them expects."""
+        """Resets `lowest` and `highest`. The counts and the sum stay, because collectors expect them only to grow."""
         self.lowest = 0.0
         self.highest = 0.0
 
 
 @final
 class StoreCounts:
-    """What was done to store and lessor since the process began; a store that is built anew goes on with them."""
+    """Counts the store and lease operations since the process started. The counts survive a reload of the store."""
 
     __slots__ = (
         "delete_count",
@@ -74,20 +74,20 @@ class StoreCounts:
         self.put_count = 0
         self.put_bytes = 0
         self.delete_count = 0
-        """Operations, whatever number of keys each deleted."""
+        """The number of delete operations, regardless of how many keys each one deleted."""
         self.range_count = 0
         self.txn_count = 0
-        """Transactions of more than one operation, as etcd counts them."""
+        """The number of transactions with more than one operation, as etcd counts them."""
         self.lease_granted_count = 0
         self.lease_ttl_s: Final = Histogram(exponential_bounds(1.0, 2.0, 24))
-        """What granted leases live."""
+        """The TTLs of granted leases."""
         self.lease_renewed_count = 0
         self.lease_revoked_count = 0
 
 
 @final
 class MemberCounts:
-    """What a member met since it was opened."""
+    """The counters and histograms of one member since it was opened."""
 
     __slots__ = (
         "apply_s",
@@ -122,45 +122,45 @@ class MemberCounts:
         self.proposals_failed = 0
         self.read_indexes_failed = 0
         self.read_indexes_slow = 0
-        """Those that their caller gave up waiting for."""
+        """The number of read index requests that timed out."""
         self.lease_expired_count = 0
         self.promotion_count = 0
-        """Learners that got a vote while this member led."""
+        """The number of learners that were promoted while this member was the leader."""
         self.promotion_failures: Final[dict[str, int]] = {}
-        """Those that did not, by the text of the refusal."""
+        """The number of failed promotions, by error text."""
         self.slow_apply_count = 0
         self.slow_apply_s = SLOW_APPLY_S
         """Entries that take longer to apply are counted as slow."""
         self.commit_s: Final = Histogram(DISK_BOUNDS_S)
-        """The engine's commits that had something in them."""
+        """The duration of nonempty engine commits."""
         self.checkpoint_s: Final = Histogram(DISK_BOUNDS_S)
-        """From a commit to the marker that lets the log be cut: the engine's sync in a thread."""
+        """The duration of checkpoints: the engine's sync plus saving the snapshot marker."""
         self.marker_s: Final = Histogram(DISK_BOUNDS_S)
-        """How long it takes to write and sync the files that say how far the engine was synced."""
+        """The time taken to write and sync a snapshot marker."""
         self.checkpoint_revision = -1
-        """The store's, when the engine was last synced; -1: it was not, since the start."""
+        """The store's revision at the last checkpoint, or -1 if there was none since the start."""
         self.checkpointed_at_s = 0.0
-        """By the loop's clock."""
+        """The event-loop time of the last checkpoint."""
         self.apply_s: Final = Histogram(APPLY_BOUNDS_S)
-        """One observation for each entry, which holds all commands of one turn of the loop."""
+        """The time taken to apply each log entry, which holds a batch of commands."""
 
         self.range_s: Final = Histogram(APPLY_BOUNDS_S)
-        """One in `RANGES_PER_SAMPLE` ranges is timed: their clock would cost what a small range does."""
+        """The duration of one range in `RANGES_PER_SAMPLE`. Timing each would cost as much as a small range itself."""
         self.compaction_step_ms: Final = Histogram(exponential_bounds(1.0, 2.0, 13))
-        """What the loop waited for one step of a compaction."""
+        """How long each compaction step took."""
         self.compaction_ms: Final = Histogram(exponential_bounds(100.0, 2.0, 14))
         self.compacted_keys = 0
         self.compacted_at_s = 0.0
-        """By the loop's clock, when the last compaction ended; 0: none has."""
+        """The event-loop time at which the last compaction ended, or 0 if there was none."""
         self.snapshot_s: Final = Histogram(exponential_bounds(0.01, 2.0, 17))
         self.defragment_count = 0
-        """Counts those under way."""
+        """The number of defragmentations in progress."""
         self.defragment_s: Final = Histogram(exponential_bounds(0.1, 2.0, 13))
         self.hash_s: Final = Histogram(_HASH_BOUNDS_S)
         self.hash_revision_s: Final = Histogram(_HASH_BOUNDS_S)
 
     def observe_apply(self, seconds: float) -> bool:
-        """Whether it was slow."""
+        """Records how long an entry took to apply, and returns True if that counts as slow."""
         self.apply_s.observe(seconds)
         if seconds > self.slow_apply_s:
             self.slow_apply_count += 1

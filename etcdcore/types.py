@@ -1,25 +1,24 @@
-"""Integers with a meaning, the two values every room of the core passes around, a pair and its change, and what keys
-begin with as an interval."""
+"""The basic types of etcdcore: Raft's integer types, key-value pairs and their change events."""
 
 from typing import Final, NewType, final
 
 from mypy_extensions import mypyc_attr
 
 Term = NewType("Term", int)
-"""Raft term, unsigned 64 bit."""
+"""A Raft term, an unsigned 64-bit number."""
 
 LogIndex = NewType("LogIndex", int)
-"""Position in the raft log, from 1; 0 is the empty log."""
+"""A position in the Raft log, starting at 1. An empty log has the last index 0."""
 
 MemberId = NewType("MemberId", int)
-"""Unsigned 64 bit, 0 means: none; prints as hexadecimal."""
+"""The id of a member, an unsigned 64-bit number that is printed in hexadecimal. 0 means no member."""
 
 PUT: Final = 0
 DELETE: Final = 1
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """The first key behind all that begin with the prefix; b"\\0", which is no end, if there is none."""
+    """Returns the range end that selects all keys with this prefix. A zero byte means that there is no upper bound."""
     stem = prefix.rstrip(b"\xff")
     return stem[:-1] + bytes((stem[-1] + 1,)) if stem else b"\0"
 
@@ -27,9 +26,9 @@ def prefix_end(prefix: bytes) -> bytes:
 @final
 @mypyc_attr(acyclic=True)
 class KeyValue:
-    """One key at one revision, as etcd's mvccpb.KeyValue. Never changed after it is built.
+    """One key at one revision, like etcd's mvccpb.KeyValue. It is immutable.
 
-    Of a deleted key only `key` and `mod_revision` (the revision of the deletion) are set, all else is 0 or empty.
+    For a deleted key, only `key` and `mod_revision`, the revision of the deletion, are set.
     """
 
     __slots__ = ("create_revision", "key", "lease", "mod_revision", "value", "version")
@@ -45,7 +44,7 @@ class KeyValue:
         self.lease: Final = lease
 
     def fields(self) -> tuple[bytes, int, int, int, bytes, int]:
-        """Everything that makes two pairs equal, in the order of the constructor."""
+        """Returns all fields as a tuple, in the order of the constructor."""
         return (self.key, self.create_revision, self.mod_revision, self.version, self.value, self.lease)
 
     def __eq__(self, other: object) -> bool:
@@ -61,7 +60,7 @@ class KeyValue:
 @final
 @mypyc_attr(acyclic=True)
 class KeyEvent:
-    """One change of one key: `kind` is PUT or DELETE; `prev_kv` only when somebody asked for it."""
+    """A change of one key. `kind` is PUT or DELETE, and `prev_kv` is set only if the watcher asked for it."""
 
     __slots__ = ("kind", "kv", "prev_kv")
 

@@ -1,7 +1,8 @@
-"""Committed commands change the state, the same way on every member.
+"""The replicated state machine, which applies committed commands identically on every member.
 
-Here live `commands` (payload of a log entry and its bytes), `results`, `checks` (what can be refused before the log),
-`txn` (compare, then, else) and `applier`, which owns store and lessor together so that neither needs the other.
-May import mvcc, lease, types, errors. No clock, no IO, no randomness.
-Invariants: one request is at most one main revision; a refused command leaves no trace; check first, then execute.
+Start with `commands` and `results`, then `applier`, which owns the store, the lessor and the admin state. `checks`
+validates a command before it enters the log, `txn` executes writes, and `reads` and `scans` serve ranges.
+
+The package may import `mvcc`, `lease`, `auth` and the modules below them. It uses no clock, I/O or randomness. A
+command creates at most one main revision. It is checked before it is executed, so a refused command changes nothing.
 """

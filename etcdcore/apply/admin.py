@@ -1,7 +1,7 @@
-"""Applies admin commands and membership changes: to auth, tokens, alarms and the table of members.
+"""Applies admin commands and membership changes to the auth store, the tokens, the alarms and the member table.
 
-Invariant: what is decided here depends on the log and the engine alone, but for the tokens' deadlines: each member
-counts them with its own clock, and no other state depends on them.
+Invariant: the result depends only on the log and the engine. The one exception is token deadlines, which each member
+measures with its own clock and on which no other state depends.
 """
 
 import json
@@ -50,12 +50,15 @@ _UNCHECKED_KINDS: Final[tuple[int, ...]] = (
     CLUSTER_VERSION,
     DOWNGRADE_INFO,
 )
-"""Kinds that etcd does not check at apply: before the log, or never."""
+"""The command kinds that etcd does not authorize at apply. It checks them before the log, or not at all."""
 
 
 @final
 class AdminState:
-    """One owner, the applier. `entry_index` is that of the entry whose commands come next: tokens are named by it."""
+    """The replicated state other than keys and leases: auth, tokens, alarms and members. The applier owns it.
+
+    `entry_index` is the index of the log entry that is being applied. It becomes part of new simple tokens.
+    """
 
     __slots__ = ("alarms", "auth", "entry_index", "members", "tokens")
 
@@ -67,11 +70,11 @@ class AdminState:
         self.entry_index = 0
 
     def check_user(self, user_name: str, command: AdminCommand) -> CoreError | None:
-        """Whether this user may: an administrator, where the table asks for one."""
+        """Returns an error if the command requires the root role and the user lacks it, otherwise None."""
         return None if command.kind in _UNCHECKED_KINDS else self.auth.check_admin(user_name)
 
     def apply(self, command: AdminCommand, revision: int) -> Outcome:
-        """Changes the state; `revision` is the store's, for the answer."""
+        """Applies an admin command. `revision` is the store's current revision, which the result reports."""
         kind = command.kind
         if kind == AUTHENTICATE:
             return self._authenticate(command.text(0), command.text(1), revision)
@@ -124,7 +127,7 @@ class AdminState:
             return auth.delete_role(name)
         if kind == ROLE_GRANT_PERMISSION:
             return auth.grant_permission(name, Permission(command.number(1), command.fields[2], command.fields[3]))
-        assert kind == ROLE_REVOKE_PERMISSION, f"admin command {kind} was decoded and has nobody to apply it"
+        assert kind == ROLE_REVOKE_PERMISSION, f"admin command {kind} has no handler"
         return auth.revoke_permission(name, command.fields[1], command.fields[2])
 
     def _authenticate(self, user_name: str, prefix: str, revision: int) -> Outcome:
@@ -136,10 +139,10 @@ class AdminState:
         token = self.tokens.assign(prefix, self.entry_index, user_name) if prefix else ""
         return AuthenticateResult(revision, token, self.auth.revision)
 
-    # Membership changes: their entries are raft's own, with one of these as context.
+    # Membership changes arrive as Raft conf change entries, with a MemberChange as their context.
 
     def check_change(self, change: "MemberChange") -> CoreError | None:
-        """Whether a membership change fits: before the log, and again when it is applied."""
+        """Returns an error if the membership change is invalid now. It runs before the log, and again at apply."""
         member = change.member
         if change.kind == CHANGE_ADD:
             return self.members.check_add(member, change.learners_max)
@@ -150,7 +153,7 @@ class AdminState:
         return self.members.check_update(member.member_id, member.peer_urls)
 
     def apply_change(self, change: "MemberChange") -> None:
-        """A change that passed its check."""
+        """Applies a membership change that has passed `check_change`."""
         member = change.member
         if change.kind == CHANGE_ADD:
             self.members.add(member)
@@ -169,8 +172,11 @@ class AdminState:
 
 @final
 class MemberChange:
-    """What a conf change entry says beyond raft's own part. `learners_max` is the proposer's, the same for all.
-    `number` names this very change, so that it is made once though it is asked for twice; 0 for one that can't be."""
+    """A change of the member table, carried as the context of a Raft conf change entry.
+
+    `learners_max` is the proposer's limit, so that all members use the same one. `number` identifies the change, so
+    that a retried request is applied only once. It is 0 for a change that is never retried.
+    """
 
     __slots__ = ("kind", "learners_max", "member", "number")
 
@@ -181,11 +187,11 @@ class MemberChange:
         self.number: Final = number
 
     def numbered(self, number: int) -> "MemberChange":
-        """The same under a number."""
+        """Returns a copy with the given `number`."""
         return MemberChange(self.kind, self.member, self.learners_max, number)
 
     def encode(self) -> bytes:
-        """JSON, as in etcd's entries, though not the same."""
+        """Encodes the change as JSON. The format is not etcd's."""
         member = self.member
         fields = {
             "change": self.kind,
@@ -199,7 +205,7 @@ class MemberChange:
 
 
 def decode_change(data: bytes) -> MemberChange:
-    """What `encode` wrote; only entries of our own log come here."""
+    """Decodes the output of `MemberChange.encode`. The input comes from the log and is not validated."""
     fields = json.loads(data)
     member = ClusterMember(int(fields["id"]), "", fields["peerURLs"], (), bool(fields["isLearner"]))
     return MemberChange(str(fields["change"]), member, int(fields["learnersMax"]), int(fields["number"]))

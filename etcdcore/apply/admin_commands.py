@@ -1,8 +1,10 @@
-"""Commands that change who may do what, alarms, and what the cluster knows of its members.
+"""Builds and encodes the commands for auth, alarms and member attributes. `apply.admin` applies them.
 
-All of one shape, because they are rare: a kind and its fields as bytes. Functions build them, `apply.admin` reads them.
-`command: kind u8 (of commands.py) | admin kind u8 | count u8 | (length u32 | bytes) ...`; a number is 8 bytes, LE.
-Passwords come as bcrypt hashes and nothing else: the log is no place for a secret.
+They are rare, so they all share one shape: a kind and a list of byte fields.
+
+    command: ADMIN u8 | admin kind u8 | count u8 | (length u32 | bytes) ...
+
+A number is a field of 8 little-endian bytes. Passwords appear only as bcrypt hashes, so the log holds no plaintext.
 """
 
 from collections.abc import Sequence
@@ -13,7 +15,7 @@ from etcdcore.auth.records import Permission
 from etcdcore.errors import CommandFormatError
 
 ADMIN: Final = 8
-"""The kind byte of all of them in a batch."""
+"""The kind byte that marks any admin command in a batch."""
 
 AUTH_ENABLE: Final = 1
 AUTH_DISABLE: Final = 2
@@ -52,10 +54,10 @@ _FIELD_COUNTS: Final = {
     CLUSTER_VERSION: 1,
     DOWNGRADE_INFO: 2,
 }
-"""How many fields each has at least; member attributes go on with the client URLs."""
+"""The minimum number of fields of each kind. MEMBER_ATTRIBUTES has one more for each client URL."""
 
 CLIENT_URLS_MAX: Final = 253
-"""What the count in one byte leaves for them."""
+"""The field count is one byte, and two fields precede the URLs."""
 
 _HEAD: Final = Struct("<BBB")
 _LENGTH: Final = Struct("<I")
@@ -64,7 +66,7 @@ _NUMBER: Final = Struct("<Q")
 
 @final
 class AdminCommand:
-    """Never changed after it is built."""
+    """An immutable auth, alarm or member command: a kind and its fields as bytes."""
 
     __slots__ = ("fields", "kind")
 
@@ -88,7 +90,7 @@ class AdminCommand:
 
 
 def decode_admin(data: bytes, offset: int) -> tuple[AdminCommand, int]:
-    """The command at the offset, and where it ends. Raises CommandFormatError, StructError on a short head."""
+    """Returns the admin command at the offset and the offset after it. Raises CommandFormatError or struct.error."""
     _, kind, count = _HEAD.unpack_from(data, offset)
     if kind not in _FIELD_COUNTS or count < _FIELD_COUNTS[kind]:
         raise CommandFormatError(f"admin command {kind} with {count} fields")
@@ -112,7 +114,10 @@ def auth_disable() -> AdminCommand:
 
 
 def authenticate(user_name: str, prefix: str) -> AdminCommand:
-    """The password was found to be right; `prefix` makes the simple token, and is empty where there is none."""
+    """Builds the command for a login whose password has been verified.
+
+    `prefix` is the random part of the simple token, and is empty if no simple token is wanted.
+    """
     return AdminCommand(AUTHENTICATE, (user_name.encode(), prefix.encode()))
 
 
@@ -162,7 +167,7 @@ def alarm_deactivate(member_id: int, alarm: int) -> AdminCommand:
 
 
 def member_attributes(member_id: int, name: str, client_urls: Sequence[str]) -> AdminCommand:
-    """What a member says of itself once it has started."""
+    """Builds the command with which a started member publishes its name and client URLs."""
     assert len(client_urls) <= CLIENT_URLS_MAX
     urls = [url.encode() for url in client_urls]
     return AdminCommand(MEMBER_ATTRIBUTES, [_NUMBER.pack(member_id), name.encode(), *urls])
@@ -173,5 +178,5 @@ def cluster_version(version: str) -> AdminCommand:
 
 
 def downgrade_info(target_version: str) -> AdminCommand:
-    """An empty target ends the downgrade."""
+    """Builds the command that starts a cluster downgrade, or ends it if the target is empty."""
     return AdminCommand(DOWNGRADE_INFO, (b"\1" if target_version else b"", target_version.encode()))

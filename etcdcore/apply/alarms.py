@@ -1,8 +1,9 @@
-"""Alarms: what is wrong with a member, known to all of them, until somebody takes it back.
+"""etcd's alarms, NOSPACE and CORRUPT. They are replicated to all members and stay until they are disarmed.
 
-ALARM table: `key: protobuf AlarmMember {1 member id | 2 alarm}`, value empty. Source: etcd v3alarm/alarms.go.
+The keys of the ALARM table are protobuf AlarmMember messages (1: member id, 2: alarm), with empty values. Source: etcd
+v3alarm/alarms.go.
 
-Invariant: the table holds exactly the alarms that are here.
+Invariant: the table holds exactly the alarms in memory.
 """
 
 from typing import Final, final
@@ -16,7 +17,7 @@ ALARM_NOSPACE: Final = 1
 ALARM_CORRUPT: Final = 2
 ALARM_NAMES: Final = ("NONE", "NOSPACE", "CORRUPT")
 ALARMS_MAX: Final = 1024
-"""Anybody may raise one for any number that he calls a member; past this many, new ones are not kept."""
+"""A client may raise an alarm for any member id, so the number is limited. Further alarms are ignored."""
 
 
 @final
@@ -36,14 +37,14 @@ class Alarm:
         return hash((self.member_id, self.kind))
 
     def __repr__(self) -> str:
-        """As etcd's Status lists it among the errors."""
+        """Formats the alarm as etcd's Status lists it among its errors."""
         name = ALARM_NAMES[self.kind] if self.kind < len(ALARM_NAMES) else str(self.kind)
         return f"memberID:{self.member_id} alarm:{name} "
 
 
 @final
 class Alarms:
-    """Opens what the engine holds. `is_active` is false while there is none at all, the usual case."""
+    """The active alarms, loaded from the engine. `is_active` is True if there is at least one."""
 
     __slots__ = ("_active", "_engine", "is_corrupt", "is_full")
 
@@ -57,14 +58,14 @@ class Alarms:
         return len(self._active) > 0
 
     def listed(self, kind: int = ALARM_NONE, member_id: int = 0) -> list[Alarm]:
-        """The alarms of one kind or all (NONE), of one member or all (0), in order of kind and member."""
+        """Returns the alarms of one kind (NONE: all) and one member (0: all), sorted by kind and member."""
         return sorted(
             (alarm for alarm in self._active if kind in (ALARM_NONE, alarm.kind) and member_id in (0, alarm.member_id)),
             key=_order_of,
         )
 
     def activate(self, member_id: int, kind: int) -> list[Alarm]:
-        """The alarm, new or not; NONE is none."""
+        """Raises an alarm and returns it in a list, which is empty for NONE or beyond ALARMS_MAX."""
         if kind == ALARM_NONE:
             return []
         alarm = Alarm(member_id, kind)
@@ -77,7 +78,7 @@ class Alarms:
         return [alarm]
 
     def deactivate(self, member_id: int, kind: int) -> list[Alarm]:
-        """The alarm that was taken back; it must be named exactly, member 0 is nobody."""
+        """Disarms an alarm and returns it in a list, empty if it was not active. Member 0 is not a wildcard."""
         alarm = Alarm(member_id, kind)
         if alarm not in self._active:
             return []
@@ -87,7 +88,10 @@ class Alarms:
         return [alarm]
 
     def refusal(self, is_growing: bool) -> CoreError | None:
-        """Why a command cannot be taken now; `is_growing`: it puts keys, or grants a lease."""
+        """Returns the error with which an active alarm refuses a command, or None.
+
+        `is_growing` is True for a command that puts keys or grants a lease.
+        """
         if self.is_corrupt:
             return ClusterCorrupt()
         return NoSpace() if is_growing and self.is_full else None

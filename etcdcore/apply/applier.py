@@ -1,10 +1,10 @@
-"""Applies one committed command after the other to store, lessor and the admin state, which it owns together.
+"""Applies committed commands, one at a time, to the store, the lessor and the admin state.
 
 Invariants:
-1. The same commands from the same state make the same state, results and events on every member.
-2. A refusal leaves no trace: no revision, no event, no attachment.
-3. One command makes at most one main revision.
-4. Whether somebody wants the events, or the results, makes no difference to the state.
+1. The same commands on the same state give the same state, results and events on every member.
+2. A refused command changes nothing: it creates no revision, event or lease attachment.
+3. One command creates at most one main revision.
+4. The state does not depend on whether the caller asks for events or results.
 """
 
 from typing import Final, final
@@ -55,25 +55,27 @@ from etcdcore.types import KeyEvent
 
 @final
 class Applier:
-    """`store` and `lessor` must be over the same engine; the keys' leases are attached here, at load."""
+    """Applies commands to a store and a lessor that share one engine. The constructor attaches keys to their leases."""
 
     __slots__ = ("admin", "lessor", "permissions", "store")
 
     def __init__(self, store: Store, lessor: Lessor, admin: AdminState | None = None) -> None:
-        """Without an `admin` state, one of its own, which knows no members."""
+        """If `admin` is omitted, the applier creates an admin state without initial members."""
         self.store: Final = store
         self.lessor: Final = lessor
         self.admin: Final = AdminState(store.engine, SimpleTokens(), ()) if admin is None else admin
         self.permissions: Final = Permissions(self.admin.auth, lessor)
         for key, entry in store.index.items():
-            # A real etcd's snapshot may have keys of a lease that is gone: it passes them over too.
+            # An etcd snapshot may hold keys whose lease no longer exists. etcd skips them too.
             if entry.lease in lessor.leases:
                 lessor.attach(entry.lease, key)
 
     def apply(self, command: Command, events: list[KeyEvent] | None = None, reads: bool = True) -> Outcome:
-        """Changes the state; the command has passed the static checks. What it changes is added to `events`, unless
-        nobody wants to know; all of it is the store's revision after the command. Without `reads` the result
-        holds no pairs."""
+        """Applies a command that has passed `check_command`, and returns its result or error.
+
+        Its events are appended to `events`, if given, and all belong to the store's revision after the command. If
+        `reads` is False, the result holds no pairs.
+        """
         if isinstance(command, Txn):
             return self._apply_txn(command, events, reads)
         if isinstance(command, Put):
@@ -95,7 +97,7 @@ class Applier:
         return self._apply_as_user(command, events, reads)
 
     def range(self, wanted: Range) -> RangeResult | CoreError:
-        """Reads what is applied so far. Refuses as `read_range`."""
+        """Serves a range from the state applied so far. See `read_range` for the errors."""
         return read_range(self.store, wanted)
 
     def _apply_txn(self, txn: Txn, events: list[KeyEvent] | None, reads: bool) -> Outcome:
@@ -110,8 +112,11 @@ class Applier:
         return TxnResult(store.end_revision(), path.succeeded, responses)
 
     def apply_plain(self, txn: Txn, events: list[KeyEvent] | None) -> int:
-        """As `apply`, for all to whom the revision says enough: most writes need no results. 0: nothing was done, since
-        the transaction is not all `is_plain`, or does not succeed."""
+        """Applies a transaction of simple puts and deletes without building results, and returns the revision.
+
+        This is the fast path of most writes. It changes nothing and returns 0 if a compare fails or an operation is not
+        `is_plain`. The caller then uses `apply`.
+        """
         store = self.store
         lessor = self.lessor
         if not succeeds(store, txn):
@@ -131,7 +136,7 @@ class Applier:
 
     def _apply_put(self, put: Put, events: list[KeyEvent] | None, reads: bool) -> PutResult | CoreError:
         if put.lease and put.lease not in self.lessor.leases:
-            # A put of its own asks for the lease before the key, one in a transaction the other way round.
+            # A single put checks the lease before the key. A put in a transaction checks them in the opposite order.
             return LeaseNotFound()
         error = check_put_now(self.store, self.lessor, put)
         if error is not None:
@@ -147,7 +152,7 @@ class Applier:
         return LeaseGrantResult(self.store.current_revision, grant.lease_id, grant.ttl_s)
 
     def _apply_revoke(self, revoke: LeaseRevoke, events: list[KeyEvent] | None) -> Outcome:
-        """Deletes the lease's keys in sorted order in one revision; without keys no revision."""
+        """Revokes a lease and deletes its keys, if it has any, in sorted order and in one revision."""
         keys = self.lessor.keys_of(revoke.lease_id)
         if isinstance(keys, LeaseNotFound):
             return keys
@@ -160,7 +165,7 @@ class Applier:
         return CompactionResult(self.store.current_revision) if error is None else error
 
     def _apply_as_user(self, wrapped: AsUser, events: list[KeyEvent] | None, reads: bool) -> Outcome:
-        """In etcd's order: an administrator's commands, alarms, what the user may do, and only then the command."""
+        """Checks the user's permissions and the active alarms, in etcd's order, and then applies the command."""
         command = wrapped.command
         admin = self.admin
         error: CoreError | None = None

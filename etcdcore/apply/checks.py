@@ -1,4 +1,4 @@
-"""What can be refused by looking at a command alone: done before it enters the log, never again when it is applied.
+"""Validates a command without reading the store. These checks run before it enters the log, and not at apply.
 
 Source: etcd server/etcdserver/api/v3rpc/key.go, docs/etcd-api.md#transactions.
 """
@@ -30,14 +30,14 @@ from etcdcore.errors import (
 from etcdcore.lease.lessor import TTL_MAX_S
 
 OPERATIONS_MAX: Final = 128
-"""etcd's default of max-txn-ops."""
+"""etcd's default for `--max-txn-ops`."""
 
 EMPTY_OP: Final[Op] = Range(b"")
-"""An operation of a transaction that says nothing at all: never applied, refused here by its identity."""
+"""Represents a transaction operation with no request set. `check_txn` recognizes it by identity and refuses it."""
 
 
 def check_command(command: Command, operations_max: int = OPERATIONS_MAX) -> CoreError | None:
-    """Why the command can never be applied, or None."""
+    """Returns an error if the command is invalid regardless of the store's state, otherwise None."""
     if isinstance(command, Txn):
         return check_txn(command, operations_max)
     if isinstance(command, Put):
@@ -52,7 +52,7 @@ def check_command(command: Command, operations_max: int = OPERATIONS_MAX) -> Cor
 
 
 def check_put(put: Put) -> CoreError | None:
-    """Refuses KeyNotProvided, ValueProvided, LeaseProvided."""
+    """Validates a put. Returns KeyNotProvided, ValueProvided, LeaseProvided or None."""
     if not put.key:
         return KeyNotProvided()
     if put.ignore_value and put.value:
@@ -63,7 +63,7 @@ def check_put(put: Put) -> CoreError | None:
 
 
 def check_range(wanted: Range) -> CoreError | None:
-    """Refuses KeyNotProvided, InvalidSortOption."""
+    """Validates a range. Returns KeyNotProvided, InvalidSortOption or None."""
     if not wanted.key:
         return KeyNotProvided()
     if not 0 <= wanted.sort_order <= 2 or not 0 <= wanted.sort_target <= 4:
@@ -72,7 +72,7 @@ def check_range(wanted: Range) -> CoreError | None:
 
 
 def check_txn(txn: Txn, operations_max: int = OPERATIONS_MAX) -> CoreError | None:
-    """All static checks of a transaction, in etcd's order. Refuses TooManyOperations, DuplicateKey and those above."""
+    """Validates a transaction in etcd's order. May return TooManyOperations, DuplicateKey or an operation's error."""
     error = _check_operations(txn, operations_max)
     if error is not None:
         return error
@@ -101,11 +101,11 @@ def _check_operations(txn: Txn, operations_max: int) -> CoreError | None:
 
 @final
 class _Writes:
-    """The keys that one branch puts, and the intervals that it deletes.
+    """Collects the keys that one branch of a transaction puts and the intervals that it deletes, to find duplicates.
 
-    The order in which nested transactions add to these is etcd's (checkIntervals), with its known gaps: a delete in a
-    later sibling is not held against a put in an earlier one, and one with an open end, which is written as an end of
-    one zero byte, is taken for the empty interval that this would be otherwise, and held against nothing.
+    It follows etcd's checkIntervals, including two known gaps. A delete in a later nested transaction does not conflict
+    with a put in an earlier one. A delete with an open end (a zero byte) counts as an empty interval and conflicts with
+    nothing.
     """
 
     __slots__ = ("ends", "puts", "starts")
@@ -113,11 +113,11 @@ class _Writes:
     def __init__(self) -> None:
         self.puts: Final[set[bytes]] = set()
         self.starts: Final[list[bytes]] = []
-        """With `ends`, the deleted intervals: disjoint and in order."""
+        """The starts of the deleted intervals, which are disjoint and sorted. `ends` holds their ends."""
         self.ends: Final[list[bytes]] = []
 
     def collect(self, branch: Sequence[Op]) -> bool:
-        """Takes in a branch; True when it writes a key twice."""
+        """Adds the writes of a branch. Returns True if it writes a key twice."""
         for op in branch:
             if isinstance(op, DeleteRange):
                 self._add_deleted(op.key, op.range_end or op.key + b"\0")
@@ -151,7 +151,7 @@ class _Writes:
         return False
 
     def _add_deleted(self, start: bytes, end: bytes) -> None:
-        """Merges the interval with those that it touches."""
+        """Adds a deleted interval, merging it with those that it overlaps or adjoins."""
         if start >= end:
             return
         first = bisect_left(self.ends, start)

@@ -1,11 +1,11 @@
-"""The commands that a log entry carries. Each writes its own bytes, as `layout` has them.
+"""The commands that a log entry carries. Each one encodes itself in the format of `layout`.
 
-`Compare` and `Txn` keep their own encoding once it was made: a fence compare, or the else branch that guards a
-writer, is built once and goes into every transaction.
+`Compare` and `Txn` cache their encoding. A writer builds its fence compare and its failure branch once, and reuses them
+in every transaction.
 
 Invariants:
-1. Commands are never changed after they are built.
-2. What `decoding` makes of the bytes of a batch is the same batch.
+1. Commands are immutable.
+2. Decoding an encoded batch gives an equal batch.
 """
 
 from collections.abc import Sequence
@@ -76,7 +76,10 @@ SORT_BY_VALUE: Final = 4
 @final
 @mypyc_attr(acyclic=True)
 class Compare:
-    """One condition of a transaction, with `range_end` on all its keys. `operand` is bytes for VALUE, else an int."""
+    """One condition of a transaction. With `range_end`, it must hold for every key of the interval.
+
+    `operand` is bytes for TARGET_VALUE, and an int otherwise.
+    """
 
     __slots__ = ("encoded", "key", "operand", "range_end", "result", "target")
 
@@ -89,7 +92,7 @@ class Compare:
         self.encoded = b""
 
     def encode(self) -> bytes:
-        """The bytes of this compare, made once."""
+        """Encodes the compare and caches the result in `encoded`."""
         operand = self.operand
         if isinstance(operand, int):
             number, has_bytes, text = operand, 0, b""
@@ -105,7 +108,7 @@ class Compare:
 @final
 @mypyc_attr(acyclic=True)
 class Put:
-    """Sets a key. `lease` 0 detaches it from any lease."""
+    """A command that sets a key. A `lease` of 0 detaches the key from any lease."""
 
     __slots__ = ("ignore_lease", "ignore_value", "key", "lease", "prev_kv", "value")
 
@@ -131,7 +134,7 @@ class Put:
         return b"".join(parts)
 
     def encode_into(self, parts: list[bytes]) -> int:
-        """Appends its bytes and returns how many."""
+        """Appends the encoding of the put to `parts` and returns its length."""
         key = self.key
         value = self.value
         key_length = len(key)
@@ -170,7 +173,7 @@ class DeleteRange:
 
 @final
 class Range:
-    """A read, as etcd's RangeRequest. Zero means unset in every number."""
+    """A read of a key or an interval, like etcd's RangeRequest. In every numeric field, 0 means unset."""
 
     __slots__ = (
         "count_only",
@@ -244,10 +247,10 @@ class Range:
 @final
 @mypyc_attr(acyclic=True)
 class Txn:
-    """If every compare holds on the state before, all of `success` is done, else all of `failure`.
+    """A transaction. It runs `success` if all compares hold on the state before it, and `failure` otherwise.
 
-    `note` is for the listeners of all members, who hear it if the transaction succeeds. It is in the log, not in the
-    keyspace, and nobody here reads it.
+    `note` is opaque metadata that the listeners on all members receive if the transaction succeeds. It is stored in the
+    log, not in the keyspace.
     """
 
     __slots__ = ("compares", "encoded", "failure", "note", "success")
@@ -255,7 +258,7 @@ class Txn:
     def __init__(
         self, compares: Sequence[Compare], success: "Sequence[Op]", failure: "Sequence[Op]", note: bytes = b""
     ) -> None:
-        # Tuples stay what they are, and a compiled loop over one needs no iterator.
+        # tuple() does not copy a tuple, and a compiled loop over a tuple needs no iterator.
         self.compares: Final[tuple[Compare, ...]] = tuple(compares)
         self.success: Final[tuple[Op, ...]] = tuple(success)
         self.failure: Final[tuple[Op, ...]] = tuple(failure)
@@ -263,14 +266,14 @@ class Txn:
         self.encoded = b""
 
     def encode(self) -> bytes:
-        """The bytes of this transaction, made once."""
+        """Encodes the transaction and caches the result in `encoded`."""
         parts: list[bytes] = []
         self.encode_into(parts)
         self.encoded = encoded = b"".join(parts)
         return encoded
 
     def encode_into(self, parts: list[bytes]) -> int:
-        """Appends its bytes, piece by piece, and returns how many: a log entry joins thousands of them only once."""
+        """Appends the encoding to `parts` and returns its length. A log entry joins all parts only once."""
         compares = self.compares
         success = self.success
         failure = self.failure
@@ -314,7 +317,7 @@ class Compaction:
 @final
 @mypyc_attr(acyclic=True)
 class LeaseGrant:
-    """`lease_id` is chosen before the log (never 0 here), and `ttl_s` is already raised to the minimum."""
+    """A command that grants a lease. The proposer has chosen a nonzero `lease_id` and raised `ttl_s` to the minimum."""
 
     __slots__ = ("lease_id", "ttl_s")
 
@@ -344,10 +347,10 @@ PlainCommand = Put | DeleteRange | Range | Txn | Compaction | LeaseGrant | Lease
 
 @final
 class AsUser:
-    """A command in a user's name: what he may do, and which alarms there are, is looked at when it is applied.
+    """Wraps a client's command, so that the user's permissions and the active alarms are checked at apply.
 
-    `auth_revision` is that at which he was identified; 0 with no name is a caller that named nobody. Commands without
-    this are the server's own, and may do anything.
+    `auth_revision` is the auth revision at which the user was authenticated. An anonymous caller has 0 and an empty
+    name. Unwrapped commands come from the server itself and are not checked.
     """
 
     __slots__ = ("auth_revision", "command", "user_name")
@@ -366,17 +369,17 @@ Command = PlainCommand | AsUser
 
 
 def encode_batch_head(count: int) -> bytes:
-    """`version u8 | count u32`: what stands before the commands of one log entry."""
+    """Encodes the header of a batch of commands: `version u8 | count u32`."""
     return HEAD.pack(BATCH_VERSION, count)
 
 
 def encode_stamped_head(member_id: int, nonce: int, number: int, count: int) -> bytes:
-    """The same for a batch of the log: no other has these three numbers, wherever and however often it is sent."""
+    """Encodes a batch header with a stamp. Member id, nonce and number identify the batch, even if it is resent."""
     return STAMPED_HEAD.pack(STAMPED_VERSION, member_id, nonce, number, count)
 
 
 def encode_batch(commands: Sequence[Command]) -> bytes:
-    """The data of one log entry: `version u8 | count u32 | command ...`."""
+    """Encodes commands as the data of one log entry: `version u8 | count u32 | command ...`."""
     parts = [encode_batch_head(len(commands))]
     for command in commands:
         parts.append(command.encode())

@@ -1,4 +1,4 @@
-"""Whether a condition of a transaction holds. Source: etcd txn.go applyCompare, docs/etcd-api.md#transactions."""
+"""Evaluates the compares of a transaction. Source: etcd txn.go applyCompare, docs/etcd-api.md#transactions."""
 
 from etcdcore.apply.commands import (
     EQUAL,
@@ -17,7 +17,10 @@ from etcdcore.mvcc.store import Store
 
 
 def holds(store: Store, compare: Compare) -> bool:
-    """On the store as it is now; with a range end, for every key of the interval (an empty one is a missing key)."""
+    """Returns True if the compare holds on the current state.
+
+    With a range end, it must hold for every key of the interval. An empty interval is treated like a missing key.
+    """
     if compare.range_end:
         keys = store.live_keys_between(compare.key, compare.range_end)
         if keys:
@@ -27,13 +30,13 @@ def holds(store: Store, compare: Compare) -> bool:
 
 
 def holds_for(store: Store, compare: Compare, entry: KeyIndex) -> bool:
-    """Whether the compare holds for one key in the state that `entry` describes."""
+    """Returns True if the compare holds for one key, in the state that `entry` describes."""
     operand = compare.operand
     result = compare.result
     target = compare.target
     if target == TARGET_VALUE:
         if not entry.version:
-            # A quirk that clients know: no value compares with a missing one, not even as different.
+            # As in etcd, every value compare on a missing key is false, even NOT_EQUAL.
             return False
         expected = b"" if isinstance(operand, int) else operand
         value = decode_record(store.read_record(entry.mod_main, entry.mod_sub)).value
@@ -45,7 +48,7 @@ def holds_for(store: Store, compare: Compare, entry: KeyIndex) -> bool:
             return value < expected
         return result == NOT_EQUAL and value != expected
     if target == TARGET_MOD:
-        # The index still knows when a deleted key was deleted.
+        # The index entry of a deleted key still holds the revision of the deletion.
         actual = entry.mod_main if entry.version else 0
     elif target == TARGET_VERSION:
         actual = entry.version

@@ -1,4 +1,4 @@
-"""What a command costs against the quota: an estimate of what it adds to the store. Source: etcd storage/quota.go."""
+"""Estimates how many bytes a command adds to the store, for the quota check. Source: etcd storage/quota.go."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -10,7 +10,7 @@ LEASE_COST: Final = 64
 
 
 def cost_of(command: Command) -> int:
-    """0 for what adds nothing; a transaction costs as much as its dearer branch."""
+    """Returns the estimated bytes that a command adds to the store. For a transaction, the larger branch counts."""
     if isinstance(command, Put):
         return PUT_OVERHEAD + len(command.key) + len(command.value)
     if isinstance(command, Txn):

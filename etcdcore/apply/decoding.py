@@ -1,7 +1,7 @@
-"""Commands from the bytes of a log entry (`layout`). Whatever bytes come, CommandFormatError is all that is raised.
+"""Decodes the commands of a log entry (see `layout`). For any invalid batch it raises only CommandFormatError.
 
-Followers decode every write, so the numbers in the heads of puts and transactions are read by `_u32`: the call of a
-struct, with its tuple, costs several times as much as all of them.
+Followers decode every write. So the heads of puts and transactions are read with `_u32`, which is several times cheaper
+than a struct call and its tuple.
 """
 
 from struct import error as StructError
@@ -62,32 +62,32 @@ from etcdcore.apply.layout import (
 from etcdcore.errors import CommandFormatError
 
 TXN_DEPTH_MAX: Final = 130
-"""Deeper nesting cannot pass the static checks (each level uses up at least one of 128 operations)."""
+"""Deeper nesting cannot pass `check_txn`, since each level uses at least one of the 128 operations."""
 GUARDS_BYTES_MAX: Final = 1 << 20
-"""Guards that were decoded from so many bytes are kept, those of ten thousand sessions; then all are decoded anew."""
+"""The limit of the decoder's cache of compares, enough for ten thousand sessions. A full cache is cleared."""
 
 
 @final
 class BatchDecoder:
-    """Decodes the entries of a log, one after the other.
+    """Decodes log entries, with a cache for the parts that repeat.
 
-    Writers put the same guards into all their transactions: compares, and what is done if these fail. Such bytes are
-    decoded once, and the transactions share the objects, of later entries too.
+    A writer puts the same guards into all its transactions: the compares and the failure branch. Those are decoded
+    once, and later transactions share the objects.
     """
 
     __slots__ = ("_compares", "_failure", "_failure_bytes", "_guards", "_guards_bytes")
 
     def __init__(self) -> None:
         self._guards: Final[dict[bytes, tuple[Compare, ...]]] = {}
-        """All compares of a transaction by their bytes."""
+        """Maps the encoded compare list of a transaction to its decoded compares."""
         self._guards_bytes = 0
         self._compares: Final[dict[bytes, Compare]] = {}
-        """Each by itself: a bridge begins all its transactions with the same one, the next one names a session."""
+        """Caches single compares, since all lists of a bridge start with the same one and differ in the session's."""
         self._failure: tuple[Op, ...] = ()
         self._failure_bytes = b""
 
     def decode(self, data: bytes) -> list[Command]:
-        """The commands of one log entry. Raises CommandFormatError when the bytes are not exactly a batch."""
+        """Returns the commands of one log entry. Raises CommandFormatError unless the data is exactly one batch."""
         try:
             version, count = HEAD.unpack_from(data, 0)
             offset = HEAD.size
@@ -112,7 +112,7 @@ class BatchDecoder:
         return commands
 
     def _decode_txn(self, data: bytes, offset: int) -> tuple[Txn, int]:
-        """A transaction of a batch, which is nested in none."""
+        """Decodes a top-level transaction through the caches, and returns it with the offset after it."""
         note = b""
         if data[offset] == NOTED_TXN:
             note, offset = _decode_note(data, offset)
@@ -151,7 +151,7 @@ class BatchDecoder:
         return found, end
 
     def _take_failure(self, data: bytes, offset: int, count: int) -> int:
-        """Makes `_failure` what is at the offset, and returns where that ends."""
+        """Decodes the failure branch into `_failure`, unless it is unchanged. Returns the offset after it."""
         end = offset + len(self._failure_bytes)
         if count == len(self._failure) and data[offset:end] == self._failure_bytes:
             return end
@@ -166,12 +166,12 @@ class BatchDecoder:
 
 
 def decode_batch(data: bytes) -> list[Command]:
-    """The commands of one log entry by itself, as `BatchDecoder.decode`."""
+    """Returns the commands of one log entry, using a new `BatchDecoder`. Raises CommandFormatError."""
     return BatchDecoder().decode(data)
 
 
 def decode_command(data: bytes, offset: int) -> tuple[Command, int]:
-    """One command at `offset`, and where the next begins. Raises CommandFormatError, struct.error or IndexError."""
+    """Returns the command at `offset` and its end offset. Raises CommandFormatError, struct.error or IndexError."""
     kind = data[offset]
     if kind == COMPACTION:
         _, revision, physical = COMPACTION_BODY.unpack_from(data, offset)
@@ -196,9 +196,9 @@ def _decode_as_user(data: bytes, offset: int) -> tuple[AsUser, int]:
     try:
         name = data[start:end].decode()
     except UnicodeDecodeError as error:
-        raise CommandFormatError(f"a user's name is not text: {data[start:end]!r}") from error
-    if data[end] == AS_USER:  # seen before it is decoded, or a long row of them would use up the stack
-        raise CommandFormatError("a command in the name of two users")
+        raise CommandFormatError(f"a user name is not valid UTF-8: {data[start:end]!r}") from error
+    if data[end] == AS_USER:  # Checked before recursing, or a long chain would overflow the stack.
+        raise CommandFormatError("a command is wrapped for two users")
     command, after = decode_command(data, end)
     assert not isinstance(command, AsUser)
     return AsUser(name, auth_revision, command), after
@@ -266,7 +266,7 @@ def _decode_txn(data: bytes, offset: int, depth: int, note: bytes) -> tuple[Txn,
 
 
 def _txn_counts(data: bytes, offset: int) -> tuple[int, int, int]:
-    """How many compares, success and failure operations the transaction at the offset has."""
+    """Returns the numbers of compares, success operations and failure operations of the transaction at the offset."""
     return _u32(data, offset + 1), _u32(data, offset + 5), _u32(data, offset + 9)
 
 
@@ -327,7 +327,7 @@ def _decode_range(data: bytes, offset: int) -> tuple[Range, int]:
 
 
 def _u32(data: bytes, offset: i64) -> int:
-    """The number at an offset that is not negative. Raises IndexError if it ends beyond the bytes."""
+    """Reads a little-endian u32 at a nonnegative offset. Raises IndexError if the data ends first."""
     first: i64 = data[offset]
     second: i64 = data[offset + 1]
     third: i64 = data[offset + 2]

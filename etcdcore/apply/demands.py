@@ -1,4 +1,4 @@
-"""What a write demands beside its changes: reads for its response, and keys to visit while it is applied."""
+"""Estimates the work of a write beyond its changes: the pairs that it reads and the keys that it visits."""
 
 from typing import Final
 
@@ -8,11 +8,11 @@ from etcdcore.mvcc.store import Store
 
 MANY_PAIRS: Final = 1 << 40
 VISITED_KEYS_EXTRA: Final = 1_000_000
-"""A transaction may visit each key of the store twice, to compare and to delete, and this many more."""
+"""A transaction may visit each key of the store twice, to compare and to delete, plus this many more."""
 
 
 def count_read_pairs(op: Op) -> int:
-    """The most pairs that the response can hold; at least MANY_PAIRS if an interval is read."""
+    """Returns an upper bound on the pairs in the response. It is at least MANY_PAIRS if an interval is read."""
     if isinstance(op, Put):
         return 1 if op.prev_kv else 0
     if isinstance(op, Txn):
@@ -28,7 +28,7 @@ def count_read_pairs(op: Op) -> int:
 
 
 def has_read(op: Op, result: OpResult) -> bool:
-    """Whether the path that the operation took has a read."""
+    """Returns True if the branches that were executed contain a range or ask for previous pairs."""
     if not isinstance(op, Txn):
         return count_read_pairs(op) > 0
     assert isinstance(result, TxnResult)
@@ -39,7 +39,7 @@ def has_read(op: Op, result: OpResult) -> bool:
 
 
 def has_changed(result: OpResult) -> bool:
-    """Whether the operation made a revision."""
+    """Returns True if the operation changed a key, and so created a revision."""
     if isinstance(result, TxnResult):
         return any(has_changed(response) for response in result.responses)
     return isinstance(result, PutResult) or (isinstance(result, DeleteRangeResult) and result.deleted > 0)
@@ -50,7 +50,10 @@ def visited_keys_max(store: Store) -> int:
 
 
 def count_visited_keys(store: Store, op: Op, count: int = 0) -> int:
-    """Adds the keys in the intervals of all its compares and deletes to `count`. It stops past `visited_keys_max`."""
+    """Returns `count` plus the number of keys in the intervals of the operation's compares and deletes.
+
+    It stops counting once the total exceeds `visited_keys_max`.
+    """
     if isinstance(op, Txn):
         for compare in op.compares:
             if compare.range_end and count <= visited_keys_max(store):

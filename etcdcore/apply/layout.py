@@ -1,8 +1,13 @@
-"""The bytes of commands in a log entry: kinds, flags and heads. `commands` writes them, `decoding` reads them.
+"""The binary format of the commands in a log entry. `commands` writes it and `decoding` reads it.
 
-The layout is our own, little-endian, not protobuf; the first byte of a batch is its version:
-`batch: version u8 | count u32 | command ...`, `command: kind u8 | fields`, `bytes field: length u32 | bytes`.
-In the log batches say who submitted them: `version u8 | member id u64 | nonce u64 | number u64 | count u32 | ...`.
+The format is little-endian and is not protobuf:
+
+    batch: version u8 | count u32 | command ...
+    stamped batch: version u8 | member id u64 | nonce u64 | number u64 | count u32 | command ...
+    command: kind u8 | fields
+
+Members write stamped batches, which identify the submitter. A command's head holds the lengths of its byte fields, and
+the bytes follow the head.
 """
 
 from struct import Struct
@@ -53,13 +58,13 @@ AS_USER_HEAD: Final = Struct("<BQI")  # kind, auth revision, length of the user'
 
 LENGTHS_KEPT: Final = 2048
 LENGTHS: Final = [length.to_bytes(4, "little") for length in range(LENGTHS_KEPT)]
-"""Lengths as they stand in a head. Most are small, and a look-up costs a tenth of packing one."""
+"""The encodings of small lengths. A lookup costs a tenth as much as packing the number."""
 PLAIN_PUT: Final = PUT_HEAD.pack(PUT, 0, 0, 0, 0)[:10]
-"""The head of a put without flags and lease, up to the lengths."""
+"""The head of a put without flags or a lease, up to the length fields."""
 
 
 def txn_head(compare_count: int, success_count: int, failure_count: int) -> bytes:
-    """`TXN_HEAD` of a transaction."""
+    """Encodes the head of a transaction, from a table if the counts are small."""
     if compare_count < 4 and success_count < 16 and failure_count < 2:
         return _TXN_HEADS[compare_count << 5 | success_count << 1 | failure_count]
     return TXN_HEAD.pack(TXN, compare_count, success_count, failure_count)

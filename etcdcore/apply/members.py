@@ -1,12 +1,13 @@
-"""Who is in the cluster, as every member knows it: ids, names, URLs; and the versions that members have agreed on.
+"""The replicated member table: the ids, names and URLs of the members, and the cluster version.
 
-MEMBERS table: `key: member id in hex`, value JSON as etcd writes it; MEMBERS_REMOVED: `key: member id in hex`; CLUSTER:
-clusterVersion and downgrade. Source: etcd server/etcdserver/api/membership, server/storage/schema/membership.go.
+The tables have etcd's format. MEMBERS maps a hexadecimal member id to JSON, MEMBERS_REMOVED holds the ids of removed
+members, and CLUSTER holds clusterVersion and downgrade. Source: etcd server/etcdserver/api/membership,
+server/storage/schema/membership.go.
 
 Invariants:
-1. The tables hold exactly what is here, but for the initial members while the tables are empty (see `Members`).
-2. The id of a removed member never comes back.
-3. Changes are checked again when they are applied: what does not fit any more changes nothing, on all members alike.
+1. The tables equal the state in memory, except that the initial members are stored only with the first change.
+2. The id of a removed member is never used again.
+3. A change is checked again at apply. If it has become invalid, every member skips it.
 """
 
 import json
@@ -31,7 +32,7 @@ _DOWNGRADE: Final = b"downgrade"
 
 @final
 class ClusterMember:
-    """One member. It has no name until it has started once. Never changed: a change makes a new one."""
+    """An immutable entry of the member table. Its name is empty until the member has started once."""
 
     __slots__ = ("client_urls", "is_learner", "member_id", "name", "peer_urls")
 
@@ -62,23 +63,23 @@ class ClusterMember:
 
 
 def derive_member_id(peer_urls: Sequence[str], token: str, now_s: int | None = None) -> int:
-    """As etcd derives it: of the URLs and the cluster's token, with the time for one that is added while it runs."""
+    """Derives a member id from the peer URLs and the cluster token, as etcd does. A joining member adds the time."""
     text = "".join(sorted(peer_urls)) + token + ("" if now_s is None else str(now_s))
     return int.from_bytes(sha1(text.encode()).digest()[:8], "big")
 
 
 def derive_cluster_id(member_ids: Sequence[int]) -> int:
-    """As etcd derives it, of the members that the cluster began with."""
+    """Derives the cluster id from the ids of the initial members, as etcd does."""
     data = b"".join(member_id.to_bytes(8, "big") for member_id in sorted(member_ids))
     return int.from_bytes(sha1(data).digest()[:8], "big")
 
 
 @final
 class Members:
-    """Opens what the engine holds.
+    """The member table, loaded from the engine.
 
-    `initial_members` apply while the tables are empty: a cluster begins without entries that add its members. They are
-    written with the first change, so that a snapshot names them from then on.
+    While the stored tables are empty, `initial_members` are the members, because a cluster starts without log entries
+    that add them. They are written with the first change, so that snapshots include them from then on.
     """
 
     __slots__ = ("_engine", "_is_written", "cluster_version", "downgrade_target", "members", "removed")
@@ -96,21 +97,21 @@ class Members:
                 self.members[member.member_id] = member
         version = engine.get(CLUSTER, _CLUSTER_VERSION)
         self.cluster_version = "" if version is None else version.decode()
-        """Such as 3.6.0; empty until it was agreed on."""
+        """The cluster version, such as 3.6.0. It is empty until the members have agreed on one."""
         self.downgrade_target = _decode_downgrade(engine.get(CLUSTER, _DOWNGRADE))
-        """The version that the cluster is on its way down to, or empty."""
+        """The target version of the downgrade in progress, or empty."""
 
     def listed(self) -> list[ClusterMember]:
-        """In order of their ids."""
+        """Returns the members, sorted by id."""
         return [self.members[member_id] for member_id in sorted(self.members)]
 
     def voters(self) -> list[ClusterMember]:
         return [member for member in self.listed() if not member.is_learner]
 
-    # What would fail: asked before the log, and again when the change is applied.
+    # These checks run before a change enters the log, and again at apply.
 
     def check_add(self, added: ClusterMember, learners_max: int) -> CoreError | None:
-        """Refuses MemberNotFound (removed once), MemberExists, PeerUrlsExist, TooManyLearners."""
+        """Checks an addition. May return MemberNotFound (removed id), MemberExists, PeerUrlsExist, TooManyLearners."""
         if added.member_id in self.removed:
             return MemberNotFound()
         if added.member_id in self.members:
@@ -121,18 +122,18 @@ class Members:
         return TooManyLearners() if added.is_learner and learners + 1 > learners_max else None
 
     def check_promote(self, member_id: int) -> CoreError | None:
-        """Refuses MemberNotFound, NotLearner."""
+        """Returns MemberNotFound or NotLearner if the member cannot be promoted, otherwise None."""
         member = self.members.get(member_id)
         if member is None:
             return MemberNotFound()
         return None if member.is_learner else NotLearner()
 
     def check_remove(self, member_id: int) -> CoreError | None:
-        """Refuses MemberNotFound."""
+        """Returns MemberNotFound if there is no such member, otherwise None."""
         return None if member_id in self.members else MemberNotFound()
 
     def check_update(self, member_id: int, peer_urls: Sequence[str]) -> CoreError | None:
-        """Refuses MemberNotFound, PeerUrlsExist."""
+        """Returns MemberNotFound or PeerUrlsExist if the member cannot get these URLs, otherwise None."""
         if member_id not in self.members:
             return MemberNotFound()
         return PeerUrlsExist() if self._is_taken(peer_urls, member_id) else None
@@ -141,23 +142,26 @@ class Members:
         taken = {url for member in self.members.values() if member.member_id != except_id for url in member.peer_urls}
         return any(url in taken for url in peer_urls)
 
-    # What the strict check of reconfigurations asks, on the leader alone.
+    # The checks of `--strict-reconfig-check`, which only the leader makes.
 
     def can_add_voter(self) -> bool:
-        """Whether enough members have started to be a quorum with one more voter, who has not started yet."""
+        """Returns True if the started voters would still be a quorum after adding one that has not started.
+
+        A single member may always add a second one.
+        """
         voters = self.voters()
         started = sum(1 for member in voters if member.is_started)
         count = len(voters) + 1
         return (started == 1 and count == 2) or started >= count // 2 + 1
 
     def can_promote(self) -> bool:
-        """As above, for a learner that counts as started."""
+        """Returns True if the started voters would be a quorum after promoting a learner, which counts as started."""
         voters = self.voters()
         started = sum(1 for member in voters if member.is_started) + 1
         return started >= (len(voters) + 1) // 2 + 1
 
     def can_remove(self, member_id: int) -> bool:
-        """Whether enough of the others have started to be a quorum among themselves."""
+        """Returns True if the started voters would still be a quorum without this member."""
         others = [member for member in self.voters() if member.member_id != member_id]
         return sum(1 for member in others if member.is_started) >= len(others) // 2 + 1
 
@@ -182,7 +186,7 @@ class Members:
         self._put(ClusterMember(member_id, member.name, peer_urls, member.client_urls, member.is_learner))
 
     def set_attributes(self, member_id: int, name: str, client_urls: Sequence[str]) -> None:
-        """Does nothing if the member was removed meanwhile."""
+        """Sets a member's name and client URLs. Does nothing if the member has been removed."""
         member = self.members.get(member_id)
         if member is not None:
             self._put(ClusterMember(member_id, name, member.peer_urls, client_urls, member.is_learner))
@@ -214,7 +218,7 @@ class Members:
 
 
 def encode_member(member: ClusterMember) -> bytes:
-    """`{"id":…,"peerURLs":[…],"isLearner":true,"name":"…","clientURLs":[…]}`; the last three if they say something."""
+    """Encodes a member as etcd's JSON. `isLearner`, `name` and `clientURLs` are omitted if they are false or empty."""
     data: dict[str, object] = {"id": member.member_id, "peerURLs": list(member.peer_urls)}
     if member.is_learner:
         data["isLearner"] = True
@@ -226,7 +230,7 @@ def encode_member(member: ClusterMember) -> bytes:
 
 
 def decode_member(member_id: int, data: bytes) -> ClusterMember:
-    """Raises EngineCorrupt."""
+    """Decodes a member from etcd's JSON. Raises EngineCorrupt."""
     try:
         fields = json.loads(data)
         return ClusterMember(
@@ -248,7 +252,7 @@ def _decode_downgrade(data: bytes | None) -> str:
 
 
 def _to_json(data: dict[str, object]) -> bytes:
-    """As Go writes it: no spaces, and the three characters escaped that mean something in HTML."""
+    """Encodes JSON as Go does: without spaces, and with &, < and > escaped."""
     text = json.dumps(data, separators=(",", ":"), ensure_ascii=False)
     return text.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e").encode()
 

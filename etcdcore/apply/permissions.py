@@ -1,6 +1,6 @@
-"""Whether a user may do what a command says: the table of docs/etcd-api.md#users, at apply and for local reads alike.
+"""Checks a user's permissions for a command, both at apply and for local reads (docs/etcd-api.md#users).
 
-Source: etcd server/etcdserver/apply/auth.go. Both branches of a transaction count, and all nested ones.
+Both branches of a transaction are checked, including nested transactions. Source: etcd server/etcdserver/apply/auth.go.
 """
 
 from typing import Final, final
@@ -14,7 +14,7 @@ from etcdcore.lease.lessor import Lessor
 
 @final
 class Permissions:
-    """`user_name` at `auth_revision` asks; every method returns why not, or None."""
+    """The permission checks for commands. Each method returns the error that refuses the user, or None."""
 
     __slots__ = ("auth", "lessor")
 
@@ -23,7 +23,7 @@ class Permissions:
         self.lessor: Final = lessor
 
     def check_command(self, user_name: str, auth_revision: int, command: object) -> CoreError | None:
-        """What has no row in the table (a lease grant, a compaction) was checked before the log, if at all."""
+        """Checks a key operation or a lease revocation. Other commands are authorized before the log, if at all."""
         if isinstance(command, Put | DeleteRange | Range | Txn):
             return self.check_op(user_name, auth_revision, command)
         if isinstance(command, LeaseRevoke):
@@ -35,7 +35,7 @@ class Permissions:
         if isinstance(op, Put):
             error = auth.check(user_name, auth_revision, op.key, b"", WRITE)
             if error is None and op.lease:
-                # Whoever attaches a key to a lease has it deleted with the rest: he must be allowed to delete the rest.
+                # Attaching a key to a lease requires write permission on all keys of that lease.
                 error = self.check_lease_write(user_name, auth_revision, op.lease)
             if error is None and op.prev_kv:
                 error = auth.check(user_name, auth_revision, op.key, b"", READ)
@@ -59,7 +59,7 @@ class Permissions:
         return None
 
     def check_lease_write(self, user_name: str, auth_revision: int, lease_id: int) -> CoreError | None:
-        """WRITE on every key of a lease; a missing one has none."""
+        """Checks that the user may write every key of the lease. A missing lease passes."""
         auth = self.auth
         lease = self.lessor.leases.get(lease_id)
         if lease is None or auth.check_admin(user_name) is None:

@@ -1,4 +1,4 @@
-"""A range over the store: which pairs, in which order, how many, and whether there are more.
+"""Serves a range request in one step, with its filters, sort order, limit and count.
 
 Source: etcd server/etcdserver/txn/range.go, docs/etcd-api.md#ranges.
 """
@@ -22,11 +22,11 @@ from etcdcore.types import KeyValue
 
 FEW_KEYS_MAX: Final = 256
 FEW_BYTES_MAX: Final = 96 * 1024
-"""A small range has at most these keys, and these bytes before its last pair."""
+"""A range is small if it has at most FEW_KEYS_MAX keys, and at most this many bytes before its last pair."""
 
 
 def read_range(store: Store, wanted: Range) -> RangeResult | CoreError:
-    """Serves a range from the store as it is now. Refuses RevisionCompacted, RevisionInFuture."""
+    """Serves a range from the store. Returns RevisionCompacted or RevisionInFuture if its revision is unreadable."""
     store.counts.range_count += 1
     visible = store.visible_revision
     revision = wanted.revision
@@ -41,7 +41,7 @@ def read_range(store: Store, wanted: Range) -> RangeResult | CoreError:
         return RangeResult(visible, [], False, count)
     limit = max(wanted.limit, 0)
     is_filtered = has_filter(wanted)
-    # etcd hands the limit down only where neither order nor filters need all pairs. One more than wanted tells `more`.
+    # Like etcd, pass the limit to the store only without a sort order or filter. One extra pair decides `more`.
     fetched = limit + 1 if limit and wanted.sort_order == SORT_NONE and not is_filtered else 0
     needs_values = not wanted.keys_only or wanted.sort_target == SORT_BY_VALUE
     pairs, count = store.collect(wanted.key, wanted.range_end, revision, fetched, not needs_values)
@@ -60,7 +60,7 @@ def read_range(store: Store, wanted: Range) -> RangeResult | CoreError:
 
 @final
 class RecordsResult:
-    """As a RangeResult, its pairs as the store's records: serialised KeyValues."""
+    """A range result whose pairs are still the store's records, that is, serialized KeyValue messages."""
 
     __slots__ = ("count", "more", "records", "revision")
 
@@ -72,7 +72,7 @@ class RecordsResult:
 
 
 def is_plain(wanted: Range) -> bool:
-    """Whether the answer is nothing but records in key order, so that `read_few_records` may serve it."""
+    """Returns True if the range needs only whole records in key order, so that `read_few_records` may serve it."""
     return (
         wanted.sort_order == SORT_NONE
         and wanted.sort_target == SORT_BY_KEY
@@ -83,9 +83,9 @@ def is_plain(wanted: Range) -> bool:
 
 
 def read_few_records(store: Store, wanted: Range) -> RecordsResult | CoreError | None:
-    """As `read_range` for a small plain range, without decoding a record. None if the range is not small.
+    """Serves a range that `is_plain` without decoding its records. Returns None if the range is not small.
 
-    Refuses RevisionCompacted, RevisionInFuture.
+    Returns RevisionCompacted or RevisionInFuture if its revision is unreadable.
     """
     visible = store.visible_revision
     revision = wanted.revision
@@ -120,7 +120,7 @@ def has_filter(wanted: Range) -> bool:
 
 
 def passes_filter(pair: KeyValue, wanted: Range) -> bool:
-    """Bounds are inclusive, 0 is no bound."""
+    """Returns True if the pair is within the range's revision filters. Bounds are inclusive, and 0 is no bound."""
     mod = pair.mod_revision
     create = pair.create_revision
     return (
@@ -132,7 +132,7 @@ def passes_filter(pair: KeyValue, wanted: Range) -> bool:
 
 
 def _sort(pairs: list[KeyValue], wanted: Range) -> None:
-    """The pairs come in key order; another target without an order means ascending."""
+    """Sorts pairs that are in key order as the range asks. A sort target without an order means ascending."""
     target = wanted.sort_target
     descend = wanted.sort_order == SORT_DESCEND
     if target == SORT_BY_KEY:

@@ -1,6 +1,6 @@
-"""What an applied command answers, as values. A refusal is a `CoreError` value instead, never an exception.
+"""The results of applied commands. A refused command gives a `CoreError` as a value instead.
 
-`revision` is what etcd puts into the response header: the store's revision after the operation (a range: at reading).
+`revision` is the revision of etcd's response header: the store's revision after a write, or at the time of a read.
 """
 
 from typing import Final, final
@@ -14,7 +14,7 @@ from etcdcore.types import KeyValue
 
 @final
 class RangeResult:
-    """`count` ignores limit and filters; `more` says that the limit cut something off."""
+    """The result of a range. `count` ignores the limit and the filters. `more` is True if the limit omitted pairs."""
 
     __slots__ = ("count", "kvs", "more", "revision")
 
@@ -49,7 +49,7 @@ class DeleteRangeResult:
 @final
 @mypyc_attr(acyclic=True)
 class TxnResult:
-    """`responses` has one result for each operation of the branch that ran, in order."""
+    """The result of a transaction. `responses` has one result for each operation of the branch that ran, in order."""
 
     __slots__ = ("responses", "revision", "succeeded")
 
@@ -70,7 +70,7 @@ class CompactionResult:
 @final
 @mypyc_attr(acyclic=True)
 class LeaseGrantResult:
-    """`ttl_s` is the effective time to live, at least the minimum."""
+    """The result of a lease grant. `ttl_s` is the effective TTL, which is at least the server's minimum."""
 
     __slots__ = ("lease_id", "revision", "ttl_s")
 
@@ -91,7 +91,7 @@ class LeaseRevokeResult:
 
 @final
 class AdminResult:
-    """Answers a command that has nothing to say but that it is done."""
+    """The result of an admin command that returns no data."""
 
     __slots__ = ("revision",)
 
@@ -101,7 +101,7 @@ class AdminResult:
 
 @final
 class AlarmResult:
-    """`alarms` are those that the command raised or took back."""
+    """The result of an alarm command, with the alarms that it raised or disarmed."""
 
     __slots__ = ("alarms", "revision")
 
@@ -112,7 +112,7 @@ class AlarmResult:
 
 @final
 class AuthenticateResult:
-    """`token` is empty where the log assigns none; `auth_revision` is that at which it holds."""
+    """The result of a login: the simple token, empty if none was assigned, and the auth revision of the login."""
 
     __slots__ = ("auth_revision", "revision", "token")
 

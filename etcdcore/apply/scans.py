@@ -1,4 +1,4 @@
-"""Ranges and compares at a fixed revision, in bounded steps. The store may be written between two steps.
+"""Evaluates ranges and compares at a fixed revision in bounded steps. The store may be written between steps.
 
 A step has a budget in bytes. Each key costs `KEY_COST`, and each record that is read costs its length.
 `reads.read_range` and `compare.holds` give the same results in one step.
@@ -34,18 +34,21 @@ COUNTED_KEY_COST: Final = 64
 """The cost of a key that is only counted."""
 WHOLE_REVISION: Final = -1
 _CANDIDATE_BYTES: Final = 192
-"""The memory of a sort candidate, without a value."""
+"""The memory that a sort candidate uses, excluding its sort key."""
 _RUN_LENGTH: Final = 2048
 """Sort candidates are sorted in runs of this length, and the runs are merged."""
 
 _Candidate = tuple[bytes, bytes, int, int]
-"""What a pair is sorted by, its key, and the main and sub revision of its record."""
+"""A pair that awaits sorting: its sort key, its key, and the main and sub revision of its record."""
 _RANK: Final = itemgetter(0)
 
 
 @final
 class RangeScan:
-    """One range. `count` and `more` are valid once `is_done`; `held_bytes` is the memory of its sort."""
+    """A range read that runs in steps. `count` and `more` are valid once `is_done`.
+
+    `held_bytes` is the memory that its sort uses.
+    """
 
     __slots__ = (
         "_candidates",
@@ -67,14 +70,14 @@ class RangeScan:
     )
 
     def __init__(self, wanted: Range, revision: int, sub: int = WHOLE_REVISION) -> None:
-        """With `sub`, it sees only that many changes of the revision, like a range in the middle of a transaction."""
+        """With `sub`, the scan sees only that many changes of the revision, like a range inside a transaction."""
         self._wanted: Final = wanted
         self._revision: Final = revision
         self._sub: Final = sub
         self._start = wanted.key
         self._has_filter: Final = has_filter(wanted)
         self._is_sorted: Final = wanted.sort_target != SORT_BY_KEY or wanted.sort_order == SORT_DESCEND
-        # etcd applies the limit before the sort if there is neither an order nor a filter. One more pair gives `more`.
+        # etcd applies the limit before sorting if there is no order and no filter. One extra pair decides `more`.
         is_limited_early = not self._is_sorted or (wanted.sort_order == SORT_NONE and not self._has_filter)
         self._taken_max: Final = (
             0 if wanted.count_only else wanted.limit + 1 if wanted.limit > 0 and is_limited_early else -1
@@ -90,7 +93,7 @@ class RangeScan:
         self.is_done = False
 
     def step(self, store: Store, records: list[bytes], budget: int) -> int:
-        """Appends the next pairs of the response to `records`, serialised. Returns what is left of the budget."""
+        """Appends the next serialized pairs of the response to `records`, and returns the remaining budget."""
         merged = self._merged
         if merged is not None:
             return self._emit_sorted(store, merged, records, budget)
@@ -121,7 +124,9 @@ class RangeScan:
         return budget
 
     def _count_at_once(self, store: Store) -> None:
-        """At the latest revision the store can often count without visiting the keys."""
+        """Sets `count` without visiting the keys, if the scan is at the latest revision and the store can count
+        quickly.
+        """
         if self._sub < 0 and self._revision == store.visible_revision:
             count = store.count_quickly(self._wanted.key, self._wanted.range_end)
             if count >= 0:
@@ -163,7 +168,7 @@ class RangeScan:
         self.held_bytes += _CANDIDATE_BYTES + len(candidate[0])
         limit = self._wanted.limit
         if 0 < limit < _RUN_LENGTH:
-            # Only the best are kept, so that a small limit needs little memory over any interval.
+            # Keep only the first pairs in sort order, so that a small limit needs little memory on any interval.
             if len(candidates) > 2 * limit + 2:
                 self._sort(candidates)
                 del candidates[limit + 1 :]
@@ -201,7 +206,7 @@ class RangeScan:
 
 @final
 class CompareScan:
-    """One compare. `holds` is valid once `is_done`."""
+    """A transaction compare that is evaluated in steps. `holds` is valid once `is_done`."""
 
     __slots__ = ("_compare", "_has_keys", "_revision", "_start", "holds", "is_done")
 
@@ -214,7 +219,7 @@ class CompareScan:
         self.is_done = False
 
     def step(self, store: Store, budget: int) -> int:
-        """Returns what is left of the budget."""
+        """Evaluates the compare on the next keys, and returns the remaining budget."""
         compare = self._compare
         if compare.range_end and not store.sorted_keys.sort_some_pending():
             return 0
@@ -241,7 +246,7 @@ class CompareScan:
 
 
 def _read_pair(store: Store, key: bytes, entry: KeyIndex, main: int, sub: int, needs_value: bool) -> KeyValue:
-    """Takes the pair from the index, without its value, if that is enough."""
+    """Returns the pair at a revision. If its value is not needed and it is current, only the index is read."""
     if not needs_value and entry.mod_main == main and entry.mod_sub == sub:
         return KeyValue(key, entry.create, main, entry.version, b"", entry.lease)
     return decode_record(store.read_record(main, sub))

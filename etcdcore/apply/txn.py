@@ -1,9 +1,10 @@
-"""Puts, deletes and transactions with everything etcd allows: nested ones, reads in between, previous pairs.
+"""Executes puts, deletes and transactions, including nested transactions, ranges and previous pairs.
 
-A transaction takes three strictly separate passes: `choose` evaluates all compares on the state before, `check` finds
-whatever would fail, `execute` cannot fail any more. A put or delete of its own is executed by the same functions as one
-in a transaction. `events` is where the changes are told; None: nobody wants to hear of them, and no events are built.
-Without `reads`, ranges and previous pairs are left out of the results; the changes are the same.
+A transaction takes three separate passes. `choose` evaluates all compares on the state before it, `check` finds any
+error, and `execute` then cannot fail. A single put or delete uses the same functions.
+
+Events are appended to `events`. If that is None, none are built. If `reads` is False, the results omit ranges and
+previous pairs. Neither affects the changes.
 
 Source: etcd server/etcdserver/txn/txn.go.
 """
@@ -25,7 +26,7 @@ FEW_COMPARES_MAX: Final = 8
 
 @final
 class Path:
-    """Which branch a transaction takes, and in `nested` the same for the transactions in that branch, in order."""
+    """The branch that a transaction takes. `nested` holds the paths of the transactions in that branch, in order."""
 
     __slots__ = ("branch", "nested", "succeeded")
 
@@ -36,16 +37,16 @@ class Path:
 
 
 _NONE_NESTED: Final[list[Path]] = []
-"""Serves all transactions that hold no other one."""
+"""The empty list shared by all paths without nested transactions."""
 
 
 def succeeds(store: Store, txn: Txn) -> bool:
-    """Whether all compares of the transaction hold on the state as it is now."""
+    """Returns True if all compares of the transaction hold on the current state."""
     return all(holds(store, compare) for compare in txn.compares)
 
 
 def choose(store: Store, txn: Txn) -> Path:
-    """Evaluates the compares of the transaction and of every nested one on the chosen path, all on the state before."""
+    """Returns the path of a transaction. All compares, nested ones included, see the state before the transaction."""
     succeeded = succeeds(store, txn)
     branch = txn.success if succeeded else txn.failure
     nested = _NONE_NESTED
@@ -56,7 +57,10 @@ def choose(store: Store, txn: Txn) -> Path:
 
 
 def check(store: Store, lessor: Lessor, path: Path) -> CoreError | None:
-    """What would fail on the chosen path. Refuses RevisionInFuture, RevisionCompacted, KeyNotFound, LeaseNotFound."""
+    """Returns the first error on the path, or None.
+
+    The possible errors are RevisionInFuture, RevisionCompacted, KeyNotFound and LeaseNotFound.
+    """
     nested = 0
     for op in path.branch:
         error: CoreError | None = None
@@ -79,12 +83,12 @@ def _check_range_now(store: Store, wanted: Range) -> CoreError | None:
         return None
     if revision > store.current_revision:
         return RevisionInFuture()
-    # A negative revision is compared as it is here; a range of its own takes it as the latest.
+    # In a transaction a negative revision is compared literally. A single range treats it as the latest.
     return RevisionCompacted() if revision < store.compacted_revision else None
 
 
 def check_put_now(store: Store, lessor: Lessor, put: Put) -> CoreError | None:
-    """Refuses KeyNotFound, LeaseNotFound."""
+    """Checks a put against the current state. Returns KeyNotFound, LeaseNotFound or None."""
     if put.ignore_value or put.ignore_lease:
         entry = store.index.get(put.key)
         if entry is None or entry.version == 0:
@@ -95,7 +99,7 @@ def check_put_now(store: Store, lessor: Lessor, put: Put) -> CoreError | None:
 
 
 def execute(store: Store, lessor: Lessor, path: Path, events: list[KeyEvent] | None, reads: bool) -> list[OpResult]:
-    """Does every operation of the chosen path, in order; each sees those before it."""
+    """Executes the operations of the path in order, and returns their results. Each sees the earlier changes."""
     results: list[OpResult] = []
     nested = 0
     for op in path.branch:
@@ -119,7 +123,7 @@ def execute(store: Store, lessor: Lessor, path: Path, events: list[KeyEvent] | N
 
 
 def is_plain(op: Op, lessor: Lessor) -> bool:
-    """Whether it is a put or a delete that cannot fail now and has nothing to answer."""
+    """Returns True if the operation is a put or delete that cannot fail now and needs no previous pair."""
     if isinstance(op, Put):
         if op.prev_kv or op.ignore_value or op.ignore_lease:
             return False
@@ -128,7 +132,10 @@ def is_plain(op: Op, lessor: Lessor) -> bool:
 
 
 def is_read_only(txn: Txn) -> bool:
-    """Only ranges in both branches: such a transaction need not enter the log. A nested one always does."""
+    """Returns True if both branches hold only ranges, so that the transaction need not enter the log.
+
+    A nested transaction always counts as a write.
+    """
     for op in txn.success:
         if not isinstance(op, Range):
             return False
@@ -136,7 +143,7 @@ def is_read_only(txn: Txn) -> bool:
 
 
 def is_serializable(txn: Txn) -> bool:
-    """Whether all ranges of a transaction that only reads are serializable; it has none at all: so too."""
+    """Returns True if a read-only transaction has no linearizable range."""
     for branch in (txn.success, txn.failure):
         for op in branch:
             if isinstance(op, Range) and not op.serializable:
@@ -145,14 +152,14 @@ def is_serializable(txn: Txn) -> bool:
 
 
 def is_small_read(txn: Txn) -> bool:
-    """Whether a transaction that only reads has a few compares of one key each, and returns one pair at most."""
+    """Returns True if a read-only transaction has only a few single-key compares and returns at most one pair."""
     if len(txn.compares) > FEW_COMPARES_MAX or count_read_pairs(txn) > 1:
         return False
     return not any(compare.range_end for compare in txn.compares)
 
 
 def read_txn(store: Store, lessor: Lessor, txn: Txn) -> TxnResult | CoreError:
-    """A transaction that only reads, in one step, from the state applied here. Refuses as `check`."""
+    """Serves a read-only transaction from the local state, in one step. Returns the same errors as `check`."""
     path = choose(store, txn)
     error = check(store, lessor, path)
     if error is not None:
@@ -161,7 +168,7 @@ def read_txn(store: Store, lessor: Lessor, txn: Txn) -> TxnResult | CoreError:
 
 
 def execute_put(store: Store, lessor: Lessor, put: Put, events: list[KeyEvent] | None, reads: bool) -> PutResult:
-    """A put that passed its check."""
+    """Executes a put that has passed `check_put_now`."""
     key = put.key
     value = put.value
     lease = put.lease
@@ -179,7 +186,7 @@ def execute_put(store: Store, lessor: Lessor, put: Put, events: list[KeyEvent] |
 
 
 def put_pair(store: Store, lessor: Lessor, key: bytes, value: bytes, lease: int, events: list[KeyEvent] | None) -> None:
-    """Sets a key and moves it to its lease."""
+    """Sets a key and updates its lease attachment."""
     former_lease = store.put(key, value, lease, events)
     if former_lease != lease:
         lessor.move(key, former_lease, lease)
@@ -201,7 +208,7 @@ def execute_delete(
 
 
 def delete_keys(store: Store, lessor: Lessor, keys: list[bytes], events: list[KeyEvent] | None) -> None:
-    """Deletes existing keys, in the given order, and takes them off their leases."""
+    """Deletes existing keys in the given order, and detaches them from their leases."""
     for key in keys:
         former_lease = store.delete(key, events)
         if former_lease:

@@ -1,13 +1,13 @@
-"""Which keys a command may change, for those who must know before it is applied."""
+"""Predicts which keys a command may change, before it is applied."""
 
 from etcdcore.apply.commands import AsUser, Command, DeleteRange, LeaseRevoke, Put, Txn
 from etcdcore.apply.permissions import Permissions
 
 
 def written_intervals(command: Command, permissions: Permissions) -> list[tuple[bytes, bytes]]:
-    """Pairs of a key and a range end, as in etcd's requests. Both branches of a transaction count.
+    """Returns the intervals that the command may write, as (key, range end). Both branches of a transaction count.
 
-    Leases and permissions are taken as they are now. A user who may not give the command changes nothing.
+    It uses the current leases and permissions. A command that the user is not allowed to run writes nothing.
     """
     if isinstance(command, Put):
         return [(command.key, b"")]

@@ -1,6 +1,7 @@
-"""Who may do what: users, roles, their permissions as intervals of keys, and the tokens that name a user.
+"""etcd's authentication and authorization: users, roles, permissions on key intervals, and tokens.
 
-`intervals`, `records` (etcd's own stored forms), `store` (the replicated state over the engine), `tokens` and
-`jwt_tokens`. May import mvcc, errors, types. No clock, no IO, no randomness: time and random parts are arguments.
-Invariants: the engine's auth tables are what etcd would have written; every member decides the same.
+Start with `store`, the replicated state. `records` holds its stored format, and `tokens` and `jwt_tokens` the two kinds
+of token. The package may import `mvcc`, `config`, `errors` and `varint`. It uses no clock, I/O or randomness.
+
+The engine's auth tables have the bytes that etcd would write, and every member reaches the same decisions.
 """

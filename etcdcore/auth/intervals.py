@@ -1,7 +1,7 @@
-"""Unions of key intervals: what a user may read, and what it may write.
+"""Unions of key intervals, which represent the keys that a user may read or write.
 
-Example: [a,c) + [b,d) + point x + [y,open) is kept as [a,d) [x,x\\0) [y,open): [b,d) is covered, so is x; [c,e) is not.
-Source: etcd server/auth/range_perm_cache.go. An end of None is open.
+Example: [a,c) + [b,d) + the key x + [y,open) is stored as [a,d) [x,x+0) [y,open), where x+0 is x plus a zero byte. It
+covers [b,d) and x, but not [c,e). An end of None is open. Source: etcd server/auth/range_perm_cache.go.
 """
 
 from bisect import bisect_right
@@ -13,12 +13,12 @@ OPEN_END: Final = b"\0"
 
 @final
 class Intervals:
-    """A union, merged and in order; overlapping and adjacent intervals become one. Never changed."""
+    """An immutable union of key intervals, sorted, with overlapping and adjacent intervals merged."""
 
     __slots__ = ("_ends", "_starts")
 
     def __init__(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
-        """Each a key and a range end, as in etcd's requests: an empty end is the one key, a zero byte is open."""
+        """Takes (key, range end) pairs as in etcd's requests: an empty end is a single key, and a zero byte is open."""
         starts: list[bytes] = []
         ends: list[bytes | None] = []
         for start, end in sorted([_interval(key, range_end) for key, range_end in ranges], key=_start_of):
@@ -34,10 +34,10 @@ class Intervals:
         self._ends: Final = ends
 
     def covers(self, key: bytes, range_end: bytes) -> bool:
-        """Whether every key of the asked interval is in the union.
+        """Returns True if every key of the given interval is in the union.
 
-        One whose end is not after its key holds no key at all: as in etcd it is covered if its key is. (With several
-        intervals etcd may refuse it all the same, by the shape of its tree.)
+        An interval whose end is not after its key is empty. As in etcd, it is covered if its key is. (With several
+        intervals etcd may still refuse it, depending on the shape of its tree.)
         """
         position = bisect_right(self._starts, key) - 1
         if position < 0:
@@ -55,7 +55,7 @@ class Intervals:
 
 
 def is_valid_range(key: bytes, range_end: bytes) -> bool:
-    """Whether a permission can be given for it: a key, and an end that is absent, open or after the key."""
+    """Returns True if a permission may use this interval: a nonempty key, and an end that is empty, open or greater."""
     return len(key) > 0 and (not range_end or range_end == OPEN_END or key < range_end)
 
 

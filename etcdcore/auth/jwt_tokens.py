@@ -1,7 +1,7 @@
-"""JSON web tokens: signed statements of who a user is and at which auth revision that was checked.
+"""Signs and verifies JSON web tokens, which state a user name and the auth revision of the login.
 
-Claims as etcd's: `username`, `revision`, `exp` (seconds). Not refreshed by use; whoever has the public key verifies.
-Imported by servers with such tokens only: PyJWT and cryptography take long to load. Source: etcd server/auth/jwt.go.
+The claims are etcd's: `username`, `revision` and `exp` (seconds). Using a token does not extend it. Only servers
+configured for JWT import this module, because PyJWT and cryptography load slowly. Source: etcd server/auth/jwt.go.
 """
 
 from typing import Final, final
@@ -27,12 +27,12 @@ _PublicKey = RSAPublicKey | EllipticCurvePublicKey | Ed25519PublicKey
 
 @final
 class JwtTokens:
-    """Signs when it has a private key (or a shared one), verifies always. Raises TokenOptionsError for unfit keys."""
+    """Verifies JWTs, and signs them if it has a private key or a shared secret. Bad keys raise TokenOptionsError."""
 
     __slots__ = ("_method", "_signing", "_ttl_s", "_verifying")
 
     def __init__(self, method: str, public_key: bytes, private_key: bytes, ttl_s: float) -> None:
-        """The keys are the contents of their files: PEM, but for HS methods, where the private one is the secret."""
+        """Takes the contents of the key files. They are PEM, except that for HS methods `private_key` is the secret."""
         self._method: Final = method
         self._ttl_s: Final = ttl_s
         if method.startswith("HS"):
@@ -63,9 +63,9 @@ class JwtTokens:
         return jwt.encode(claims, self._signing, algorithm=self._method)
 
     def verify(self, token: str, now_s: float) -> tuple[str, int] | None:
-        """The user and the auth revision; None when it is not ours, not signed this way, or over."""
+        """Returns the token's user name and auth revision, or None if it is malformed, wrongly signed or expired."""
         try:
-            # The time is an argument here, so the library must not ask the clock.
+            # The time is a parameter here, so the library must not read the clock.
             claims = jwt.decode(
                 token, self._verifying, algorithms=[self._method], options={"verify_exp": False, "verify_nbf": False}
             )

@@ -1,7 +1,9 @@
-"""Users and roles as etcd stores them: protobuf authpb.User and authpb.Role, fields in order, zero ones left out.
+"""Encodes users and roles as etcd stores them: protobuf authpb.User and authpb.Role, with zero fields omitted.
 
-User: 1 name bytes | 2 password bytes (bcrypt) | 3 roles, repeated | 4 options {1 no_password}. Role: 1 name bytes |
-2 permissions, repeated {1 kind enum | 2 key | 3 range end}. Source: etcd api/authpb/auth.proto, docs/etcd-api.md#calls.
+    User: 1 name | 2 password (bcrypt) | 3 roles, repeated | 4 options {1 no_password}
+    Role: 1 name | 2 permissions, repeated {1 kind | 2 key | 3 range end}
+
+Source: etcd api/authpb/auth.proto, docs/etcd-api.md#calls.
 """
 
 from typing import Final, final
@@ -14,12 +16,12 @@ WRITE: Final = 1
 READ_WRITE: Final = 2
 
 ROOT: Final = "root"
-"""The name of the user that must exist, and of the role that makes any user an administrator."""
+"""The name of the user that auth requires, and of the role that makes any user an administrator."""
 
 
 @final
 class Permission:
-    """READ, WRITE or both on an interval of keys."""
+    """A permission to read, to write or to do both on an interval of keys."""
 
     __slots__ = ("key", "kind", "range_end")
 
@@ -31,7 +33,7 @@ class Permission:
 
 @final
 class User:
-    """`roles` are sorted. Never changed: a change makes a new one."""
+    """An immutable user record. `roles` is sorted."""
 
     __slots__ = ("has_options", "name", "no_password", "password", "roles")
 
@@ -40,11 +42,13 @@ class User:
     ) -> None:
         self.name: Final = name
         self.password: Final = password
-        """A bcrypt hash; empty when there is none."""
+        """The bcrypt hash of the password, or empty if the user has none."""
         self.roles: Final = roles
         self.no_password: Final = no_password
         self.has_options: Final = has_options
-        """False in records of old servers, which had no options; kept so that the record stays as it was."""
+        """False in records from old etcd versions, which had no options. It is kept so that re-encoding changes
+        nothing.
+        """
 
     @property
     def is_admin(self) -> bool:
@@ -53,7 +57,7 @@ class User:
 
 @final
 class Role:
-    """`permissions` are sorted by key, those of one key in the order in which they were given."""
+    """A role and its permissions, which are sorted by key and then in the order in which they were granted."""
 
     __slots__ = ("name", "permissions")
 
@@ -81,7 +85,7 @@ def encode_role(role: Role) -> bytes:
 
 
 def decode_user(data: bytes) -> User:
-    """Raises EngineCorrupt."""
+    """Decodes an authpb.User. Raises EngineCorrupt."""
     name = password = b""
     roles: list[str] = []
     no_password = has_options = False
@@ -100,7 +104,7 @@ def decode_user(data: bytes) -> User:
 
 
 def decode_role(data: bytes) -> Role:
-    """Raises EngineCorrupt."""
+    """Decodes an authpb.Role. Raises EngineCorrupt."""
     name = b""
     permissions: list[Permission] = []
     for number, _, value in _fields(data):
@@ -129,7 +133,7 @@ def _field(tag: int, data: bytes) -> bytes:
 
 
 def _fields(data: bytes) -> list[tuple[int, int, bytes]]:
-    """Field number, value of a number, bytes of a text; only the two wire types that these records have."""
+    """Parses a message into (field number, varint value, bytes value). Other wire types raise EngineCorrupt."""
     found: list[tuple[int, int, bytes]] = []
     offset = 0
     try:

@@ -1,13 +1,13 @@
-"""The replicated state of auth, and the checks against it.
+"""The replicated auth state, and the permission checks against it.
 
-Example: role r with READ on [a,b), user u with role r, auth enabled at auth revision 5. u may read a1 with a token of
-revision 5. Granting r one more permission makes 6: what was asked at 5 and is applied after that is refused, since it
-was checked against what is no longer so.
+Example: user u has role r, which may read [a,b), and the auth revision is 5. A token of revision 5 lets u read a1.
+Granting r another permission raises the revision to 6. A request that was authenticated at 5 and is applied later is
+refused, because it was checked against outdated state.
 
 Invariants:
-1. The AUTH, AUTH_USERS and AUTH_ROLES tables hold exactly what is here, as etcd stores it.
-2. Each change of a user or role, and disabling, takes the auth revision one further; enabling and refusals do not.
-3. The roles of a user are sorted, so are the permissions of a role by their keys.
+1. The AUTH, AUTH_USERS and AUTH_ROLES tables equal the state in memory, in etcd's format.
+2. Each change of a user or role increments the auth revision, and so does disabling auth. Enabling does not.
+3. The roles of a user are sorted, and the permissions of a role are sorted by key.
 
 Source: etcd server/auth/store.go, docs/etcd-api.md#users.
 """
@@ -49,7 +49,7 @@ from etcdcore.errors import (
 from etcdcore.mvcc.engine import AUTH, AUTH_ROLES, AUTH_USERS, Engine
 
 NAME_BYTES_MAX: Final = 511
-"""A user's or a role's name is a key of the engine, and LMDB's go no further."""
+"""The longest user or role name. Names are engine keys, and this is LMDB's limit for a key."""
 
 _ENABLED: Final = b"authEnabled"
 _REVISION: Final = b"authRevision"
@@ -58,7 +58,10 @@ _NUMBER: Final = Struct(">Q")
 
 @final
 class AuthStore:
-    """Opens what the engine holds. Changes come from the log alone and return why they are refused, or None."""
+    """Users, roles and the auth revision, loaded from the engine.
+
+    Only log entries change it. Checks and changes return their error as a value, or None on success.
+    """
 
     __slots__ = ("_engine", "_readable", "_writable", "is_enabled", "revision", "roles", "users")
 
@@ -75,16 +78,16 @@ class AuthStore:
         for _, data in engine.scan(AUTH_ROLES, b"", b""):
             role = decode_role(data)
             self.roles[role.name] = role
-        # What a user may do, made when it is asked for and forgotten at each change.
+        # Each user's permitted intervals, built on demand and cleared at every change.
         self._readable: Final[dict[str, Intervals]] = {}
         self._writable: Final[dict[str, Intervals]] = {}
 
     # Checks.
 
     def check(self, user_name: str, auth_revision: int, key: bytes, range_end: bytes, kind: int) -> CoreError | None:
-        """Whether a user may READ or WRITE an interval; `auth_revision` 0 means that nobody was named.
+        """Checks that a user may READ or WRITE an interval. An `auth_revision` of 0 means an anonymous caller.
 
-        Refuses UserNameEmpty, AuthRevisionOld, PermissionDenied.
+        Returns UserNameEmpty, AuthRevisionOld, PermissionDenied or None.
         """
         if not self.is_enabled:
             return None
@@ -104,7 +107,7 @@ class AuthStore:
         return None if intervals.covers(key, range_end) else PermissionDenied()
 
     def check_admin(self, user_name: str) -> CoreError | None:
-        """Whether a user holds the role root. Refuses UserNameEmpty, UserNotFound, PermissionDenied."""
+        """Checks that a user has the root role. Returns UserNameEmpty, UserNotFound, PermissionDenied or None."""
         if not self.is_enabled:
             return None
         if not user_name:
@@ -115,7 +118,7 @@ class AuthStore:
         return None if user.is_admin else PermissionDenied()
 
     def check_login(self, user_name: str) -> User | CoreError:
-        """The user whose password is to be compared. Refuses AuthNotEnabled, AuthenticationFailed."""
+        """Returns the user whose password a login must match, or AuthNotEnabled or AuthenticationFailed."""
         if not self.is_enabled:
             return AuthNotEnabled()
         user = self.users.get(user_name)
@@ -126,7 +129,7 @@ class AuthStore:
         return user is not None and role_name in user.roles
 
     def user_names(self) -> list[str]:
-        """In the order of their bytes, as etcd lists them."""
+        """Returns the user names in byte order, as etcd lists them."""
         return sorted(self.users, key=str.encode)
 
     def role_names(self) -> list[str]:
@@ -145,7 +148,7 @@ class AuthStore:
     # Changes.
 
     def enable(self) -> CoreError | None:
-        """Refuses RootUserMissing, RootRoleMissing; nothing happens when it is enabled already."""
+        """Enables auth unless it is enabled already. May return RootUserMissing or RootRoleMissing."""
         if self.is_enabled:
             return None
         root = self.users.get(ROOT)
@@ -158,14 +161,17 @@ class AuthStore:
         return None
 
     def disable(self) -> None:
-        """Nothing happens when it is disabled already."""
+        """Disables auth unless it is disabled already."""
         if self.is_enabled:
             self.is_enabled = False
             self._engine.put(AUTH, _ENABLED, b"\0")
             self._next_revision()
 
     def add_user(self, name: str, password: bytes, no_password: bool) -> CoreError | None:
-        """`password` is the hash. Refuses UserNameEmpty, UserExists, InvalidAuthManagement (an endless name)."""
+        """Adds a user with a password hash.
+
+        May return UserNameEmpty, UserExists, or InvalidAuthManagement if the name is too long.
+        """
         if not name:
             return UserNameEmpty()
         if name in self.users:
@@ -177,7 +183,7 @@ class AuthStore:
         return None
 
     def delete_user(self, name: str) -> CoreError | None:
-        """Refuses UserNotFound, InvalidAuthManagement (root while enabled)."""
+        """Deletes a user. May return UserNotFound, or InvalidAuthManagement for root while auth is enabled."""
         if self.is_enabled and name == ROOT:
             return InvalidAuthManagement()
         if name not in self.users:
@@ -188,7 +194,7 @@ class AuthStore:
         return None
 
     def change_password(self, name: str, password: bytes) -> CoreError | None:
-        """A user without a password stays without. Refuses UserNotFound."""
+        """Replaces a user's password hash, unless the user was created without a password. May return UserNotFound."""
         user = self.users.get(name)
         if user is None:
             return UserNotFound()
@@ -198,7 +204,10 @@ class AuthStore:
         return None
 
     def grant_role(self, user_name: str, role_name: str) -> CoreError | None:
-        """The role root need not exist. Refuses UserNotFound, RoleNotFound; a role held already changes nothing."""
+        """Grants a role to a user, unless the user has it. The root role need not exist.
+
+        May return UserNotFound or RoleNotFound.
+        """
         user = self.users.get(user_name)
         if user is None:
             return UserNotFound()
@@ -212,7 +221,10 @@ class AuthStore:
         return None
 
     def revoke_role(self, user_name: str, role_name: str) -> CoreError | None:
-        """Refuses UserNotFound, RoleNotGranted, InvalidAuthManagement (root's own root while enabled)."""
+        """Revokes a role from a user.
+
+        May return UserNotFound, RoleNotGranted, or InvalidAuthManagement for root's root role while auth is enabled.
+        """
         if self.is_enabled and user_name == ROOT and role_name == ROOT:
             return InvalidAuthManagement()
         user = self.users.get(user_name)
@@ -225,7 +237,7 @@ class AuthStore:
         return None
 
     def add_role(self, name: str) -> CoreError | None:
-        """Refuses RoleNameEmpty, RoleExists, InvalidAuthManagement (an endless name)."""
+        """Adds a role. May return RoleNameEmpty, RoleExists, or InvalidAuthManagement if the name is too long."""
         if not name:
             return RoleNameEmpty()
         if name in self.roles:
@@ -237,7 +249,10 @@ class AuthStore:
         return None
 
     def delete_role(self, name: str) -> CoreError | None:
-        """Takes it from all users too. Refuses RoleNotFound, InvalidAuthManagement (root while enabled)."""
+        """Deletes a role and revokes it from all users.
+
+        May return RoleNotFound, or InvalidAuthManagement for the root role while auth is enabled.
+        """
         if self.is_enabled and name == ROOT:
             return InvalidAuthManagement()
         if name not in self.roles:
@@ -251,7 +266,10 @@ class AuthStore:
         return None
 
     def grant_permission(self, role_name: str, permission: Permission) -> CoreError | None:
-        """In place of one on the same interval. Refuses InvalidAuthManagement (a bad interval), RoleNotFound."""
+        """Grants a permission to a role, replacing one on the same interval.
+
+        May return RoleNotFound, or InvalidAuthManagement for an invalid interval.
+        """
         if not is_valid_range(permission.key, permission.range_end):
             return InvalidAuthManagement()
         role = self.roles.get(role_name)
@@ -270,7 +288,7 @@ class AuthStore:
         return None
 
     def revoke_permission(self, role_name: str, key: bytes, range_end: bytes) -> CoreError | None:
-        """Refuses RoleNotFound, PermissionNotGranted."""
+        """Revokes a role's permission on exactly this interval. May return RoleNotFound or PermissionNotGranted."""
         role = self.roles.get(role_name)
         if role is None:
             return RoleNotFound()

@@ -1,4 +1,4 @@
-"""The setting `--auth-token`: `simple`, or `jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m`.
+"""Parses `--auth-token`: `simple`, or `jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m`.
 
 Source: etcd server/auth/options.go.
 """
@@ -16,12 +16,12 @@ TTL_S_DEFAULT: Final = 300.0
 
 
 class TokenOptionsError(ConfigError):
-    """The setting cannot be used; the text says which part of it, and why."""
+    """The value of `--auth-token`, or a key that it names, is invalid. The message explains why."""
 
 
 @dataclass(frozen=True, slots=True)
 class TokenOptions:
-    """`--auth-token` taken apart: "simple", or "jwt" with what belongs to it."""
+    """The parsed value of `--auth-token`. `kind` is "simple" or "jwt", and the other fields apply only to "jwt"."""
 
     kind: str
     sign_method: str = ""
@@ -31,7 +31,7 @@ class TokenOptions:
 
 
 def parse_token_options(text: str) -> TokenOptions:
-    """Raises TokenOptionsError. Unknown options of jwt are passed over, as etcd does (it warns)."""
+    """Parses `--auth-token`. Raises TokenOptionsError. Unknown options are ignored, where etcd only warns."""
     kind, *parts = text.split(",")
     options: dict[str, str] = {}
     for part in parts:

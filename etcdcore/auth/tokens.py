@@ -1,11 +1,13 @@
-"""Simple tokens: random names for users, known to every member because the log assigns them, kept in memory only.
+"""etcd's simple tokens: random strings that identify a logged-in user.
 
-`token: 16 letters | '.' | raft index of the entry that assigned it`. A token lives for so long after its last use.
-Source: etcd server/auth/simple_token.go, docs/etcd-api.md#users.
+    token: 16 letters | '.' | Raft index of the entry that assigned it
+
+Tokens are assigned through the log, so every member knows them, but they are kept only in memory. A token expires one
+TTL after its last use. Source: etcd server/auth/simple_token.go, docs/etcd-api.md#users.
 
 Invariants:
-1. At most TOKENS_MAX tokens are kept; past that the one used longest ago goes, though its time is not over.
-2. The tokens are in the order of their last use, hence of their deadlines.
+1. At most TOKENS_MAX tokens are kept. Beyond that, the least recently used one is evicted before it expires.
+2. Tokens are ordered by their last use, and hence by deadline.
 """
 
 from typing import Final, final
@@ -13,20 +15,20 @@ from typing import Final, final
 PREFIX_LETTERS: Final = 16
 LETTERS: Final = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 TOKENS_MAX: Final = 100_000
-"""Some 20 MB. Clients that log in for each request would otherwise fill the memory within the time to live."""
+"""Limits the tokens to about 20 MB. Clients that log in for each request would otherwise fill the memory."""
 TTL_S_DEFAULT: Final = 300
 _INDEX_DIGITS_MAX: Final = 20
 
 
 def index_of(token: str) -> int:
-    """The log index that a simple token names; 0 for any other text."""
+    """Returns the log index in a simple token, or 0 if the text has none."""
     digits = token[token.find(".") + 1 :]
     return int(digits) if len(digits) <= _INDEX_DIGITS_MAX and digits.isdecimal() else 0
 
 
 @final
 class SimpleTokens:
-    """The table of one member. Times are its own clock's; which tokens exist comes from the log."""
+    """The simple tokens known to one member. The log assigns them, and the member's own clock expires them."""
 
     __slots__ = ("_tokens", "_tokens_max", "_ttl_ms", "now_ms")
 
@@ -40,7 +42,7 @@ class SimpleTokens:
         return len(self._tokens)
 
     def advance(self, now_ms: int) -> None:
-        """Says what the time is, and forgets what is over."""
+        """Sets the current time and removes expired tokens."""
         self.now_ms = max(self.now_ms, now_ms)
         over: list[str] = []
         for token, entry in self._tokens.items():
@@ -51,7 +53,7 @@ class SimpleTokens:
             del self._tokens[token]
 
     def assign(self, prefix: str, index: int, user_name: str) -> str:
-        """The token that the entry at this index makes of a random prefix."""
+        """Creates and returns a token for the user, from a random prefix and the index of the log entry."""
         token = f"{prefix}.{index}"
         self._tokens.pop(token, None)
         self._tokens[token] = (user_name, self.now_ms + self._ttl_ms)
@@ -62,7 +64,7 @@ class SimpleTokens:
         return token
 
     def user_of(self, token: str) -> str | None:
-        """Whose it is, with its full time again; None for one that is unknown or over."""
+        """Returns the token's user name and restarts its TTL, or returns None if the token is unknown or expired."""
         entry = self._tokens.get(token)
         if entry is None or entry[1] <= self.now_ms:
             return None
@@ -72,7 +74,7 @@ class SimpleTokens:
         return entry[0]
 
     def drop_user(self, user_name: str) -> None:
-        """Its password has changed, or it is gone."""
+        """Removes all tokens of a user who was deleted or whose password has changed."""
         for token in [token for token, entry in self._tokens.items() if entry[0] == user_name]:
             del self._tokens[token]
 

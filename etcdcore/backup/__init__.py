@@ -1,8 +1,7 @@
-"""The whole state as a file: etcd's snapshot, made of a member, judged, and turned into a data directory.
+"""Backups in etcd's snapshot format: exporting, inspecting and restoring them.
 
-`schema` (what etcd keeps in which bucket beside the tables as they are), `export` (a view of the state to a bbolt
-file), `snapshot_file` (the file with its digest), `status`, `restore`. Shell, blocking: run in threads or by commands.
-May import member and everything below it.
-Invariants: a snapshot of ours is one for etcd's own tools, and theirs is one for ours; nothing is held in memory but a
-page of records.
+`export` writes a bbolt file, `status` summarizes one, and `restore` builds a data directory from one. The code blocks,
+so it runs in threads or in commands. The package may import `member` and everything below it.
+
+etcd's tools accept our snapshots, and we accept etcd's. Values are streamed, never held all at once.
 """

@@ -1,9 +1,9 @@
-"""Writes a view of the state as a bbolt file, in a thread beside the loop.
+"""Exports a view of the store as a bbolt file, on a background thread.
 
 Invariants:
-1. The file is of one log index: every record comes from one view, and so does the index in the meta bucket.
-2. The thread never works longer than a page of records without letting the loop have the interpreter.
-3. The disk keeps `reserve_bytes` free: rather than take it the export fails, since the log needs it more.
+1. The file shows one log index. All records and the index in the meta bucket come from one view.
+2. The thread sleeps after each page of records, so that the event loop gets the GIL.
+3. The export fails rather than leave less than `reserve_bytes` of disk space, which the WAL needs.
 """
 
 import os
@@ -25,23 +25,24 @@ from etcdcore.storage.space import RESERVE_BYTES_MAX
 
 PAGE_RECORDS: Final = 128
 PAUSE_S_MIN: Final = 0.0005
-"""A page takes half a millisecond or more, and then the thread rests for as long: the loop waits for one page, not for
-a switch interval, and keeps half of the interpreter at least."""
-"""A segment of the log."""
+"""The shortest pause after a page. The thread otherwise pauses for as long as the page took.
+
+So the event loop waits for one page at most, and holds the GIL at least half of the time.
+"""
 _SPACE_CHECK_PAGES: Final = 64
 
 
 class ExportFailed(Exception):
-    """The copy could not be made; the text says why. The state is untouched."""
+    """The snapshot file could not be written. The store is unaffected."""
 
 
 class ExportCancelled(ExportFailed):
-    """Somebody called `cancel`."""
+    """The export was stopped by `Export.cancel`."""
 
 
 @final
 class Export:
-    """One copy. `run` in a thread; `cancel` from the loop, after which `run` ends within a page."""
+    """One export of a snapshot file. `run` executes on a thread, and ends within one page after `cancel`."""
 
     __slots__ = ("_conf_state", "_index", "_is_cancelled", "_output", "_reserve_bytes", "_term", "_view")
 
@@ -54,7 +55,7 @@ class Export:
         output: BinaryIO,
         reserve_bytes: int = RESERVE_BYTES_MAX,
     ) -> None:
-        """`output` is a new file on the disk that the room is counted on."""
+        """`output` is a new, empty file. `reserve_bytes` must stay free on its file system."""
         self._view: Final = view
         self._index: Final = index
         self._term: Final = term
@@ -67,7 +68,7 @@ class Export:
         self._is_cancelled = True
 
     def run(self) -> int:
-        """Writes the file; returns its size. Raises ExportFailed, and EngineError when the view is closed meanwhile."""
+        """Writes the file and returns its size. Raises ExportFailed, or EngineError if the view is closed meanwhile."""
         try:
             writer = DatabaseWriter(self._output)
             for name, table in TABLES_BY_NAME:
@@ -94,7 +95,7 @@ class Export:
         pages = 0
         while True:
             if self._is_cancelled:
-                raise ExportCancelled("the copy is not wanted any more")
+                raise ExportCancelled("the export was cancelled")
             if pages % _SPACE_CHECK_PAGES == 0:
                 self._check_space()
             began = time.perf_counter()

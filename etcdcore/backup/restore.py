@@ -1,14 +1,14 @@
-"""Makes a data directory from a snapshot, as `etcdutl snapshot restore` does, or from the db file of a real etcd.
+"""Builds a data directory from a snapshot or from an etcd's db file, like `etcdutl snapshot restore`.
 
-Keys with all their revisions, leases, alarms, users and roles come over as they are; who the members are does not: the
-directory is that of a member of a new cluster, with ids of its own, whose log begins behind a snapshot marker.
-Founders that are restored from one snapshot agree on all of it.
+Keys with all their revisions, leases, alarms, users and roles are copied unchanged. The membership is not: the
+directory belongs to an initial member of a new cluster, with new ids, and its log starts after a snapshot marker.
+Members that are restored from the same snapshot have the same state.
 
-<data-dir>/restoring/member/... -> renamed to <data-dir>/member when everything is on the disk
+    <data-dir>/restoring/member/... -> renamed to <data-dir>/member when everything is durable
 
 Invariants:
-1. A directory that is not whole is never taken for one: `member` appears at once, nothing starts beside `restoring`.
-2. Nothing is written of a snapshot before its digest and all its pages were found right.
+1. An incomplete restore is never used. `member` appears atomically, and no server starts beside `restoring` alone.
+2. No record is copied before the snapshot's digest and all its pages have been verified.
 """
 
 import shutil
@@ -40,17 +40,17 @@ from etcdcore.types import LogIndex, Term
 
 COMMIT_RECORDS: Final = 50_000
 COMMIT_BYTES: Final = 64 << 20
-"""LMDB keeps the pages of an open batch in memory."""
+"""A restore commits after this many bytes, because LMDB keeps the pages of an open batch in memory."""
 REVISION_MAX: Final = (1 << 63) - 1
 _FIRST_INDEX: Final = LogIndex(1)
 _FIRST_TERM: Final = Term(1)
-"""As if the log's only entry so far were the one that added the member."""
+"""The restored log starts as if its only entry so far had added the member."""
 _REBUILT_TABLES: Final = frozenset((META, MEMBERS, MEMBERS_REMOVED))
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreConfig:
-    """etcdutl's flags. Empty `data_dir` is `<name>.etcd`."""
+    """The options of a restore, named after etcdutl's flags. A `data_dir` of None means `<name>.etcd`."""
 
     snapshot_path: Path
     data_dir: Path | None = None
@@ -73,7 +73,7 @@ class RestoreReport:
 
 
 def restore(config: RestoreConfig) -> RestoreReport:
-    """Raises SnapshotRefused; then nothing is left behind."""
+    """Restores a snapshot into a new or empty data directory. Raises SnapshotRefused, leaving no files behind."""
     identity = _identity(config)
     data_dir = config.data_dir if config.data_dir is not None else Path(f"{config.name}.etcd")
     with open_snapshot(config.snapshot_path) as file:
@@ -97,7 +97,7 @@ def restore(config: RestoreConfig) -> RestoreReport:
 
 
 def _identity(config: RestoreConfig) -> Identity:
-    """The member that the flags describe, and with whom it begins. Raises SnapshotRefused, as etcd's own check does."""
+    """Derives the member id, cluster id and initial members from the flags. Raises SnapshotRefused if they conflict."""
     if config.mark_compacted != (config.bump_revision > 0):
         raise SnapshotRefused("--mark-compacted and a --bump-revision above 0 go together; give both or neither")
     cluster: dict[str, list[str]] = {}
@@ -128,7 +128,7 @@ def _id_of(member: ClusterMember) -> int:
 
 
 def _claim(data_dir: Path) -> bool:
-    """Makes the directory, or sees that it is empty. True when it was made."""
+    """Creates the directory and returns True, or returns False if it exists and is empty. Raises SnapshotRefused."""
     try:
         if data_dir.exists():
             if any(data_dir.iterdir()):
@@ -156,7 +156,7 @@ def _publish(data_dir: Path, restoring: Path) -> None:
         ops.sync_directory(data_dir)
         ops.sync_directory(data_dir.absolute().parent)
     except OSError:
-        # Its name may not be on the disk, and the caller reports that nothing was restored.
+        # The rename may not be durable, and the caller reports that nothing was restored.
         shutil.rmtree(data_dir / "member", ignore_errors=True)
         raise
 
@@ -197,7 +197,7 @@ def _start_log(parts: DataDir, meta: SnapshotMeta, metadata: bytes) -> None:
 
 
 class _Copy:
-    """Buckets into tables, committed in pieces: the directory counts only when all of it is there."""
+    """Copies bbolt buckets into engine tables. It commits in batches, which is safe until the directory is renamed."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine: Final = engine
@@ -207,11 +207,11 @@ class _Copy:
         self.record_count = 0
 
     def copy_all(self, database: Database) -> None:
-        """Every bucket that there is a table for. Raises BboltCorrupt, also when one is missing that etcd needs."""
+        """Verifies the file and copies each known bucket. Raises BboltCorrupt, also if `key` or `meta` is missing."""
         database.check()
         buckets = dict(database.root.buckets())
         if TABLE_NAMES[KEY] not in buckets or TABLE_NAMES[META] not in buckets:
-            raise BboltCorrupt("there are no buckets `key` and `meta`: this is no etcd's file")
+            raise BboltCorrupt("the bucket `key` or `meta` is missing, so this is not an etcd database")
         for table, name in enumerate(TABLE_NAMES):
             bucket = buckets.get(name)
             if bucket is None:
@@ -237,13 +237,14 @@ class _Copy:
             self.record_count += 1
 
     def bump(self, amount: int) -> int:
-        """Raises the revision and gives up all history below, as etcdutl does: clients can't see time go back.
+        """Raises the revision by `amount` and marks all history as compacted, as etcdutl does. Returns the new
+        revision.
 
-        What holds the revision is a record without a key, which no request can name.
+        Clients then never see the revision decrease. An empty record, which no request can address, holds the revision.
         """
         revision = self.revision + amount
         if revision > REVISION_MAX:
-            raise SnapshotRefused(f"--bump-revision {amount} leads from revision {self.revision} past the greatest")
+            raise SnapshotRefused(f"--bump-revision {amount} added to revision {self.revision} exceeds the maximum")
         self.put(KEY, record_key(revision, 0), b"")
         self.put(META, SCHEDULED, record_key(revision, 0))
         self.record_count += 1

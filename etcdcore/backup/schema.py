@@ -1,8 +1,10 @@
-"""What etcd's buckets hold that our tables do not say, or say otherwise.
+"""The records of etcd's `meta` and `cluster` buckets that differ from those in our tables.
 
-meta: consistent_index u64 BE | term u64 BE | confState JSON | storageVersion text | scheduledCompactRev and
-finishedCompactRev as record keys. cluster: clusterVersion text. All other tables are the
-same on both sides. Source: etcd server/storage/schema.
+    meta: consistent_index u64 BE | term u64 BE | confState JSON | storageVersion text
+    meta: scheduledCompactRev and finishedCompactRev, as record keys
+    cluster: clusterVersion text
+
+All other tables have the same content on both sides. Source: etcd server/storage/schema.
 """
 
 import json
@@ -20,13 +22,13 @@ STORAGE_VERSION_NAME: Final = b"storageVersion"
 CLUSTER_VERSION_NAME: Final = b"clusterVersion"
 
 STORAGE_VERSION: Final = b"3.6.0"
-"""The schema that is written has this version; a real etcd 3.6 opens it as its own."""
+"""The storage version of exported snapshots. etcd 3.6 opens them as its own."""
 
 KEPT_META: Final = (SCHEDULED, FINISHED)
-"""These entries of the meta table mean the same to every server; all else is made anew for the one that it is for."""
+"""The meta records that export and restore copy unchanged. The others are generated for the target."""
 
 TABLES_BY_NAME: Final = tuple(sorted((name, number) for number, name in enumerate(TABLE_NAMES)))
-"""Buckets in the order of a file."""
+"""The (bucket name, table number) pairs, sorted by name as in a bbolt file."""
 
 _NUMBER: Final = Struct(">Q")
 
@@ -36,7 +38,7 @@ def encode_number(number: int) -> bytes:
 
 
 def encode_conf_state(state: ConfState) -> bytes:
-    """As Go's encoding of raftpb.ConfState has it: lists that are empty are left out, the flag never is."""
+    """Encodes a Raft configuration like Go's JSON for raftpb.ConfState: without empty lists, always with the flag."""
     fields: dict[str, list[int] | bool] = {}
     for name, members in (
         ("voters", state.voters),
@@ -51,7 +53,7 @@ def encode_conf_state(state: ConfState) -> bytes:
 
 
 def meta_records(index: int, term: int, conf_state: ConfState, kept: dict[bytes, bytes]) -> list[tuple[bytes, bytes]]:
-    """The meta bucket in order. `kept`: what the source had of KEPT_META."""
+    """Returns the sorted records of etcd's meta bucket. `kept` holds the source's KEPT_META records."""
     records = {
         CONSISTENT_INDEX: encode_number(index),
         TERM: encode_number(term),

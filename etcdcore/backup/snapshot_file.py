@@ -1,6 +1,6 @@
-"""A snapshot as a file: a bbolt file, and behind it, if it came over the network, the SHA-256 of it.
+"""Opens and verifies snapshot files. A snapshot is a bbolt file, followed by its SHA-256 if a server streamed it.
 
-Which of the two it is shows in its size: pages are whole sectors, the digest is 32 bytes more.
+The size reveals whether the digest is present: pages are multiples of 512 bytes, and the digest adds 32.
 """
 
 import fcntl
@@ -16,12 +16,12 @@ _CHUNK_BYTES: Final = 1 << 20
 
 
 class SnapshotRefused(Exception):
-    """The file is no snapshot that could be used as asked; the text says why."""
+    """The snapshot cannot be read or restored as requested. The message explains why."""
 
 
 @contextmanager
 def open_snapshot(path: Path) -> Iterator[BinaryIO]:
-    """The file, locked as readers of bbolt lock it. Refuses one that a running etcd has open."""
+    """Opens the file with a shared lock, as bbolt readers do. Raises SnapshotRefused if a running etcd holds it."""
     try:
         file = path.open("rb")
     except OSError as error:
@@ -39,7 +39,7 @@ def has_digest(size: int) -> bool:
 
 
 def check_digest(file: BinaryIO) -> None:
-    """Raises SnapshotRefused when the digest is missing or wrong."""
+    """Raises SnapshotRefused if the SHA-256 at the end of the file is missing or wrong."""
     size = file.seek(0, 2)
     if not has_digest(size):
         raise SnapshotRefused("the snapshot has no checksum at its end; --skip-hash-check restores it unchecked")

@@ -1,7 +1,7 @@
-"""What a snapshot holds, as `etcdutl snapshot status` says it: the same hash, numbers and texts.
+"""Summarizes a snapshot file with the same hash, numbers and output formats as `etcdutl snapshot status`.
 
-The hash is CRC-32C over every bucket's name, keys and values in order. Keys are counted as etcdutl does: those whose
-last record is no tombstone. Source: etcd etcdutl/snapshot/v3_snapshot.go, etcdutl/etcdutl/printer.go.
+The hash is the CRC-32C of every bucket's name, keys and values, in order. A key is counted if its last record is not a
+tombstone. Source: etcd etcdutl/snapshot/v3_snapshot.go, etcdutl/etcdutl/printer.go.
 """
 
 import json
@@ -27,7 +27,7 @@ _DECIMAL_BELOW: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class SnapshotStatus:
-    """`total_bytes` is that of the pages, without the digest; `version` is empty for servers before 3.6."""
+    """The summary of a snapshot file. `total_bytes` excludes the digest, and `version` is empty before etcd 3.6."""
 
     hash: int
     revision: int
@@ -37,7 +37,7 @@ class SnapshotStatus:
 
 
 def read_status(path: Path) -> SnapshotStatus:
-    """Raises SnapshotRefused, also for a damaged file."""
+    """Verifies a snapshot file and returns its summary. Raises SnapshotRefused if it is unreadable or damaged."""
     with open_snapshot(path) as file:
         try:
             return _read(file)
@@ -125,7 +125,7 @@ def _cells(status: SnapshotStatus) -> list[str]:
 
 
 def humanize_bytes(count: int) -> str:
-    """As Go's humanize.Bytes: powers of 1000, one decimal below ten."""
+    """Formats a size like Go's humanize.Bytes: in powers of 1000, with one decimal below ten."""
     if count < _DECIMAL_BELOW:
         return f"{count} B"
     number = float(count)

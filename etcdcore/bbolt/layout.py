@@ -1,15 +1,14 @@
-"""How a bbolt file is laid out, integers little-endian.
+"""The page layout of a bbolt file. Integers are little-endian.
 
-page: number u64 | kind u16 | count u16 | overflow u32 (further pages that it spans) | elements, then their bytes
-meta: magic u32 | version u32 | page bytes u32 | flags u32 | root page u64 | root sequence u64 | freelist page u64
-      | page count u64 | transaction u64 | FNV-64a of all before u64
-branch element: position u32 | key bytes u32 | child page u64
-leaf element: flags u32 (1: a bucket) | position u32 | key bytes u32 | value bytes u32
-bucket (a leaf element's value): root page u64 | sequence u64 | if the root page is 0, its only page inline
+    page: number u64 | kind u16 | count u16 | overflow u32 (further pages that it spans) | elements, then their bytes
+    meta: magic u32 | version u32 | page bytes u32 | flags u32 | root page u64 | root sequence u64 | freelist page u64
+          | page count u64 | transaction u64 | FNV-64a of all before u64
+    branch element: position u32 | key bytes u32 | child page u64
+    leaf element: flags u32 (1: a bucket) | position u32 | key bytes u32 | value bytes u32
+    bucket (a leaf element's value): root page u64 | sequence u64 | if the root page is 0, its only page inline
 
-Positions count from the start of their element. Pages 0 and 1 are metas, written in turn: the valid one with the higher
-transaction counts.
-Source: etcd-io/bbolt internal/common/page.go, meta.go, bucket.go.
+A position is relative to the start of its element. Pages 0 and 1 are meta pages, written alternately, and the valid one
+with the higher transaction id is current. Source: etcd-io/bbolt internal/common/page.go, meta.go, bucket.go.
 """
 
 from struct import Struct
@@ -29,9 +28,9 @@ BUCKET: Final = 0x01
 """The flag of a leaf element that is a bucket."""
 
 NO_FREELIST: Final = (1 << 64) - 1
-"""As freelist page: the file has none, every page that nothing reaches is free."""
+"""The freelist page number of a file without a freelist, in which every unreachable page is free."""
 COUNT_OVERFLOWS: Final = 0xFFFF
-"""As count of a freelist page: the count is the first number behind the header."""
+"""The count of a freelist page whose real count is stored as the first number after the header."""
 
 PAGE_HEADER: Final = Struct("<QHHI")
 META_BODY: Final = Struct("<IIIIQQQQQQ")
@@ -39,7 +38,7 @@ BRANCH_ELEMENT: Final = Struct("<IIQ")
 LEAF_ELEMENT: Final = Struct("<IIII")
 BUCKET_HEADER: Final = Struct("<QQ")
 ELEMENT_BYTES: Final = 16
-"""Both kinds of elements are so long."""
+"""The size of a branch element and of a leaf element."""
 
 _FNV_OFFSET: Final = 0xCBF29CE484222325
 _FNV_PRIME: Final = 0x100000001B3
@@ -47,12 +46,12 @@ _CHECKSUM_BYTES: Final = 8
 
 
 class BboltCorrupt(Exception):
-    """The file is no bbolt file, or a damaged one; the text says where and what."""
+    """The file is damaged or is not a bbolt file. The message describes the defect."""
 
 
 @final
 class Meta:
-    """What a meta page says, once its checksum was right."""
+    """The fields of a meta page."""
 
     __slots__ = ("freelist_page", "page_bytes", "page_count", "root_page", "root_sequence", "transaction")
 
@@ -81,7 +80,7 @@ def fnv1a64(data: bytes) -> int:
 
 
 def encode_meta_page(number: int, meta: Meta) -> bytes:
-    """A whole page, padded."""
+    """Encodes a meta page with its checksum, padded to the page size."""
     fields = (
         MAGIC,
         VERSION,
@@ -99,7 +98,7 @@ def encode_meta_page(number: int, meta: Meta) -> bytes:
 
 
 def decode_meta(data: bytes) -> Meta | None:
-    """The meta that a page begins with, or None: no meta, another version, a wrong checksum, an odd page size."""
+    """Decodes a meta page. Returns None if its magic, version, checksum or page size is invalid."""
     if len(data) < PAGE_HEADER.size + META_BODY.size:
         return None
     body = data[PAGE_HEADER.size : PAGE_HEADER.size + META_BODY.size]

@@ -1,10 +1,10 @@
-"""Reads a bbolt file, trusting nothing in it.
+"""Reads an untrusted bbolt file.
 
 Invariants:
-1. In one pass over the file each page is read once at most: a cycle, or a page with two parents, is found at once.
-2. What a pass holds in memory is one bit for each page and the pages from the root down, each PAGE_SPAN_BYTES_MAX long
-   at most; its time is that of reading the file.
-3. Keys come in rising order, each within the bounds that the branches above it set, so none comes twice.
+1. One pass reads each page at most once, so a cycle or a page with two parents is detected immediately.
+2. A pass takes time linear in the file size. It holds one bit for each page, plus the pages on the path from the root,
+   each of at most PAGE_SPAN_BYTES_MAX.
+3. Keys are returned in ascending order and within the bounds set by their branches, so none is returned twice.
 """
 
 from abc import ABC, abstractmethod
@@ -32,32 +32,32 @@ from etcdcore.bbolt.layout import (
 )
 
 PAGE_SPAN_BYTES_MAX: Final = 1 << 28
-"""A leaf with its overflow pages. bbolt puts two values at least into one; etcd refuses requests above 1.5 MiB."""
+"""The size limit of a leaf with its overflow pages. A leaf may hold several values, each up to etcd's 1.5 MiB."""
 DEPTH_MAX: Final = 64
-"""A branch has two children, so a tree of such a depth would not fit on any disk."""
+"""The depth limit of a tree. Each branch has at least two children, so a deeper tree would not fit on any disk."""
 BUCKET_DEPTH_MAX: Final = 64
 _FIRST_PAGE: Final = 2
 _FREELIST_CHUNK: Final = 1 << 16
 
 
 class PageSource(ABC):
-    """Where the bytes of the file are."""
+    """Random access to the bytes of a bbolt file."""
 
     __slots__ = ()
 
     @property
     @abstractmethod
     def size(self) -> int:
-        """Bytes of the file."""
+        """The size of the file in bytes."""
 
     @abstractmethod
     def read(self, offset: int, length: int) -> bytes:
-        """The bytes there; fewer only at the end of the file."""
+        """Returns `length` bytes at the offset, or fewer at the end of the file."""
 
 
 @final
 class FileSource(PageSource):
-    """An open file, or anything that can seek and read."""
+    """A page source that reads from a seekable binary file."""
 
     __slots__ = ("_file", "_size")
 
@@ -76,7 +76,7 @@ class FileSource(PageSource):
 
 @final
 class Bucket:
-    """A sorted map, perhaps with buckets among its values; `depth` counts the buckets around it."""
+    """A bbolt bucket: a sorted map whose values may be nested buckets. `depth` is its nesting level."""
 
     __slots__ = ("_database", "_depth", "_inline", "_root_page", "sequence")
 
@@ -88,7 +88,7 @@ class Bucket:
         self.sequence: Final = sequence
 
     def elements(self, seen: "PageSet") -> Iterator[tuple[bytes, bytes, bool]]:
-        """Keys, values, and whether the value is a bucket; `seen` gets the pages."""
+        """Yields (key, value, is_bucket) in key order, and records the visited pages in `seen`."""
         if self._root_page == 0:
             last = b""
             for key, value, flags in _leaf_elements(self._inline, 0):
@@ -100,13 +100,13 @@ class Bucket:
         yield from self._database.walk(self._root_page, seen)
 
     def pairs(self) -> Iterator[tuple[bytes, bytes]]:
-        """Keys and values in order, buckets left out. Raises BboltCorrupt."""
+        """Yields the keys and values in order, skipping nested buckets. Raises BboltCorrupt."""
         for key, value, is_bucket in self.elements(self._database.new_page_set()):
             if not is_bucket:
                 yield key, value
 
     def buckets(self) -> Iterator[tuple[bytes, "Bucket"]]:
-        """The buckets in it by name. Raises BboltCorrupt."""
+        """Yields the nested buckets with their names. Raises BboltCorrupt."""
         for key, value, is_bucket in self.elements(self._database.new_page_set()):
             if is_bucket:
                 yield key, self.decode_child(value)
@@ -118,9 +118,9 @@ class Bucket:
         return None
 
     def decode_child(self, value: bytes) -> "Bucket":
-        """The bucket that a value of this one holds. Raises BboltCorrupt."""
+        """Decodes one of this bucket's values as a nested bucket. Raises BboltCorrupt."""
         if self._depth == BUCKET_DEPTH_MAX:
-            raise BboltCorrupt(f"buckets lie in each other more than {BUCKET_DEPTH_MAX} deep")
+            raise BboltCorrupt(f"buckets are nested more than {BUCKET_DEPTH_MAX} deep")
         if len(value) < BUCKET_HEADER.size:
             raise BboltCorrupt(f"a bucket's header has {len(value)} bytes")
         root_page, sequence = BUCKET_HEADER.unpack_from(value)
@@ -129,7 +129,7 @@ class Bucket:
 
 @final
 class PageSet:
-    """Which pages were met in a pass."""
+    """A bitmap of the pages that one pass over the file has visited."""
 
     __slots__ = ("bits", "page_count")
 
@@ -138,7 +138,7 @@ class PageSet:
         self.bits: Final = bytearray((page_count + 7) // 8)
 
     def add(self, page: int, span: int) -> None:
-        """Raises BboltCorrupt when one of them is there already."""
+        """Adds `span` pages starting at `page`. Raises BboltCorrupt if one of them is already in the set."""
         bits = self.bits
         for number in range(page, page + span):
             mask = 1 << (number & 7)
@@ -149,7 +149,7 @@ class PageSet:
 
 @final
 class Database:
-    """An open file. Raises BboltCorrupt when neither meta page is whole, or pages are missing at the end."""
+    """An open bbolt file. Opening raises BboltCorrupt if neither meta page is valid or the file is truncated."""
 
     __slots__ = ("_source", "meta", "root")
 
@@ -163,18 +163,18 @@ class Database:
             )
         self.root: Final = Bucket(self, self.meta.root_page, self.meta.root_sequence, b"", 0)
         if self.meta.root_page < _FIRST_PAGE:
-            raise BboltCorrupt(f"the root is said to be page {self.meta.root_page}")
+            raise BboltCorrupt(f"the root page number {self.meta.root_page} is invalid")
 
     @property
     def size(self) -> int:
-        """Bytes up to the last page: a live file may be longer, and a snapshot's digest is behind it."""
+        """The size of all pages in bytes. The file may be longer, because of preallocation or a snapshot's digest."""
         return self.meta.page_count * self.meta.page_bytes
 
     def new_page_set(self) -> PageSet:
         return PageSet(self.meta.page_count)
 
     def check(self) -> None:
-        """Reads all of it, as `bbolt check` does: every page is used once or free. Raises BboltCorrupt."""
+        """Verifies, like `bbolt check`, that every page is either used exactly once or free. Raises BboltCorrupt."""
         used = self.new_page_set()
         used.add(0, _FIRST_PAGE)
         pending = [self.root]
@@ -197,7 +197,7 @@ class Database:
         number = self.meta.freelist_page
         kind, count, span = self._read_header(number)
         if kind != FREELIST:
-            raise BboltCorrupt(f"the freelist is said to be page {number}, which is of kind {kind}")
+            raise BboltCorrupt(f"page {number} is of kind {kind}, expected the freelist")
         used.add(number, span)
         offset = number * self.meta.page_bytes + PAGE_HEADER.size
         capacity = span * self.meta.page_bytes - PAGE_HEADER.size
@@ -206,7 +206,7 @@ class Database:
             offset += 8
             capacity -= 8
         if count * 8 > capacity:
-            raise BboltCorrupt(f"the freelist on page {number} is said to have {count} entries")
+            raise BboltCorrupt(f"the freelist on page {number} is too small for its {count} entries")
         free = self.new_page_set()
         for begin in range(0, count, _FREELIST_CHUNK):
             data = self._read(offset + begin * 8, min(_FREELIST_CHUNK, count - begin) * 8)
@@ -218,8 +218,8 @@ class Database:
         return free
 
     def walk(self, root_page: int, seen: PageSet) -> Iterator[tuple[bytes, bytes, bool]]:
-        """The elements of the leaves below a page in order."""
-        # For each level the children still to come, the last one first, each with the key that it must not reach.
+        """Yields (key, value, is_bucket) for all leaves below a page, in key order."""
+        # Each level holds its unvisited children in reverse order, as (lower bound, page, upper bound).
         stack = [[(b"", root_page, b"")]]
         last = b""
         while stack:
@@ -247,14 +247,14 @@ class Database:
         return data
 
     def _read_header(self, page: int) -> tuple[int, int, int]:
-        """Kind, count and span of a page."""
+        """Returns a page's kind, its element count and the number of pages that it spans."""
         if not _FIRST_PAGE <= page < self.meta.page_count:
             raise BboltCorrupt(f"there is no page {page}")
         number, kind, count, overflow = PAGE_HEADER.unpack(self._read(page * self.meta.page_bytes, PAGE_HEADER.size))
         if number != page:
-            raise BboltCorrupt(f"page {page} says that it is {number}")
+            raise BboltCorrupt(f"page {page} has the number {number} in its header")
         if page + overflow >= self.meta.page_count:
-            raise BboltCorrupt(f"page {page} says that it spans {overflow + 1} pages")
+            raise BboltCorrupt(f"page {page} spans {overflow + 1} pages, past the end of the file")
         return kind, count, overflow + 1
 
     def _read_page(self, page: int, seen: PageSet) -> tuple[int, bytes]:
@@ -263,13 +263,13 @@ class Database:
             raise BboltCorrupt(f"page {page} is of kind {kind}, expected a branch or a leaf")
         length = span * self.meta.page_bytes
         if length > PAGE_SPAN_BYTES_MAX:
-            raise BboltCorrupt(f"page {page} says that it spans {length} bytes, more than {PAGE_SPAN_BYTES_MAX}")
+            raise BboltCorrupt(f"page {page} spans {length} bytes, more than {PAGE_SPAN_BYTES_MAX}")
         seen.add(page, span)
         return kind, self._read(page * self.meta.page_bytes, length)
 
 
 def _read_meta(source: PageSource) -> Meta:
-    """Reads the newer of the two metas that is whole. The second is where the page size, perhaps unknown, puts it."""
+    """Returns the newer valid meta page. If the first is damaged, tries each page size to locate the second."""
     need = PAGE_HEADER.size + META_BODY.size
     first = decode_meta(source.read(0, need))
     if first is not None:
@@ -283,16 +283,16 @@ def _read_meta(source: PageSource) -> Meta:
         if second is not None and second.page_bytes == page_bytes:
             return second
         page_bytes *= 2
-    raise BboltCorrupt("neither meta page is whole: this is no bbolt file, or a damaged one")
+    raise BboltCorrupt("neither meta page is valid: the file is damaged or is not a bbolt file")
 
 
 def _check_table(data: bytes, page: int, count: int) -> None:
     if PAGE_HEADER.size + count * ELEMENT_BYTES > len(data):
-        raise BboltCorrupt(f"page {page} is said to have {count} elements")
+        raise BboltCorrupt(f"page {page} is too small for its {count} elements")
 
 
 def _branch_children(data: bytes, page: int, low: bytes, high: bytes) -> list[tuple[bytes, int, bytes]]:
-    """First key, page and bound of each child, the last one first."""
+    """Returns (first key, page, upper bound) for each child of a branch page, in reverse order."""
     count = PAGE_HEADER.unpack_from(data)[2]
     _check_table(data, page, count)
     if not count:
@@ -304,9 +304,9 @@ def _branch_children(data: bytes, page: int, low: bytes, high: bytes) -> list[tu
         position, key_bytes, child = BRANCH_ELEMENT.unpack_from(data, at)
         begin = at + position
         if begin + key_bytes > end:
-            raise BboltCorrupt(f"a key of page {page} is said to be outside of it")
+            raise BboltCorrupt(f"a key of page {page} is outside of the page")
         key = data[begin : begin + key_bytes]
-        # The first key of the leftmost branches may be empty: bbolt keeps there what the first insertion was.
+        # The first key of a leftmost branch may be empty, because bbolt keeps the key of the first insertion there.
         if key < before or (children and key == before) or (high and key >= high):
             raise BboltCorrupt(f"the keys of page {page} are out of order")
         before = key
@@ -321,7 +321,10 @@ def _branch_children(data: bytes, page: int, low: bytes, high: bytes) -> list[tu
 
 
 def _leaf_elements(data: bytes, page: int) -> Iterator[tuple[bytes, bytes, int]]:
-    """Key, value and flags of each element. Their bytes must not overlap, so that they are no more than the page."""
+    """Yields (key, value, flags) for each element of a leaf page.
+
+    Elements must not overlap, so their total size cannot exceed the page.
+    """
     if len(data) < PAGE_HEADER.size:
         raise BboltCorrupt("an inline bucket has no page")
     _, kind, count, _ = PAGE_HEADER.unpack_from(data)
@@ -336,6 +339,6 @@ def _leaf_elements(data: bytes, page: int) -> Iterator[tuple[bytes, bytes, int]]
         middle = begin + key_bytes
         after = middle + value_bytes
         if begin < free_from or after > end or not key_bytes:
-            raise BboltCorrupt(f"an element of page {page} is said to be outside of it, or has no key")
+            raise BboltCorrupt(f"an element of page {page} is outside of the page, or has no key")
         free_from = after
         yield data[begin:middle], data[middle:after], flags

@@ -1,13 +1,13 @@
-"""Writes a bbolt file in one pass from pairs that come in order, a page at a time.
+"""Writes a bbolt file in one pass from sorted pairs.
 
-Pages are numbered as they are written: a leaf when it is full, a branch when it is full of children, the metas last. In
-memory are two pages of each level of the tree that is being built, however many pairs there are.
+Pages are numbered as they are written. A leaf or branch is written when it is full, and the meta pages come last. Only
+two pages for each level of the tree are in memory, however many pairs there are.
 
-Example, pages for three pairs each: pairs 1-3 are page 3, 4-6 page 4, 7-9 page 5, a branch [3 4 5] page 6, ...
+Example with three pairs in each page: pairs 1-3 are page 3, 4-6 page 4, 7-9 page 5, and the branch [3 4 5] is page 6.
 
 Invariants:
-1. Every page but the metas is written exactly once, in order of the numbers: the output needs one seek, at the end.
-2. Every page below the count is reached or the freelist, which is empty; a branch has two children at least.
+1. All pages but the meta pages are written once and in order, so the output needs a single seek, at the end.
+2. Every page is reachable, or is the empty freelist. A branch has at least two children.
 """
 
 from collections.abc import Iterable
@@ -30,19 +30,19 @@ from etcdcore.bbolt.layout import (
 
 KEY_BYTES_MAX: Final = 32768
 VALUE_BYTES_MAX: Final = (1 << 31) - 2
-"""Both bbolt's own."""
+"""bbolt's own limit for a value, as KEY_BYTES_MAX is for a key."""
 _INLINE_PARTS: Final = 4
-"""A bucket whose only page is at most such a part of a page lies inline in its parent, as bbolt has it."""
+"""As in bbolt, a bucket that fits into a quarter of a page is stored inline in its parent."""
 _FREELIST_PAGE: Final = 2
 _BUCKETS_MAX: Final = 1024
-"""The list of buckets is kept in memory until the end; etcd has ten."""
+"""Limits the list of buckets, which stays in memory until the end. etcd has about ten."""
 
 _Child = tuple[bytes, int]
 
 
 @final
 class DatabaseWriter:
-    """`output` is empty, seekable and at its start. Give every bucket once, then `finish`."""
+    """Writes a bbolt file to an empty, seekable `output`. Call `write_bucket` once for each bucket, then `finish`."""
 
     __slots__ = ("_buckets", "_next_page", "_output", "_page_bytes")
 
@@ -55,7 +55,7 @@ class DatabaseWriter:
         output.write(PAGE_HEADER.pack(_FREELIST_PAGE, FREELIST, 0, 0).ljust(page_bytes, b"\0"))
 
     def write_bucket(self, name: bytes, pairs: Iterable[tuple[bytes, bytes]]) -> None:
-        """A bucket of the top level. Raises ValueError when keys do not rise, or one is empty or too long."""
+        """Writes a top-level bucket. Raises ValueError if the keys are not ascending, or one is empty or too long."""
         if name in self._buckets or len(self._buckets) == _BUCKETS_MAX:
             raise ValueError(f"bucket {name!r} is given twice, or is one more than {_BUCKETS_MAX}")
         tree = _Tree(self)
@@ -68,7 +68,7 @@ class DatabaseWriter:
             self._buckets[name] = BUCKET_HEADER.pack(0, 0) + inline
 
     def finish(self) -> int:
-        """Writes what holds the buckets together. Returns the size of the file, whole pages."""
+        """Writes the root bucket and the meta pages, and returns the size of the file."""
         tree = _Tree(self)
         for name in sorted(self._buckets):
             tree.add(name, self._buckets[name], BUCKET)
@@ -76,13 +76,13 @@ class DatabaseWriter:
         output = self._output
         output.seek(0)
         for number in (0, 1):
-            # Both name the same state, so that either may be damaged. bbolt takes page 0 and writes page 1 next.
+            # Both describe the same state, so one may be damaged. bbolt reads page 0 and overwrites page 1 next.
             meta = Meta(self._page_bytes, root, 0, _FREELIST_PAGE, self._next_page, 2 - number)
             output.write(encode_meta_page(number, meta))
         return self._next_page * self._page_bytes
 
     def write_page(self, kind: int, count: int, body: bytes) -> int:
-        """Appends a page with as many overflow pages as its body needs. Returns its number. For the trees."""
+        """Appends a page, with as many overflow pages as its body needs, and returns its number."""
         number = self._next_page
         span = -(-(PAGE_HEADER.size + len(body)) // self._page_bytes)
         self._next_page += span
@@ -97,9 +97,9 @@ class DatabaseWriter:
 
 @final
 class _Tree:
-    """One B+ tree: the leaf being filled, and above it the branches being filled."""
+    """Builds one B+ tree from the bottom up. It holds the current leaf and the unfinished branches above it."""
 
-    __slots__ = ("_branches", "_elements", "_first_key", "_flags", "_last_key", "_limit", "_pairs", "_used", "_writer")
+    __slots__ = ("_branches", "_first_key", "_flags", "_last_key", "_limit", "_pairs", "_used", "_writer")
 
     def __init__(self, writer: DatabaseWriter) -> None:
         self._writer: Final = writer
@@ -133,7 +133,7 @@ class _Tree:
         self._used += size
 
     def inline_page(self, bytes_max: int) -> bytes | None:
-        """The only page, if all fits into so many bytes."""
+        """Returns the tree as one inline page, or None if it does not fit into `bytes_max`."""
         if self._branches or self._used > bytes_max:
             return None
         return PAGE_HEADER.pack(0, LEAF, len(self._flags), 0) + self._leaf_body()
@@ -142,7 +142,7 @@ class _Tree:
         pairs = self._pairs
         pack = LEAF_ELEMENT.pack
         table: list[bytes] = []
-        # From the start of an element to its bytes: the rest of the table, and the bytes of those before.
+        # An element's position is the size of the rest of the table plus the data of the earlier elements.
         position = len(self._flags) * ELEMENT_BYTES
         at = 0
         for flags in self._flags:
@@ -177,7 +177,7 @@ class _Tree:
         return self._writer.write_page(BRANCH, len(children), body)
 
     def finish(self) -> int:
-        """Writes what is left, from the leaf up. Returns the number of the root page."""
+        """Writes the remaining pages from the leaf upwards, and returns the number of the root page."""
         if not self._branches:
             return self._writer.write_page(LEAF, len(self._flags), self._leaf_body())
         self._end_leaf()
@@ -193,7 +193,10 @@ class _Tree:
 
 @final
 class _Branch:
-    """The branch pages of one level: the last full one is held back, as the one behind it might end with one child."""
+    """Groups the children of one tree level into branch pages.
+
+    The last full page is held back, because the next page might end up with only one child.
+    """
 
     __slots__ = ("_children", "_held", "_used")
 
@@ -203,7 +206,7 @@ class _Branch:
         self._used = PAGE_HEADER.size
 
     def add(self, first_key: bytes, number: int, limit: int) -> list[_Child] | None:
-        """The children of a page that is complete with this one's coming, if one is."""
+        """Adds a child. Returns the children of a page that is now ready to be written, or None."""
         ended: list[_Child] | None = None
         size = ELEMENT_BYTES + len(first_key)
         if len(self._children) > 1 and self._used + size > limit:
@@ -216,7 +219,7 @@ class _Branch:
         return ended
 
     def take_rest(self) -> list[list[_Child]]:
-        """The last pages of the level. An only child joins the page before it, which then overflows a little."""
+        """Returns the children of the level's last pages. A single leftover child joins the previous page."""
         if not self._held:
             return [self._children]
         if len(self._children) == 1:

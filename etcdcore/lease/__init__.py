@@ -1,7 +1,8 @@
-"""Leases: which there are, which keys hang on them, and when they run out.
+"""Leases: their ids, attached keys and deadlines.
 
-Here live `lessor` and `expiry_queue`. May import mvcc.engine, types and errors.
-No clock: the shell says what the time is, in milliseconds of a monotonic clock.
-Invariants: only the primary (beside the raft leader) lets leases expire; none expires before its time to live is over
-since the last renewal; nothing here deletes a key, the applier does.
+Start with `lessor`. The package may import `mvcc`, `errors`, `statistics` and `varint`. It reads no clock: callers pass
+the time in milliseconds of a monotonic clock.
+
+Only the primary lessor, the one on the Raft leader, expires leases, and never before a full TTL since the last renewal.
+The applier deletes the keys of a revoked lease.
 """

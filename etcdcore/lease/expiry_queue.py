@@ -1,8 +1,9 @@
-"""Deadlines in order. A renewal costs nothing here: a lease found before its time is put back at its real deadline.
+"""A priority queue of lease deadlines.
 
-Invariants:
-1. Each lease with a deadline has an entry at or before that deadline. Entries of leases that are gone, or were granted
-   anew, stay until they are due: the user knows which entry of a lease counts.
+A renewal does not touch the queue. If an entry is due before its lease's real deadline, the lessor pushes it again.
+
+Invariant: each lease with a deadline has an entry at or before that deadline. Stale entries of revoked or regranted
+leases stay until they are due, and the lessor skips them.
 """
 
 from heapq import heappop, heappush
@@ -25,7 +26,7 @@ class ExpiryQueue:
         return self._heap[0][0] if self._heap else None
 
     def pop_due(self, now_ms: int) -> tuple[int, int] | None:
-        """Takes out the first entry that is due, deadline and lease; None when none is."""
+        """Removes and returns the earliest (deadline, lease id) if it is due, otherwise returns None."""
         if self._heap and self._heap[0][0] <= now_ms:
             return heappop(self._heap)
         return None

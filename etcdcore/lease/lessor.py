@@ -1,12 +1,14 @@
-"""All leases of the cluster, as every member knows them, and their deadlines, as only the primary keeps them.
+"""The lessor, which tracks all leases on every member, and their deadlines on the leader only.
 
-The existence of a lease is replicated and stored; its deadline is neither, it begins anew when a member becomes
-primary. Which keys hang on a lease is rebuilt at load from the keys themselves. Source: etcd server/lease/lessor.go.
+Leases are replicated and stored, but their deadlines are not: they restart when a member becomes primary. The keys of a
+lease are rebuilt from the key index at load. Source: etcd server/lease/lessor.go.
+
+    LEASE table: key: lease id i64 BE, value: protobuf leasepb.Lease
 
 Invariants:
-1. The LEASE table holds exactly the leases that are here, but for those granted since `write`: most sessions of a few
-   milliseconds never get there. `key: lease id i64 BE`, `value: protobuf leasepb.Lease`.
-2. A key hangs on at most one lease, the one its present KeyValue names.
+1. The LEASE table holds exactly the leases in memory, except those granted since the last `write`. So a lease that ends
+   before the next commit costs no engine write.
+2. A key is attached to at most one lease, the one in its current KeyValue.
 """
 
 from struct import Struct
@@ -22,10 +24,10 @@ from etcdcore.varint import decode_varint, encode_varint, to_int64
 
 TTL_MAX_S: Final = 9_000_000_000
 EXPIRED_RETRY_MS: Final = 3_000
-"""An expired lease is reported again after this time, should its revocation have been lost."""
+"""An expired lease is reported again after this time, in case its revocation was lost."""
 
 PROMOTED_EXPIRIES_MAX: Final = 750
-"""After a change of leader at most so many leases run out in one second: more would be one burst of revocations."""
+"""After a leader change, at most this many leases expire in one second, to avoid a burst of revocations."""
 
 _LEASE_KEY: Final = Struct(">q")
 _NOT_HELD_MS: Final = 1 << 61
@@ -34,7 +36,9 @@ _NOT_HELD_MS: Final = 1 << 61
 @final
 @mypyc_attr(acyclic=True)
 class Lease:
-    """One lease; `deadline_ms` and `queued_ms` (its entry in the queue) count only while the lessor is primary."""
+    """One lease. `deadline_ms` and `queued_ms`, the time of its entry in the expiry queue, are valid only on the
+    primary.
+    """
 
     __slots__ = ("deadline_ms", "keys", "lease_id", "queued_ms", "ttl_s")
 
@@ -48,7 +52,7 @@ class Lease:
 
 @final
 class Lessor:
-    """Loads the leases from the engine; who owns the store too then calls `attach` for every key with a lease."""
+    """All leases of the cluster. The constructor loads them, and the applier then attaches their keys."""
 
     __slots__ = ("_engine", "_held_ms", "_queue", "_unwritten", "counts", "is_primary", "leases", "now_ms")
 
@@ -56,7 +60,7 @@ class Lessor:
         self._engine: Final = engine
         self._queue: Final = ExpiryQueue()
         self._unwritten: Final[dict[int, None]] = {}
-        """Granted since the last `write`, and still here."""
+        """The leases that were granted since the last `write` and still exist."""
         self.counts = StoreCounts()
         self.is_primary = False
         self.now_ms = 0
@@ -67,11 +71,11 @@ class Lessor:
             self.leases[lease_id] = Lease(lease_id, ttl_s)
 
     def advance(self, now_ms: int) -> None:
-        """Says what the time is, before commands are applied: deadlines of granted leases count from here."""
+        """Sets the current time, from which the deadlines of newly granted leases are counted."""
         self.now_ms = max(self.now_ms, now_ms)
 
     def grant(self, lease_id: int, ttl_s: int) -> CoreError | None:
-        """A new lease without keys. Refuses LeaseExists."""
+        """Creates a lease without keys, or returns LeaseExists."""
         if lease_id in self.leases:
             return LeaseExists()
         self.counts.lease_granted_count += 1
@@ -84,7 +88,7 @@ class Lessor:
         return None
 
     def remove(self, lease_id: int) -> None:
-        """Forgets a lease whose keys are gone already."""
+        """Removes a lease whose keys have already been deleted."""
         del self.leases[lease_id]
         self.counts.lease_revoked_count += 1
         if lease_id in self._unwritten:
@@ -93,17 +97,17 @@ class Lessor:
             self._engine.delete(LEASE, _LEASE_KEY.pack(lease_id))
 
     def write(self) -> None:
-        """Puts new leases into the engine's batch, which is about to be committed. Raises EngineFull."""
+        """Writes newly granted leases into the engine's batch, just before it is committed. Raises EngineFull."""
         for lease_id in self._unwritten:
             self._engine.put(LEASE, _LEASE_KEY.pack(lease_id), _encode_lease(lease_id, self.leases[lease_id].ttl_s))
         self._unwritten.clear()
 
     def attach(self, lease_id: int, key: bytes) -> None:
-        """Raises KeyError for a lease that does not exist: the check comes before the change."""
+        """Attaches a key to a lease. Raises KeyError if the lease does not exist."""
         self.leases[lease_id].keys.add(key)
 
     def move(self, key: bytes, former_lease_id: int, lease_id: int) -> None:
-        """Key hangs on another lease now; 0 is none."""
+        """Moves a key from one lease to another. An id of 0 means no lease."""
         if former_lease_id:
             former = self.leases.get(former_lease_id)
             if former is not None:
@@ -111,18 +115,18 @@ class Lessor:
         if lease_id:
             self.leases[lease_id].keys.add(key)
 
-    # What only the primary does.
+    # Deadlines, which only the primary keeps.
 
     def promote(self, now_ms: int, extend_ms: int) -> None:
-        """Becomes primary: every lease gets its full time from now, and `extend_ms` more, and mass expiries are spread.
+        """Makes this lessor primary. Every lease gets its full TTL plus `extend_ms`, and mass expiries are spread out.
 
-        `extend_ms` covers the time in which clients could not renew, one election timeout.
+        `extend_ms` is one election timeout, and covers the time in which clients could not renew.
         """
         self.advance(now_ms)
         self.is_primary = True
         self._queue.clear()
         start_ms = self.now_ms + extend_ms
-        # The second that is being filled, and how many leases run out in it.
+        # The second that is being filled, and the number of leases that expire in it.
         second = 0
         count = 0
         for lease in sorted(self.leases.values(), key=_ttl_and_id):
@@ -142,14 +146,14 @@ class Lessor:
         self._queue.push(due_ms, lease.lease_id)
 
     def demote(self) -> None:
-        """Is primary no more: nothing expires here."""
+        """Ends the primary role, so that this lessor no longer expires leases."""
         self.is_primary = False
         self._queue.clear()
 
     def hold_expiry(self, held_ms: int) -> None:
-        """Until `release_expiry`, only leases whose deadline is `held_ms` or earlier have run out.
+        """Suspends the expiry of leases whose deadline is after `held_ms`, until `release_expiry`.
 
-        `held_ms` must not precede a time at which a lease was found to have run out, or that lease could be renewed.
+        `held_ms` must not precede a time at which a lease was reported as expired, or that lease could be renewed.
         """
         self._held_ms = held_ms
 
@@ -157,9 +161,10 @@ class Lessor:
         self._held_ms = _NOT_HELD_MS
 
     def renew(self, lease_id: int, now_ms: int) -> int:
-        """Full time again from now; returns the granted seconds, or 0 when the lease is missing or has run out.
+        """Restarts the TTL of a lease and returns it in seconds.
 
-        One that has run out is about to be revoked: to renew it would take back an expiry that was reported already.
+        Returns 0 if the lease is missing or has expired, or if this lessor is not primary. An expired lease is about to
+        be revoked, so renewing it would undo an expiry that may already have been reported.
         """
         lease = self.leases.get(lease_id)
         if lease is None or not self.is_primary or lease.deadline_ms <= min(now_ms, self._held_ms):
@@ -169,16 +174,16 @@ class Lessor:
         return lease.ttl_s
 
     def is_due(self, lease_id: int, now_ms: int) -> bool:
-        """Whether it has run out and is still here: it is about to be revoked."""
+        """Returns True if the lease has expired but has not been revoked yet."""
         lease = self.leases.get(lease_id)
         return lease is not None and self.is_primary and lease.deadline_ms <= min(now_ms, self._held_ms)
 
     def by_expiry(self) -> list[int]:
-        """All leases, those that run out first at first; on a member that does not know, by their granted times."""
+        """Returns all lease ids, earliest deadline first. A member that was never primary sorts them by TTL."""
         return [lease.lease_id for lease in sorted(self.leases.values(), key=_deadline_ttl_and_id)]
 
     def expired(self, now_ms: int, limit: int) -> list[int]:
-        """At most `limit` leases whose time is over, in order of deadlines; again and again until they are revoked."""
+        """Returns up to `limit` expired leases, earliest first. Each is returned periodically until it is revoked."""
         self.advance(now_ms)
         found: list[int] = []
         expiry_ms = min(now_ms, self._held_ms)
@@ -198,11 +203,14 @@ class Lessor:
         return found
 
     def next_deadline(self) -> int | None:
-        """When to ask for expired leases next, or None. It may be early, never late."""
+        """Returns when to call `expired` next, or None. The time may be early, but never late."""
         return self._queue.next_deadline()
 
     def time_to_live(self, lease_id: int, now_ms: int) -> tuple[int, int]:
-        """Whole seconds left, and seconds granted; (-1, 0) for a missing lease. Only the primary knows what is left."""
+        """Returns the remaining and the granted TTL in whole seconds, or (-1, 0) for a missing lease.
+
+        Only the primary knows the remaining time. Other members return the granted TTL for both.
+        """
         lease = self.leases.get(lease_id)
         if lease is None:
             return -1, 0
@@ -211,7 +219,7 @@ class Lessor:
         return max(lease.deadline_ms - now_ms, 0) // 1000, lease.ttl_s
 
     def keys_of(self, lease_id: int) -> list[bytes] | LeaseNotFound:
-        """The keys of a lease in order. Refuses LeaseNotFound."""
+        """Returns the sorted keys of a lease, or LeaseNotFound."""
         lease = self.leases.get(lease_id)
         return LeaseNotFound() if lease is None else sorted(lease.keys)
 

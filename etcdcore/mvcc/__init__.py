@@ -1,8 +1,8 @@
-"""The multi-version store: every key at every revision that is not compacted.
+"""The multi-version (MVCC) store, which holds every key at every revision that is not compacted, and its watchers.
 
-Here live `engine` (the ABC of an ordered key-value engine with one open batch), `revision` (etcd's record encoding),
-`key_index` and `sorted_keys` (what is kept in memory), `store`, `compaction`, `hashing` and `watchers`.
-May import types and errors. No clock, no IO but through the engine. `engine` and `watch_outlet` stay interpreted in the
-compiled build, since shells extend their classes.
-Invariants: revisions never go back; a record, once written, is never changed, only removed by compaction.
+Start with `store`. It writes records (`revision`) to an `engine` and indexes them in memory (`key_index`,
+`sorted_keys`). `compaction` removes old records, `hashing` implements HashKV, and `watchers` delivers events.
+
+The package may import `types`, `errors`, `statistics` and `varint`. It reads no clock and does I/O only through the
+engine. Revisions never decrease, and a record never changes until a compaction removes it.
 """

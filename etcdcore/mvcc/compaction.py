@@ -1,16 +1,16 @@
-"""Removes what a compaction made unreachable, a bounded piece at a time, in the order in which it was replaced.
+"""Removes the records that a compaction made unreachable, in bounded steps and in the order they were superseded.
 
-So its work is that of the records it removes, and only tombstones are read for it. Neighbours in this order are mostly
-neighbours in the engine too, so its pages are each written once, not once for each of their records. Source: etcd
-key_index.compact, docs/etcd-api.md#compaction.
+The work is proportional to the number of removed records, and only tombstones are read. Records that are adjacent in
+this order are mostly adjacent in the engine too, so each page is written once instead of once for each record. Source:
+etcd key_index.compact, docs/etcd-api.md#compaction.
 
-Worked example, "a" put at 2, 5 and 8, "b" at 3, compacted at 6: 2 was replaced at 5, so it goes. 5 was replaced at 8,
-which is after the revision: it stays, and so does all that was replaced later.
+Example: "a" is put at revisions 2, 5 and 8, and the store is compacted at 6. Record 2 was superseded at 5, so it is
+removed. Record 5 was superseded at 8, which is after 6, so it stays, like everything superseded later.
 
 Invariants:
-1. Of each key the newest record not after the revision stays, unless it is a tombstone before the revision.
-2. Stopping anywhere and beginning anew, also after a crash, ends in the same state.
-3. A removed tombstone that was replaced after the revision stays in the history, where it says the same as nothing.
+1. Each key keeps its newest record at or before the revision, unless that is a tombstone before the revision.
+2. A compaction that is interrupted and restarted, also by a crash, ends in the same state.
+3. A removed tombstone that was superseded after the revision stays in the key's history, where it has no effect.
 """
 
 from typing import Final, final
@@ -24,13 +24,15 @@ from etcdcore.mvcc.superseded import Superseded
 SCHEDULED: Final = b"scheduledCompactRev"
 FINISHED: Final = b"finishedCompactRev"
 HASHES_KEPT_MAX: Final = 10
-"""The hashes of so many compactions are kept, as by etcd."""
+"""The number of past compactions whose hashes are kept, as in etcd."""
 
 
 @final
 class CompactionRun:
-    """One compaction in progress. The caller steps it until it is done, with other work in between, or drops it for one
-    of a later revision."""
+    """A compaction in progress.
+
+    The caller calls `step` until it is done, with other work in between, or replaces it by a run for a later revision.
+    """
 
     __slots__ = (
         "_deleted",
@@ -65,13 +67,17 @@ class CompactionRun:
         self.removed_count = 0
         self.done = False
         self.revisions: Final = [revision]
-        """The compactions that finish with this one, oldest first: those that it has replaced, and itself."""
+        """The revisions whose compactions finish with this run, oldest first: those of the runs it replaced, and its
+        own.
+        """
         self.unhashed: Final[dict[int, int]] = {}
-        """Those of them that have no hash yet, each with the compacted revision before it. A member that keeps hashes
-        makes these before the first step, which removes their records."""
+        """Maps each of `revisions` that has no hash yet to the compacted revision before it.
+
+        A member that keeps hashes computes them before the first step, which starts removing their records.
+        """
 
     def follow(self, compacted_before: int, replaced: "CompactionRun | None") -> None:
-        """Records the compacted revision before this new compaction, and takes over from an unfinished one."""
+        """Records the previously compacted revision, and takes over the revisions of the unfinished run `replaced`."""
         if replaced is not None:
             self.revisions[:0] = replaced.revisions[1 - HASHES_KEPT_MAX :]
             for revision, before in replaced.unhashed.items():
@@ -80,7 +86,7 @@ class CompactionRun:
         self.unhashed[self.revision] = compacted_before
 
     def step(self, budget: int) -> bool:
-        """Removes at most `budget` records, and their tombstones; True when all is done."""
+        """Removes at most `budget` records, plus their tombstones. Returns True when the compaction is complete."""
         if self.done:
             return True
         left = budget - self._remove_kept_tombstones(budget)
@@ -93,7 +99,7 @@ class CompactionRun:
         return True
 
     def _remove_kept_tombstones(self, budget: int) -> int:
-        """The tombstones at earlier compactions' revisions. Returns how many there were."""
+        """Removes up to `budget` tombstones that earlier compactions had to keep, and returns their number."""
         tombstones = self._superseded.kept_tombstones
         count = 0
         while count < budget and count < len(tombstones) and tombstones[count] < self._mark:
@@ -104,7 +110,7 @@ class CompactionRun:
         return count
 
     def _remove_superseded(self, budget: int) -> int:
-        """What was replaced up to the revision. Returns how many records that were."""
+        """Removes up to `budget` records that were superseded at or before the revision, and returns their number."""
         superseded = self._superseded
         keys = superseded.keys
         revision = self.revision
@@ -112,14 +118,14 @@ class CompactionRun:
         end = min(len(keys), first + budget)
         while at < end:
             entry = keys[at]
-            assert entry.history is not None, "a key is due more often than its history is long"
+            assert entry.history is not None, "a key is queued more often than it has superseded records"
             oldest, former = entry.item(0)
             main, marked_sub = entry.item(1)
             is_present = entry.former_count == 1
             if main > revision:
                 break
             encode = tombstone_key if former & 1 else record_key
-            # Not there: a tombstone that an earlier compaction removed (I3).
+            # The record is missing if it is a tombstone that an earlier compaction removed (I3).
             if self._engine.delete(KEY, encode(oldest, former >> 1)):
                 self.removed_count += 1
             entry.forget_oldest()
@@ -136,10 +142,10 @@ class CompactionRun:
         return at - first
 
     def _remove_tombstone(self, stored_key: bytes) -> None:
-        """And with it its key, if it is all that is left of that."""
+        """Deletes a tombstone, and removes its key from the index if the tombstone was the key's last record."""
         data = self._engine.get(KEY, stored_key)
         if data is None:
-            return  # It was kept once, and then removed since its key was put again in the same revision.
+            return  # It is already gone, because its key was put again in the same revision.
         self._engine.delete(KEY, stored_key)
         self.removed_count += 1
         key = key_of_record(data)

@@ -1,11 +1,13 @@
-"""The ordered key-value engine under the store: tables of bytes to bytes, one open write batch, one owner.
+"""The interface of the storage engine under the MVCC store: ordered tables of byte keys and values.
+
+An engine has one owner thread and always one open write batch.
 
 Invariants:
-1. Everything that the owner reads includes what it wrote, committed or not.
-2. `commit` makes the whole batch visible to `backup` and to views, or none of it. A later open finds what was synced.
-3. What was committed when `sync` began is durable when it returns; `sync` and `backup` may run in another thread.
-4. A view shows what was committed when it was opened, until it is closed; the engine closes those that are left,
-   at its end or when its memory map has to grow.
+1. The owner's reads see its own writes, committed or not.
+2. `commit` makes the batch visible to `backup` and to new views atomically. Reopening finds only what was synced.
+3. Everything committed before `sync` is called is durable when it returns.
+4. A view shows the commit at which it was opened. The engine closes open views when it is closed itself, or when its
+   memory map has to grow.
 """
 
 from abc import ABC, abstractmethod
@@ -34,137 +36,151 @@ TABLE_NAMES: Final = (
     b"authUsers",
     b"authRoles",
 )
-"""etcd's bucket names, in the order of the numbers above; the hash of a table begins with its name."""
+"""etcd's bucket names, indexed by the table numbers above. The hash of a table includes its name."""
 
 SCAN_BYTES_MAX: Final = 1 << 20
-"""Where a loop walks a whole table: how much one step reads, the pair that reaches this still among it."""
+"""The bytes that one step of a full table scan reads. The pair that crosses the limit is still included."""
 
 
 class EngineView(ABC):
-    """All tables as of one commit, for one thread at a time to read. `close` may come from the owner, at any time."""
+    """A read-only snapshot of all tables at one commit, for one thread at a time. The owner may always close it."""
 
     @abstractmethod
     def page(self, table: int, start: bytes, limit: int, bytes_max: int) -> list[tuple[bytes, bytes]]:
-        """At most `limit` pairs with keys from `start` on, and none behind the one that reaches `bytes_max` bytes.
+        """Returns up to `limit` pairs with keys from `start` on, stopping after the pair that reaches `bytes_max`
+        bytes.
 
-        The next page starts at the last key and a zero byte; an empty one is the end. Raises EngineError when closed.
+        The next page starts at the last key plus a zero byte. An empty page is the end. Raises EngineError if the view
+        is closed.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """Waits for a page that is being read. Nothing the second time."""
+        """Closes the view, after any read in progress. Closing it again does nothing."""
 
 
 class IncomingEngine(ABC):
-    """The content of a later engine, filled beside the one in use: in any thread, but one call at a time."""
+    """A successor under construction: a new engine that is filled from a snapshot and will replace the one in use.
+
+    Any thread may call it, one call at a time.
+    """
 
     @abstractmethod
     def append(self, table: int, pairs: list[tuple[bytes, bytes]]) -> None:
-        """Pairs in the order of their keys, which are greater than all that the table has. Raises EngineFull."""
+        """Appends sorted pairs whose keys are greater than all keys in the table. Raises EngineFull."""
 
     @abstractmethod
     def finish(self) -> None:
-        """It is complete and durable: from now on `open_successor` finds it, whatever happens to the process."""
+        """Makes the successor durable. From then on `Engine.open_successor` finds it, even after a crash."""
 
     @abstractmethod
     def close(self) -> None:
-        """Without `finish` all of it is lost."""
+        """Releases the successor. Its content is lost unless `finish` was called."""
 
 
 class Engine(ABC):
-    """One owner calls all methods but `sync` and `backup`. Failures of the environment raise EngineError."""
+    """An ordered key-value engine. Only the owner thread calls it, unless a method allows other threads.
+
+    I/O failures raise EngineError.
+    """
 
     @abstractmethod
     def get(self, table: int, key: bytes) -> bytes | None:
-        """The value of `key`, or None."""
+        """Returns the value of `key`, or None."""
 
     @abstractmethod
     def put(self, table: int, key: bytes, value: bytes) -> None:
-        """Sets `key`. Raises EngineFull when there is no room."""
+        """Sets `key`. Raises EngineFull if there is no space."""
 
     @abstractmethod
     def append(self, table: int, key: bytes, value: bytes) -> None:
-        """As `put`, for a key that is greater than every key of the table. Raises EngineFull."""
+        """Sets a key that is greater than every key in the table, faster than `put`. Raises EngineFull."""
 
     @abstractmethod
     def delete(self, table: int, key: bytes) -> bool:
-        """Removes `key`; False when there was none."""
+        """Removes `key`. Returns False if it did not exist."""
 
     @abstractmethod
     def scan(
         self, table: int, start: bytes, end: bytes, limit: int = 0, reverse: bool = False, bytes_max: int = 0
     ) -> list[tuple[bytes, bytes]]:
-        """Pairs with start <= key < end, at most `limit` (0: all) of them. Empty `end`: no upper bound.
+        """Returns up to `limit` pairs with start <= key < end, stopping after the pair that reaches `bytes_max` bytes.
 
-        None come behind the one that reaches `bytes_max` (0: any number) bytes of keys and values.
-
-        `reverse` begins at the greatest. A long table is read page by page: the next page starts at the last key and a
-        zero byte.
+        An empty `end`, a `limit` of 0 and a `bytes_max` of 0 each mean no bound. `reverse` starts at the greatest key.
+        To read a long table in pages, start the next page at the last key plus a zero byte.
         """
 
     @abstractmethod
     def commit(self) -> None:
-        """Ends the batch, unsynced, and opens the next. Raises EngineCommitFailed: then all of the batch is gone."""
+        """Commits the batch without syncing and opens a new one. Raises EngineCommitFailed if the batch is lost."""
 
     @abstractmethod
     def rollback(self) -> None:
-        """Forgets everything since the last commit."""
+        """Discards all writes since the last commit."""
 
     @abstractmethod
     def sync(self) -> None:
-        """Makes durable what is committed. May be called from another thread.
+        """Makes all committed data durable. May run in another thread.
 
-        Raises EngineFull if it may be tried again. After any other EngineError pages may be lost: no sync succeeds.
+        Raises EngineFull if the call may be retried. After any other EngineError, pages may be lost and no later sync
+        succeeds.
         """
 
     @abstractmethod
     def backup(self, path: str) -> None:
-        """Writes a consistent copy of what is committed into the new directory `path`. May run in another thread."""
+        """Writes a consistent copy of the committed data into the new directory `path`. May run in another thread."""
 
     @abstractmethod
     def open_view(self) -> EngineView:
-        """What is committed now. While it is open the engine's file can only grow, so nobody keeps one for long."""
+        """Opens a view of the last commit. Close it soon, because the engine's file can only grow while it is open."""
 
     @property
     @abstractmethod
     def has_open_view(self) -> bool:
-        """Whether a view is open: then there can be no `swap`."""
+        """True while a view is open, which rules out `swap`."""
 
     @abstractmethod
     def rewrite(self) -> None:
-        """Writes what is committed anew, without holes, beside the engine's file, durably. May run in another thread;
-        nothing may be written until `swap`, or the next `rewrite`."""
+        """Writes a defragmented, durable copy of the committed data next to the engine's file. May run in another
+        thread.
+
+        The owner must not write between this call and `swap`.
+        """
 
     @abstractmethod
     def swap(self) -> None:
-        """Goes on with the file that `rewrite` made, as after an open. Raises EngineSwapFailed."""
+        """Replaces the engine's file with the copy that `rewrite` made, and reopens it. Raises EngineSwapFailed."""
 
     @abstractmethod
     def open_incoming(self) -> IncomingEngine:
-        """Begins a successor of this engine. One that was begun before is lost, and so is one that had been finished,
-        which must not be open. May run in another thread."""
+        """Starts building a successor that will replace this engine. May run in another thread.
+
+        Any earlier successor, finished or not, is discarded and must not be open.
+        """
 
     @abstractmethod
     def open_successor(self) -> "Engine | None":
-        """The successor that was finished, if there is one. Nothing may be committed there before `replace_with`."""
+        """Opens the finished successor, or returns None. The caller must not commit to it before `replace_with`."""
 
     @abstractmethod
     def replace_with(self, successor: "Engine") -> None:
-        """Closes this engine for good: a later open finds the successor. A crash in between leaves the successor, to be
-        found by `open_successor`, beside this engine or beside an empty one. Raises EngineSwapFailed."""
+        """Closes this engine permanently and installs the successor's file as the engine's. Raises EngineSwapFailed.
+
+        After a crash in the middle, `open_successor` still finds the successor, next to this engine or to an empty one.
+        """
 
     @abstractmethod
     def remove_leftovers(self) -> None:
-        """Removes what is left of former engines and unfinished successors. May run in another thread."""
+        """Removes the files of replaced engines and uninstalled successors. May run in another thread."""
 
     @abstractmethod
     def size(self) -> tuple[int, int]:
-        """Bytes allocated and bytes in use."""
+        """Returns the bytes allocated and the bytes in use."""
 
     def open_read_count(self) -> int:
-        """Read transactions that are open, each of which keeps the pages it sees from being used again."""
+        """Returns the number of open read transactions. Each one keeps the pages that it sees from being reused."""
         return 0
 
     @abstractmethod
     def close(self) -> None:
-        """Commits nothing: the open batch is dropped."""
+        """Closes the engine and discards the open batch."""

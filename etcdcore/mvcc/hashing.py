@@ -1,9 +1,8 @@
-"""The hash over a store's history that members compare with each other, and tests with a real etcd.
+"""Computes etcd's HashKV, the hash of a store's history with which members detect corruption.
 
-It is CRC-32C over the table's name and then, in order, the stored key and value of each record up to a revision,
-without those that compaction removes or may have removed already. So two members agree however far each one's
-compaction has come.
-Source: etcd server/storage/mvcc/hash.go, docs/etcd-api.md#compaction.
+It is the CRC-32C of the table's name, followed by the stored key and value of each record up to a revision. Records
+that a compaction removes are skipped, so two members agree however far each one's compaction has progressed. The result
+equals etcd's bit for bit. Source: etcd server/storage/mvcc/hash.go, docs/etcd-api.md#compaction.
 """
 
 from typing import Final, final
@@ -19,13 +18,13 @@ from etcdcore.mvcc.store import Store
 
 
 def crc32c(data: bytes, crc: int = 0) -> int:
-    """CRC-32C of `data` behind whatever gave `crc`."""
+    """Returns the CRC-32C of `data`, continuing from the checksum `crc`."""
     return int(extend(crc, data))
 
 
 @final
 class KvHash:
-    """A hash, the revision up to which it goes, and the compacted revision that it goes by."""
+    """A HashKV result: the hash, the last revision that it covers, and the compacted revision that it assumes."""
 
     __slots__ = ("compacted_revision", "hash", "revision")
 
@@ -37,7 +36,7 @@ class KvHash:
 
 @final
 class CompactionHashes:
-    """The hashes made by the last compactions: afterwards nobody could make them any more."""
+    """The hashes of the most recent compactions, which cannot be recomputed once the records are removed."""
 
     __slots__ = ("_kept",)
 
@@ -45,7 +44,7 @@ class CompactionHashes:
         self._kept: Final[dict[int, KvHash]] = {}
 
     def keep(self, made: KvHash) -> None:
-        """Revisions only grow from one compaction to the next."""
+        """Stores a hash, and evicts the one with the lowest revision if there are more than HASHES_KEPT_MAX."""
         self._kept[made.revision] = made
         if len(self._kept) > HASHES_KEPT_MAX:
             del self._kept[min(self._kept)]
@@ -54,15 +53,16 @@ class CompactionHashes:
         return self._kept.get(revision)
 
     def newest(self) -> KvHash | None:
-        """The hash of the last compaction since the start."""
+        """Returns the hash of the latest compaction since the process started, or None."""
         return self._kept[max(self._kept)] if self._kept else None
 
 
 @final
 class HashRun:
-    """One hash in progress: the caller steps it, with other work in between, then reads `hash` and the revisions.
+    """A hash computation in progress. The caller calls `step` until `done`, with other work in between.
 
-    That of a compaction is made before it removes anything, as of the compaction before (`compacted_before`).
+    The hash for a compaction is computed before it removes anything. `compacted_before` is then the revision of the
+    previous compaction.
     """
 
     __slots__ = (
@@ -85,7 +85,7 @@ class HashRun:
         self._begin()
 
     def result(self) -> "KvHash":
-        """Once it is done."""
+        """Returns the hash. It is valid only once `done` is True."""
         return KvHash(self.hash, self.revision, self.compacted_revision)
 
     def _begin(self) -> None:
@@ -96,13 +96,13 @@ class HashRun:
         self.hash = crc32c(TABLE_NAMES[KEY])
 
     def step(self, budget: int) -> CoreError | None:
-        """Takes in at most `budget` records, fewer when they are long; `done` says when it is over.
+        """Hashes up to `budget` more records, fewer if they are large, and sets `done` at the end.
 
-        Refuses RevisionCompacted if overtaken.
+        Returns RevisionCompacted if a compaction has passed the hashed revision meanwhile.
         """
         store = self._store
         if self._compacted_before is None and store.compacted_revision != self.compacted_revision:
-            # A compaction came in between: what counts is different now, from the beginning.
+            # A compaction has changed which records count, so start over.
             if self.revision < store.compacted_revision:
                 return RevisionCompacted()
             self._begin()
@@ -122,21 +122,22 @@ class HashRun:
         return None
 
     def _is_kept(self, entry: KeyIndex) -> bool:
-        """Whether a compaction at the hashed revision would keep something of a key that etcd counts."""
+        """Returns True if etcd would keep a record of this key when compacting at the hashed revision."""
         if entry.find(self.revision) is not None:
             return True
         if self._compacted_before is None:
             return False
-        position = entry.position_at(self.revision)  # of a tombstone, if anything: it stays if it is of this revision
+        # Any record found here is a tombstone, which is kept only if it has exactly this revision.
+        position = entry.position_at(self.revision)
         if position == -1:
             return entry.mod_main == self.revision
         return position >= 0 and entry.item(position)[0] == self.revision
 
     def _stays(self, data: bytes, main: int, sub: int) -> bool:
-        """Whether a record not after the compacted revision counts.
+        """Returns True if a record at or before the compacted revision is part of the hash.
 
-        As in etcd, it does when it is what its key holds at the hashed revision, not at the compacted one; unless no
-        key holds anything there, when what the compaction has left counts.
+        As in etcd, the record must be its key's value at the hashed revision, not at the compacted one. If no key
+        exists at the hashed revision, the records that the compaction kept are hashed instead.
         """
         entry = self._store.index.get(key_of_record(data))
         at = self.revision if self._has_live_keys else self.compacted_revision
@@ -144,7 +145,7 @@ class HashRun:
 
 
 def begin_hash(store: Store, revision: int) -> HashRun | CoreError:
-    """Begins the hash up to a revision, 0 for the current one. Refuses RevisionCompacted, RevisionInFuture."""
+    """Starts hashing up to a revision (0: the current one), or returns RevisionCompacted or RevisionInFuture."""
     current = store.current_revision
     if revision == 0:
         revision = current

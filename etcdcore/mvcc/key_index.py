@@ -1,6 +1,6 @@
-"""What is kept in memory of one key: its present state, and where its older records are.
+"""The in-memory index entry of one key: its current state and the revisions of its older records.
 
-Worked example, key "a": put at (2,0), put at (5,0), deleted at (7,1), put at (9,0):
+Example with revisions as (main, sub): a key is put at (2,0) and (5,0), deleted at (7,1), and put at (9,0).
 
 | after | create | mod   | version | history             |
 |-------|--------|-------|---------|---------------------|
@@ -9,15 +9,16 @@ Worked example, key "a": put at (2,0), put at (5,0), deleted at (7,1), put at (9
 | (7,1) | 0      | (7,1) | 0       | 2_0 5_0 7t1         |
 | (9,0) | 9      | (9,0) | 1       | 2_0 5_0 7t1 9_0     |
 
-`item of a history: main u64 BE | '_', of a tombstone 't' | sub u64 BE`: what a write has made for the engine anyway. In
-a bytearray, which grows at one end with one call a write and shrinks at the other for nothing, and the garbage
-collector, which walks arrays, knows nothing of it.
+    history item: main u64 BE | '_', or 't' for a tombstone | sub u64 BE
 
-Differs from etcd's key_index: no generations. A life is told by the tombstones in the history, and create revision and
-version of an old revision are in its record.
+A put has built these bytes for the engine anyway. The history is a bytearray, which grows at one end and shrinks at the
+other cheaply. Unlike an array it is not traversed by the garbage collector, which would cause long pauses.
+
+Unlike etcd's key_index, it has no generations. Tombstones in the history separate a key's lifetimes, and the create
+revision and version of an old revision are read from its record.
 
 Invariants:
-1. The history is in ascending order. Its last item is the present record; with no other record there is none.
+1. The history is in ascending order and ends with the current record. It is None if the key has only one record.
 2. A deleted key has version, create revision and lease 0.
 """
 
@@ -33,14 +34,14 @@ _TOMBSTONE: Final = ord("t")
 
 
 def tombstone_item(main_bytes: bytes, sub: int) -> bytes:
-    """The item of a tombstone; that of a put is its record key."""
+    """Encodes the history item of a tombstone. The history item of a put is simply its record key."""
     return b"%bt%b" % (main_bytes, sub.to_bytes(8, "big"))
 
 
 @final
 @mypyc_attr(acyclic=True)
 class KeyIndex:
-    """Belongs to the store. Its own methods alone change it."""
+    """The index entry of one key: the current revisions, version and lease, and the history of older revisions."""
 
     __slots__ = ("create", "history", "lease", "mod_main", "mod_sub", "version")
 
@@ -53,20 +54,20 @@ class KeyIndex:
         self.history: bytearray | None = None
 
     def marked_sub(self) -> int:
-        """2 * sub + tombstone of the present record."""
+        """Returns the current record's sub revision, shifted left by one, with the lowest bit set for a tombstone."""
         return self.mod_sub << 1 if self.version else self.mod_sub << 1 | 1
 
     def put(self, main: int, sub: int, lease: int, item: bytes) -> None:
-        """The key gets a new value; a deleted one begins a new life. `item` says the same revision."""
+        """Records a put, which recreates the key if it was deleted. `item` is the history item of the same revision."""
         version = self.version
         self.replace(self.create if version else main, main, sub, version + 1, lease, item)
 
     def tombstone(self, main: int, sub: int, item: bytes) -> None:
-        """The key is deleted."""
+        """Records the deletion of the key."""
         self.replace(0, main, sub, 0, 0, item)
 
     def replace(self, create: int, main: int, sub: int, version: int, lease: int, item: bytes) -> None:
-        """The record with these fields is the present one now."""
+        """Makes these fields the current state and appends `item` to the history."""
         history = self.history
         if history is None:
             mark = _PUT if self.version else _TOMBSTONE
@@ -80,7 +81,7 @@ class KeyIndex:
         self.lease = lease
 
     def forget_oldest(self) -> None:
-        """A compaction removed the oldest record, which is not the present one."""
+        """Drops the oldest history item after a compaction has removed its record. It must not be the current one."""
         history = self.history
         assert history is not None
         if len(history) == 2 * ITEM_BYTES:
@@ -90,24 +91,27 @@ class KeyIndex:
 
     @property
     def former_count(self) -> int:
-        """How many records there are beside the present one."""
+        """The number of records that are older than the current one."""
         return 0 if self.history is None else len(self.history) // ITEM_BYTES - 1
 
     def items(self) -> list[tuple[int, int]]:
-        """The main revision and 2 * sub + tombstone of each record, the oldest first."""
+        """Returns the main revision and the marked sub revision (see `marked_sub`) of each record, oldest first."""
         if self.history is None:
             return [(self.mod_main, self.marked_sub())]
         return [self.item(position) for position in range(self.former_count + 1)]
 
     def item(self, position: int) -> tuple[int, int]:
-        """One of several."""
+        """Returns the main revision and the marked sub revision (see `marked_sub`) at a position of the history."""
         history = self.history
         assert history is not None
         main, mark, sub = _ITEM.unpack_from(history, position * ITEM_BYTES)
         return main, sub << 1 | (mark == _TOMBSTONE)
 
     def position_at(self, revision: int) -> int:
-        """Where the newest record not after `revision` is: its position in the history, -1 the present one, -2 none."""
+        """Returns the history position of the newest record at or before `revision`.
+
+        The result is -1 if that is the current record, and -2 if there is no such record.
+        """
         if self.mod_main <= revision:
             return -1
         low = 0
@@ -121,7 +125,7 @@ class KeyIndex:
         return low - 1 if low else -2
 
     def find(self, revision: int) -> tuple[int, int] | None:
-        """Main and sub revision of the record that holds at `revision`; None when the key did not exist then."""
+        """Returns the main and sub revision of the key's value at `revision`, or None if the key did not exist then."""
         position = self.position_at(revision)
         if position == -1:
             return (self.mod_main, self.mod_sub) if self.version else None
@@ -131,7 +135,7 @@ class KeyIndex:
         return None if marked_sub & 1 else (main, marked_sub >> 1)
 
     def find_before(self, main: int, sub: int) -> tuple[int, int] | None:
-        """As `find`, at the moment before the change `sub` of the revision `main`."""
+        """Works like `find`, but for the state just before change number `sub` of the revision `main`."""
         position = self.position_at(main)
         if position == -2 or self.history is None:
             return self.find(main) if self.mod_main < main or self.mod_sub < sub else None
@@ -146,4 +150,4 @@ class KeyIndex:
 
 
 NO_KEY: Final = KeyIndex(0, 0, 0, 0, 0)
-"""Stands for a key that does not exist, in comparisons: every number is 0."""
+"""The entry that compares use for a missing key. All its numbers are 0."""

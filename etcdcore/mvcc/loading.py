@@ -1,7 +1,7 @@
-"""Builds the index from the records, in one pass in revision order.
+"""Rebuilds the in-memory index from the engine's records, in one pass in revision order.
 
-Create revision and version are decoded only where a key is seen first in the middle of its life (compaction has removed
-the beginning); else they follow from the order, and only the lease is looked up behind the value.
+The create revision and version usually follow from the key's previous record, so only the lease is read. They are
+decoded only if a compaction has removed the key's earlier records.
 """
 
 from typing import Final
@@ -24,8 +24,7 @@ def load_index(
     deleted: dict[bytes, KeyIndex],
     superseded: Superseded,
 ) -> int:
-    """Fills the empty index, key order and what is about deleted keys and replaced records; returns the newest main
-    revision, 0 if none."""
+    """Fills the four empty in-memory structures from the engine. Returns the newest main revision, or 0."""
     main = 0
     start = b""
     try:
@@ -45,7 +44,7 @@ def load_index(
                 if is_tombstone:
                     create = version = lease = 0
                 elif not data:
-                    # What a restore that raises the revision leaves, a real etcd's too: it counts as the empty key's.
+                    # A restore with --bump-revision leaves an empty record, as in etcd. It belongs to the empty key.
                     create = main
                     version = 1
                     lease = 0
@@ -64,7 +63,7 @@ def load_index(
                     mod = encode_varint(main)
                     head = b"\x10" + mod + b"\x18" + mod + b"\x20\x01"
                     if data.startswith(head, after_key):
-                        # One object for equal numbers saves 32 bytes for each key.
+                        # Sharing one int object for both revisions saves 32 bytes for each key.
                         create = main
                         version = 1
                         lease = _lease_after(data, after_key + len(head))
@@ -92,7 +91,7 @@ def load_index(
 
 
 def _lease_after(data: bytes, offset: int) -> int:
-    """The lease of a record, given where the value field begins if there is one."""
+    """Returns the lease id of a record, or 0. `offset` is just after the version field."""
     end = len(data)
     if offset < end and data[offset] == 0x2A:
         length = data[offset + 1]
@@ -104,6 +103,6 @@ def _lease_after(data: bytes, offset: int) -> int:
     if offset == end:
         return 0
     if data[offset] != 0x30:
-        raise EngineCorrupt(f"a record has the field tag {data[offset]} where the lease is due")
+        raise EngineCorrupt(f"a record has the field tag {data[offset]} where the lease was expected")
     lease, _ = decode_varint(data, offset + 1)
     return to_int64(lease)

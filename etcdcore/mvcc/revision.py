@@ -1,9 +1,9 @@
-"""Records as etcd stores them, so that hashes over them are comparable with a real etcd's.
+"""Encodes MVCC records exactly as etcd does, so that hashes and snapshots are compatible with etcd's.
 
-`record key: main u64 BE | '_' | sub u64 BE | 't' if it is a tombstone`
-`record: protobuf mvccpb.KeyValue, fields in number order, zero fields omitted; a tombstone has only field 1, the key`
+    record key: main u64 BE | '_' | sub u64 BE | 't' if it is a tombstone
+    record: protobuf mvccpb.KeyValue, fields in number order, zero fields omitted
 
-Source: etcd server/storage/mvcc/revision.go, mvccpb.KeyValue.
+A tombstone has only field 1, the key. Source: etcd server/storage/mvcc/revision.go, mvccpb.KeyValue.
 """
 
 from struct import Struct
@@ -26,7 +26,7 @@ def record_key(main: int, sub: int) -> bytes:
 
 
 def record_key_in(main_bytes: bytes, sub: int) -> bytes:
-    """`record_key`, the main revision being bytes already: made once for all that a revision changes."""
+    """Works like `record_key`, with the main revision already encoded once for all changes of the revision."""
     return main_bytes + (_SUBS[sub] if sub < _SUBS_PREPARED else b"_" + sub.to_bytes(8, "big"))
 
 
@@ -35,7 +35,7 @@ def tombstone_key(main: int, sub: int) -> bytes:
 
 
 def decode_record_key(data: bytes) -> tuple[int, int, bool]:
-    """Main revision, sub revision, and whether it is a tombstone. Raises EngineCorrupt."""
+    """Returns the main revision, the sub revision and the tombstone flag. Raises EngineCorrupt."""
     if len(data) not in (RECORD_KEY_BYTES, RECORD_KEY_BYTES + 1) or data[8] != _SEPARATOR:
         raise EngineCorrupt(f"a record has the key {data!r}, expected a revision")
     main, _, sub = _RECORD_KEY.unpack_from(data)
@@ -43,8 +43,8 @@ def decode_record_key(data: bytes) -> tuple[int, int, bool]:
 
 
 def encode_record(key: bytes, create: int, mod_field: bytes, version: int, value: bytes, lease: int) -> bytes:
-    """The record of a put. `mod_field` is `encode_mod_field` of its revision, made once for all of its puts."""
-    # Formatting writes it in one go: compiled, less than half of what adding the pieces up costs.
+    """Encodes the record of a put. `mod_field` comes from `encode_mod_field`, once for all puts of a revision."""
+    # In the compiled build, one format operation costs less than half as much as concatenating the pieces.
     size = encode_varint(len(key))
     if value:
         record = b"\n%b%b\x10%b%b%b\x2a%b%b" % (
@@ -62,7 +62,7 @@ def encode_record(key: bytes, create: int, mod_field: bytes, version: int, value
 
 
 def encode_mod_field(main: int) -> bytes:
-    """The mod_revision field, and the tag of the version field, which always follows."""
+    """Encodes the mod_revision field, plus the tag of the version field that always follows it."""
     return b"\x18%b\x20" % (encode_varint(main),)
 
 
@@ -71,7 +71,7 @@ def encode_tombstone(key: bytes) -> bytes:
 
 
 def decode_record(data: bytes) -> KeyValue:
-    """The pair in a record (of a tombstone: only its key). Raises EngineCorrupt."""
+    """Decodes a record. For a tombstone, only the key is set. Raises EngineCorrupt."""
     key = b""
     value = b""
     create = mod = version = lease = 0
@@ -105,7 +105,7 @@ def decode_record(data: bytes) -> KeyValue:
 
 
 def key_of_record(data: bytes) -> bytes:
-    """The key alone. A record without fields, which a restore that raises the revision leaves, is the empty key's."""
+    """Decodes only the key of a record. The empty record that `--bump-revision` leaves has the empty key."""
     if not data:
         return b""
     length, start = decode_varint(data, 1)
@@ -113,7 +113,7 @@ def key_of_record(data: bytes) -> bytes:
 
 
 def decode_record_head(data: bytes, after_key: int) -> tuple[int, int, int]:
-    """Create revision, version and lease, passing over the value; `after_key` is where field 2 begins."""
+    """Returns the create revision, version and lease of a record, whose key field ends at `after_key`."""
     create = version = lease = 0
     offset = after_key
     end = len(data)

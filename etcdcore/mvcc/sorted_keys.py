@@ -1,10 +1,11 @@
-"""All keys in order, for intervals. A key that comes is noted, and put in order when an interval asks: one that goes
-before that never was. Those that go from the order are noted too and taken out together, chunk by chunk: neighbours
-cost one look for their chunk.
+"""A sorted set of keys for range reads, stored as a list of sorted chunks and updated lazily.
+
+An added key stays in a pending set until a range read needs the order, so a key that is removed before that is never
+sorted. Removed keys are collected too and deleted in bulk, so that neighbours share one search for their chunk.
 
 Invariants:
-1. Chunks are sorted, not empty, and each ends below where the next begins; no key is in it twice.
-2. A key is in a chunk or among the pending ones, never both; a dropped one is still in a chunk.
+1. Chunks are sorted and not empty, and each ends below the start of the next. No key occurs twice.
+2. A key is either in a chunk or pending, never both. A dropped key is still in its chunk.
 """
 
 from bisect import bisect_left, bisect_right
@@ -12,21 +13,21 @@ from itertools import pairwise
 from typing import Final, final
 
 CHUNK_KEYS_MAX: Final = 2048
-"""A bigger chunk is halved: inserting moves at most this many references."""
+"""A larger chunk is split, so an insertion moves at most this many references."""
 
 _REBUILD_FRACTION: Final = 8
-"""With more pending keys than this part of all, sorting everything anew is cheaper than looking for their chunks."""
+"""If more than one key in this many is pending, sorting all keys again is cheaper than inserting them."""
 
 DROPPED_KEYS_MAX: Final = 1024
-"""So many are removed together: about a millisecond."""
+"""Dropped keys are deleted in batches of this size, which take about a millisecond."""
 
 PENDING_KEYS_HIGH: Final = 8192
-"""A reader that works in steps puts more pending keys than this in order a part at a time."""
+"""With more pending keys than this, a sliced read sorts them in several steps."""
 
 
 @final
 class SortedKeys:
-    """An ordered set of keys; who adds a key knows that it is new."""
+    """A sorted set of keys. Callers add only keys that are absent, and discard only keys that are present."""
 
     __slots__ = ("_chunks", "_count", "_dropped", "_firsts", "_pending")
 
@@ -34,12 +35,12 @@ class SortedKeys:
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
         self._count = 0
-        """Counts the keys in chunks."""
+        """The number of keys in the chunks."""
         self._dropped: Final[set[bytes]] = set()
         self._pending: Final[set[bytes]] = set()
 
     def load(self, keys: list[bytes]) -> None:
-        """The first ones, in any order."""
+        """Fills the empty set with keys in any order. Sorts the given list."""
         assert not self, "there are keys already"
         keys.sort()
         self._rebuild(keys)
@@ -54,7 +55,7 @@ class SortedKeys:
         return self._count + len(self._pending) - len(self._dropped)
 
     def discard(self, key: bytes) -> None:
-        """Removes a key that is there."""
+        """Removes a key, which must be in the set."""
         if key in self._pending:
             self._pending.remove(key)
             return
@@ -63,9 +64,10 @@ class SortedKeys:
             self._remove_dropped()
 
     def between(self, start: bytes, end: bytes, limit: int = 0) -> list[bytes]:
-        """The keys with start <= key < end, in order; empty `end`: no upper bound; `limit` 0: all of them.
+        """Returns the first `limit` keys with start <= key < end, in order. An empty `end` or a `limit` of 0 is no
+        bound.
 
-        It touches the chunks that the answer is in and no others.
+        It reads only the chunks that hold the result.
         """
         self._merge_changes()
         firsts = self._firsts
@@ -90,7 +92,7 @@ class SortedKeys:
         return found
 
     def count(self, start: bytes, end: bytes) -> int:
-        """How many keys `between` would return. Its cost is the number of their chunks."""
+        """Counts the keys with start <= key < end, in time proportional to the number of their chunks."""
         self._merge_changes()
         count = 0
         for number in range(max(bisect_right(self._firsts, start) - 1, 0), len(self._chunks)):
@@ -102,7 +104,7 @@ class SortedKeys:
         return count
 
     def sort_some_pending(self) -> bool:
-        """True if few keys are pending, so that an interval is read quickly. Otherwise it puts some in order."""
+        """Returns True if so few keys are pending that a range read is quick. Else sorts some and returns False."""
         if len(self._pending) <= PENDING_KEYS_HIGH:
             return True
         some = sorted([self._pending.pop() for _ in range(PENDING_KEYS_HIGH // 4)])
@@ -122,20 +124,20 @@ class SortedKeys:
         if len(pending) * _REBUILD_FRACTION > self._count:
             for chunk in self._chunks:
                 pending += chunk
-            pending.sort()  # ascending runs: they are merged
+            pending.sort()  # The sort only has to merge ascending runs.
             self._rebuild(pending)
         else:
             self._insert(pending)
 
     def _rebuild(self, every: list[bytes]) -> None:
-        """All keys, in order."""
+        """Replaces all chunks with new ones made from a sorted list of all keys."""
         half = CHUNK_KEYS_MAX >> 1
         self._chunks = [every[start : start + half] for start in range(0, len(every), half)]
         self._firsts = [chunk[0] for chunk in self._chunks]
         self._count = len(every)
 
     def _insert(self, pending: list[bytes]) -> None:
-        """More keys, in order; there are chunks already."""
+        """Merges sorted keys into the chunks. At least one chunk must exist."""
         chunks = self._chunks
         firsts = self._firsts
         self._count += len(pending)
@@ -148,7 +150,7 @@ class SortedKeys:
                 chunk.insert(bisect_left(chunk, pending[position]), pending[position])
             else:
                 chunk += pending[position:end]
-                chunk.sort()  # two ascending runs: they are merged
+                chunk.sort()  # The sort only has to merge two ascending runs.
             position = end
             firsts[number] = chunk[0]
             if len(chunk) > CHUNK_KEYS_MAX:

@@ -1,15 +1,15 @@
-"""The store: keys at revisions over an engine, with an index of every key in memory.
+"""The MVCC store: key-value pairs at revisions, kept in an engine, with an in-memory index of every key.
 
-Values are in the engine only; the index says where. A write is one engine append for each changed key and reads nothing
-back. Who writes calls `put` and `delete` for one request and then `end_revision`: all of it is one main revision. The
-events, in sub-revision order, go to the list that the writer gives.
+Values are only in the engine. A write appends one record for each changed key and reads nothing. The caller makes all
+`put` and `delete` calls of one request and then calls `end_revision`, so that they share one main revision. Their
+events are appended to the caller's list in sub-revision order.
 
 Invariants:
-1. `current_revision` never decreases, also over restarts and compaction. A fresh store is at 1.
-2. Each request that changes a key takes exactly one main revision, sub revisions 0, 1, ... in order of the changes.
-3. The index always agrees with the engine's KEY table, the open batch included. Only of tombstones in histories, before
-   the compacted revision, the record may be removed.
-4. `deleted` holds exactly the keys that the index knows and that do not exist now.
+1. `current_revision` never decreases, not even after a restart or compaction. A new store is at revision 1.
+2. Each request that changes a key takes exactly one main revision. Its changes get sub revisions 0, 1, ... in order.
+3. The index agrees with the engine's KEY table, including the open batch. The only exception is that a history may
+   still list a removed tombstone from before the compacted revision.
+4. `deleted` holds exactly the keys that are in the index but do not exist at the current revision.
 
 Source: etcd server/storage/mvcc/kvstore.go, kvstore_txn.go.
 """
@@ -44,7 +44,10 @@ _HISTORY_EVENTS_MAX: Final = 4096
 
 @final
 class Store:
-    """Opens what the engine holds. The owner alone calls it; `compaction` is the run in progress or None."""
+    """The MVCC store over an engine. The constructor builds the index by reading all records. It is not thread-safe.
+
+    `compaction` is the compaction in progress, or None.
+    """
 
     __slots__ = (
         "_change_count",
@@ -71,9 +74,10 @@ class Store:
         self.deleted: Final[dict[bytes, KeyIndex]] = {}
         self.superseded: Final = Superseded()
         self.pins: Final[dict[object, int]] = {}
-        """The oldest revision of each read in progress. A compaction beyond one of them removes nothing yet."""
+        """The oldest revision that each read in progress needs. A compaction past any of them waits to remove records.
+        """
         self._change_count = 0
-        """Counts the changes of the request that is being applied: the next sub revision."""
+        """The number of changes that the current request has made, which is also the next sub revision."""
         self._main_bytes = b""
         self._mod_field = b""
         newest = load_index(engine, self.index, self.sorted_keys, self.deleted, self.superseded)
@@ -82,7 +86,7 @@ class Store:
         self.compacted_revision: int = scheduled
         self.current_revision: int = max(newest, scheduled, 1)
         self.compacted_before: int = finished
-        """What was compacted when the compaction in progress came."""
+        """The compacted revision before the latest compaction."""
         self.compaction: CompactionRun | None = None
         if scheduled > finished:
             self._begin_compaction(scheduled)
@@ -95,12 +99,11 @@ class Store:
 
     @property
     def visible_revision(self) -> int:
-        """The revision that a read sees now: within a request that has changed something, already its own."""
+        """The revision that reads see. Once the current request has changed a key, this is that request's revision."""
         return self.current_revision + 1 if self._change_count else self.current_revision
 
     def put(self, key: bytes, value: bytes, lease: int, events: list[KeyEvent] | None = None) -> int:
-        """Sets a key, and adds the event to `events` if somebody wants it. Returns the lease that the key was attached
-        to before (0: none)."""
+        """Sets a key and appends the event to `events`, if given. Returns the key's previous lease id, or 0."""
         main = self.current_revision + 1
         sub = self._change_count
         self._change_count = sub + 1
@@ -132,8 +135,7 @@ class Store:
         return former_lease
 
     def delete(self, key: bytes, events: list[KeyEvent] | None = None) -> int:
-        """Deletes a key that exists, and adds the event to `events` if somebody wants it. Returns the lease that the
-        key was attached to (0: none)."""
+        """Deletes an existing key and appends the event to `events`, if given. Returns the key's lease id, or 0."""
         entry = self.index[key]
         assert entry.version, f"{key!r} is deleted already"
         main = self.current_revision + 1
@@ -152,7 +154,7 @@ class Store:
         return former_lease
 
     def end_revision(self) -> int:
-        """Ends the request: its changes, if there are any, are the new current revision, which is returned."""
+        """Ends the current request and returns the current revision, which advances if the request changed a key."""
         if self._change_count:
             self.current_revision += 1
             self._change_count = 0
@@ -161,17 +163,17 @@ class Store:
     # Reading.
 
     def keys_between(self, key: bytes, range_end: bytes, limit: int = 0) -> list[bytes]:
-        """The first `limit` (0: all) keys of an interval that the index knows; deleted ones may be among them."""
+        """Returns the first `limit` (0: all) indexed keys of an interval, which may include deleted keys."""
         if not range_end:
             return [key] if key in self.index else []
         return self.sorted_keys.between(key, b"" if range_end == OPEN_END else range_end, limit)
 
     def count_known(self, key: bytes, range_end: bytes) -> int:
-        """How many keys the index knows in an interval with an end, deleted ones included."""
+        """Counts the indexed keys of an interval, including deleted ones. `range_end` must not be empty."""
         return self.sorted_keys.count(key, b"" if range_end == OPEN_END else range_end)
 
     def count_quickly(self, key: bytes, range_end: bytes) -> int:
-        """How many keys exist now in an interval with an end; -1 if too many deleted keys would have to be visited."""
+        """Counts the existing keys of an interval, or returns -1 if that would mean visiting too many deleted keys."""
         if len(self.deleted) > _QUICK_COUNT_DELETED_MAX:
             return -1
         count = self.count_known(key, range_end)
@@ -185,21 +187,21 @@ class Store:
         return entry is not None and entry.version != 0
 
     def live_keys_between(self, key: bytes, range_end: bytes) -> list[bytes]:
-        """The keys of an interval that exist now, in order."""
+        """Returns the keys of an interval that currently exist, in order."""
         if not range_end:
             return [key] if self.exists(key) else []
         index = self.index
         return [found for found in self.keys_between(key, range_end) if index[found].version]
 
     def current_pair(self, key: bytes) -> KeyValue | None:
-        """The pair as it is now, within a request its own changes included."""
+        """Returns the key's current pair, including changes by the current request, or None if it does not exist."""
         entry = self.index.get(key)
         if entry is None or entry.version == 0:
             return None
         return self._read(entry.mod_main, entry.mod_sub)
 
     def key_at(self, key: bytes, revision: int) -> KeyValue | None:
-        """The pair as it was at a revision; None too when that is compacted."""
+        """Returns the key's pair at a revision, or None if the key did not exist then or the revision is compacted."""
         entry = self.index.get(key)
         if entry is None or revision < self.compacted_revision:
             return None
@@ -209,7 +211,7 @@ class Store:
     def collect(
         self, key: bytes, range_end: bytes, revision: int, limit: int, keys_only: bool
     ) -> tuple[list[KeyValue], int]:
-        """The first `limit` (0: all, -1: none) pairs of an interval at a revision, and how many there are in all."""
+        """Returns the first `limit` (0: all, -1: none) pairs of an interval at a revision, and the total count."""
         if not keys_only:
             records, count = self.collect_records(self.keys_between(key, range_end), revision, limit)
             return [decode_record(record) for record in records], count
@@ -242,8 +244,10 @@ class Store:
     def collect_records(
         self, keys: list[bytes], revision: int, limit: int, bytes_max: int = 1 << 60
     ) -> tuple[list[bytes], int]:
-        """As `collect`, for the keys of an interval, the pairs as records. The count is -1 if it gave up, because more
-        keys followed `bytes_max` bytes of records."""
+        """Works like `collect` on the given keys of an interval, but returns the records undecoded.
+
+        It gives up and returns a count of -1 if more keys remain after `bytes_max` bytes of records.
+        """
         index = self.index
         records: list[bytes] = []
         count = 0
@@ -273,7 +277,7 @@ class Store:
         return records, count
 
     def _count_live(self, keys: list[bytes], position: int) -> int:
-        """How many of the keys from `position` on exist now."""
+        """Counts the keys from `position` on that currently exist."""
         count = len(keys) - position
         if count <= len(self.deleted):
             index = self.index
@@ -286,9 +290,9 @@ class Store:
         return count
 
     def page(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue]:
-        """The first `limit` pairs of an interval at a revision, without counting: the cost is that of the page.
+        """Returns the first `limit` pairs of an interval at a revision, without visiting the rest to count it.
 
-        The next page begins at the last key and a zero byte; fewer pairs than `limit` are the last page.
+        The next page starts at the last key plus a zero byte. A page with fewer than `limit` pairs is the last.
         """
         index = self.index
         pairs: list[KeyValue] = []
@@ -316,10 +320,10 @@ class Store:
         return data
 
     def read_history(self, first_revision: int, revisions_max: int, bytes_max: int) -> tuple[list[list[KeyEvent]], int]:
-        """Whole revisions of events from `first_revision` on, at most so many, and the next revision to read.
+        """Returns the events of up to `revisions_max` whole revisions from `first_revision` on, and the next revision.
 
-        None begins once their records have reached `bytes_max` or `_HISTORY_EVENTS_MAX`. The caller makes sure that
-        `first_revision` is not below the compacted one.
+        It starts no further revision after `bytes_max` bytes or `_HISTORY_EVENTS_MAX` events. `first_revision` must not
+        be below the compacted revision.
         """
         revisions: list[list[KeyEvent]] = []
         current = -1
@@ -345,7 +349,7 @@ class Store:
             start = page[-1][0] + b"\0"
 
     def check_revision(self, revision: int) -> CoreError | None:
-        """Whether a read at a revision can be served: refuses RevisionInFuture, RevisionCompacted."""
+        """Returns RevisionInFuture or RevisionCompacted if the revision cannot be read, otherwise None."""
         if revision > self.visible_revision:
             return RevisionInFuture()
         if revision < self.compacted_revision:
@@ -355,9 +359,9 @@ class Store:
     # Compaction.
 
     def compact(self, revision: int) -> CoreError | None:
-        """Makes everything before `revision` unreadable at once; the caller steps `compaction` to free the room.
+        """Makes all revisions before `revision` unreadable. The caller then frees their space with `step_compaction`.
 
-        Refuses RevisionCompacted, RevisionInFuture.
+        Returns RevisionCompacted or RevisionInFuture for an invalid revision.
         """
         if revision <= self.compacted_revision:
             return RevisionCompacted()
@@ -371,18 +375,18 @@ class Store:
         return None
 
     def _begin_compaction(self, revision: int) -> CompactionRun:
-        """One in progress is dropped: what it would remove, this one removes too."""
+        """Starts a compaction run. It replaces any run in progress, whose records it removes too."""
         run = self.compaction = CompactionRun(
             self.engine, self.index, self.sorted_keys, self.deleted, self.superseded, revision
         )
         return run
 
     def is_pinned_below(self, revision: int) -> bool:
-        """Whether a reader still needs records that a compaction at this revision would remove."""
+        """Returns True if a read in progress still needs records that a compaction at this revision would remove."""
         return bool(self.pins) and min(self.pins.values()) < revision
 
     def step_compaction(self, budget: int) -> bool:
-        """Goes on with the compaction in progress; True when there is nothing (more) to do."""
+        """Runs one step of the compaction in progress. Returns True if no work remains."""
         run = self.compaction
         if run is None:
             return True

@@ -1,12 +1,12 @@
-"""What is not the newest of its key any more, in the order in which it was replaced: what compactions will remove.
+"""The queue of superseded records, in the order in which they were superseded. Compactions consume it.
 
-Worked example, "a" put at 2 and 5 and deleted at 7, "b" put at 3 and 8: the keys are a, a, b. The oldest record of "a"
-was replaced first (at 5), then the one that replaced it (at 7), then the oldest of "b" (at 8). A compaction takes keys
-from the front for as long as what replaced their oldest record is not after its revision.
+Example: "a" is put at 2 and 5 and deleted at 7, and "b" is put at 3 and 8. The queue is a, a, b, because records were
+superseded at 5, 7 and 8. A compaction takes keys from the front and removes each key's oldest record, until it reaches
+one that was superseded after its revision.
 
 Invariants:
-1. Among `keys` from `taken_count` on, a key stands as many times as it has records beside the present one.
-2. `kept_tombstones` is in ascending order: tombstones at the revision of a compaction, which the next one removes.
+1. From `taken_count` on, `keys` lists a key once for each of its records other than the current one.
+2. `kept_tombstones` is sorted. It holds the tombstones at a compaction's own revision, which the next one removes.
 """
 
 from typing import Final, final
@@ -16,7 +16,7 @@ from etcdcore.mvcc.key_index import KeyIndex
 
 @final
 class Superseded:
-    """Owned by the store: it adds, a compaction takes."""
+    """The queue of superseded records. The store appends to it, and compactions take from the front."""
 
     __slots__ = ("kept_tombstones", "keys", "taken_count")
 
@@ -26,7 +26,7 @@ class Superseded:
         self.kept_tombstones: Final[list[bytes]] = []
 
     def take(self, count: int) -> None:
-        """So many more are done. What stays has to be moved when they leave, so not before they are half of all."""
+        """Marks the next `count` keys as done. To amortize copying, they stay until they are half the list."""
         taken_count = self.taken_count + count
         if taken_count << 1 >= len(self.keys):
             del self.keys[:taken_count]

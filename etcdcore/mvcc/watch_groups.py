@@ -1,15 +1,15 @@
-"""Synced watchers by what they watch, and which of them a changed key concerns: sublinear in their number.
+"""Finds the synced watchers of a changed key, in time sublinear in the number of watchers.
 
-Watchers of one key or of one equal interval are a group. Intervals lie in an array sorted by their starts, read as a
-balanced tree (the middle is the root): each node knows the greatest end below it, so that a look-up passes over whole
-subtrees that end before the key. New intervals wait in a short list until they are worth a new array.
+Watchers of the same key or interval form a group. Interval groups are kept in an array sorted by start, which is read
+as a balanced interval tree with its root in the middle. Each node stores the greatest end in its subtree, so a lookup
+skips subtrees that end before the key. New intervals stay in a short list until rebuilding the array pays off.
 
-Example: [a,c) [b,z) [d,f) is the tree of root [b,z) with greatest end z; for key y its right side [d,f) ends at f:
-passed over; its left side [a,c) ends at c: passed over; found: [b,z).
+Example: [a,c) [b,z) [d,f) is a tree with root [b,z). A lookup of y skips the left subtree, which ends at c, finds
+[b,z), and skips the right subtree, which ends at f.
 
 Invariants:
-1. A watcher is in exactly one group, an empty group in no table. The array may still hold groups that became empty.
-2. `_end_max[at]` is the greatest end of the subtree whose root is `at`; None is no upper bound.
+1. A watcher is in exactly one group. Empty groups leave the dicts at once, but may stay in the array.
+2. `_end_max[at]` is the greatest end in the subtree whose root is `at`. None means no upper bound.
 """
 
 from typing import Final, final
@@ -18,13 +18,13 @@ from etcdcore.mvcc.watch_stream import Watcher
 from etcdcore.types import KeyEvent
 
 FRESH_MAX: Final = 32
-"""So many new intervals are looked through one by one, or this part of the array if that is more..."""
+"""New intervals are searched linearly until there are more than this, and more than 1/FRESH_PARTS of the array."""
 FRESH_PARTS: Final = 32
 
 
 @final
 class WatchGroup:
-    """Watchers of one key (`end` is empty) or one interval. `events` are those of the revision that is being told."""
+    """The watchers of one key (`end` is empty) or one interval. `events` collects their events of one revision."""
 
     __slots__ = ("end", "events", "key", "watchers")
 
@@ -35,7 +35,7 @@ class WatchGroup:
         self.events: list[KeyEvent] = []
 
     def covers(self, key: bytes) -> bool:
-        """Whether the key is in the interval."""
+        """Returns True if the key is in the interval."""
         return key >= self.key and (self.end is None or key < self.end)
 
 
@@ -85,7 +85,7 @@ class WatchGroups:
         return [watcher for group in groups for watcher in group.watchers]
 
     def collect(self, event: KeyEvent, touched: list[WatchGroup]) -> None:
-        """Gives the event to every group whose key or interval it is in; those that had none before join `touched`."""
+        """Appends the event to every group that watches its key, and adds a group to `touched` at its first event."""
         key = event.kv.key
         group = self._by_key.get(key)
         if group is not None:
@@ -102,7 +102,7 @@ class WatchGroups:
             self._search(0, len(self._sorted), event, touched)
 
     def _search(self, low: int, high: int, event: KeyEvent, touched: list[WatchGroup]) -> None:
-        """The subtree of the array from `low` up to `high`."""
+        """Appends the event to the matching groups in the subtree that spans `low` to `high` of the array."""
         key = event.kv.key
         while low < high:
             middle = (low + high) >> 1
@@ -125,7 +125,7 @@ class WatchGroups:
         self._find_end_max(0, len(self._sorted))
 
     def _find_end_max(self, low: int, high: int) -> bytes | None:
-        """The furthest end in a subtree that is not empty."""
+        """Fills `_end_max` for a nonempty subtree and returns its greatest end."""
         middle = (low + high) >> 1
         end_max = self._sorted[middle].end
         if low < middle:

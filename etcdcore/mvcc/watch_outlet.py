@@ -1,4 +1,4 @@
-"""The end of the watch hub that a shell implements."""
+"""The interface through which the watch hub notifies the code that sends responses to a client."""
 
 from abc import ABC, abstractmethod
 
@@ -7,14 +7,14 @@ from mypy_extensions import mypyc_attr
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WatchOutlet(ABC):
-    """Whoever sends what a stream has to say."""
+    """The sender of a watch stream's responses."""
 
     __slots__ = ()
 
     @abstractmethod
     def responses_ready(self) -> None:
-        """The outbox was empty and is not any more. Must not call back into the hub."""
+        """Called when the stream's outbox becomes nonempty. It must not call back into the hub."""
 
     def has_capacity(self) -> bool:
-        """Whether a large response could be sent now. If not, it stays in the history."""
+        """Returns True if a large response can be sent now. Otherwise the hub reads it from history later."""
         return True

@@ -1,9 +1,10 @@
-"""One client's stream of watchers, and the bounded outbox between the hub and whoever sends.
+"""A client's watch stream: its watchers, and the bounded outbox between the hub and the sender.
 
 Invariants:
-1. The outbox keeps order: created first, then events by revision; a progress response never overtakes events.
-2. At most RESPONSES_MAX event responses, or EVENT_BYTES_MAX of events, wait, and one more response; past that a watcher
-   falls back to history, so nothing is lost or held.
+1. The outbox keeps order. A watcher's created response comes first, then its events by revision. A progress response
+   never overtakes events.
+2. At most RESPONSES_MAX event responses wait, or EVENT_BYTES_MAX of events plus one response. Beyond that a watcher
+   becomes unsynced and later reads its events from history, so none are lost.
 """
 
 from collections import deque
@@ -14,9 +15,9 @@ from etcdcore.types import KeyEvent
 
 INVALID_WATCH_ID: Final = -1
 RESPONSES_MAX: Final = 128
-"""etcd's channel of a stream: a client that does not read costs no more memory than this many responses."""
+"""The capacity of an outbox, as in etcd. It bounds the memory used for a client that does not read."""
 EVENT_BYTES_MAX: Final = 4 << 20
-"""...nor more than this, and one response: values may be large."""
+"""The capacity of an outbox in bytes, since values may be large. One response may exceed it."""
 
 FORM_NO_PUT: Final = 1
 FORM_NO_DELETE: Final = 2
@@ -25,9 +26,10 @@ FORM_PREV_KV: Final = 4
 
 @final
 class WatchResponse:
-    """One message to the client. `revision` is the header's; `watch_id` -1 is the whole stream or a refused watcher.
+    """One response on a watch stream. `revision` goes into the header.
 
-    Watchers that are told the same in the same form share one list of events, so that it need be encoded but once.
+    A `watch_id` of -1 addresses the whole stream or a rejected watcher. Watchers that receive identical events share
+    one `events` list, so that it is encoded only once.
     """
 
     __slots__ = (
@@ -67,10 +69,10 @@ class WatchResponse:
 
 @final
 class Watcher:
-    """One watched key or interval (`end` empty: the one key; None: no upper bound). Owned by the hub.
+    """A watch on one key (`end` is empty) or an interval (`end` None: no upper bound). The hub owns it.
 
-    `next_revision` is the first that was not delivered yet; for a synced watcher, the first it wants at all. `form` is
-    what becomes of an event before it is told: those of the FORM bits.
+    `next_revision` is the first revision not yet delivered. For a synced watcher it is only the first revision wanted.
+    `form` holds the FORM_* bits, which filter events or add previous values.
     """
 
     __slots__ = (
@@ -117,7 +119,7 @@ class Watcher:
 
 @final
 class WatchStream:
-    """Made by the hub (`open_stream`). The sender drains it with `take_responses`."""
+    """One client's watchers and their outbox. `WatchHub.open_stream` creates it, and the sender drains it."""
 
     __slots__ = (
         "_event_bytes",
@@ -139,11 +141,11 @@ class WatchStream:
         self.unsynced: Final[dict[Watcher, None]] = {}
         self.next_id = 0
         self.next_revision_max = 0
-        """No synced watcher has a greater `next_revision`."""
+        """An upper bound on the `next_revision` of the stream's synced watchers."""
         self.is_next_revision_max_stale = False
-        """The watcher that had it may be gone."""
+        """True if the watcher that set `next_revision_max` may have been removed."""
         self.is_closed = False
-        """Its watchers may not all be forgotten yet."""
+        """True once the stream has ended. The hub may still be removing its watchers."""
 
     @property
     def is_full(self) -> bool:
@@ -151,7 +153,7 @@ class WatchStream:
 
     @property
     def has_capacity(self) -> bool:
-        """Whether it takes a large response, or one from the history."""
+        """True if the stream can take a large response, or a response read from history."""
         return not self.is_full and self._outlet.has_capacity()
 
     def pending_event_count(self) -> int:
@@ -159,18 +161,18 @@ class WatchStream:
 
     @property
     def waiting_count(self) -> int:
-        """Responses of all kinds in the outbox."""
+        """The number of responses in the outbox, of any kind."""
         return len(self._outbox)
 
     def send(self, response: WatchResponse) -> None:
-        """Puts a response into the outbox, even past its bound: the caller of event responses asks `is_full` first."""
+        """Queues a response, even if the outbox is full. Callers check `is_full` before they queue events."""
         self._outbox.append(response)
         self._event_bytes += response.event_bytes
         if len(self._outbox) == 1:
             self._outlet.responses_ready()
 
     def take_response(self) -> WatchResponse | None:
-        """The one that has waited longest."""
+        """Removes and returns the oldest queued response, or None."""
         if not self._outbox:
             return None
         response = self._outbox.popleft()
@@ -178,7 +180,7 @@ class WatchStream:
         return response
 
     def take_responses(self) -> list[WatchResponse]:
-        """Everything that waits, in order."""
+        """Removes and returns all queued responses, oldest first."""
         taken = list(self._outbox)
         self._outbox.clear()
         self._event_bytes = 0

@@ -1,13 +1,13 @@
-"""The watch hub: tells every watcher of every change that it asked for, in order, once, revision by revision.
+"""The watch hub, which delivers each change to its watchers exactly once and in revision order.
 
-A watcher is synced (has been told of all revisions up to the present, is told within the apply of the next) or unsynced
-(reads history from the store, in rounds that the shell drives). A full outbox makes a synced watcher unsynced: a slow
-client never holds others up, nor fills the memory. Differs from etcd: no "victims" in between, history serves them too.
+A synced watcher is up to date and receives events while their revision is applied. An unsynced watcher reads them from
+the store's history, in rounds of `catch_up`. A full outbox makes a watcher unsynced, so a slow client neither delays
+others nor fills the memory. etcd's third state, "victim", does not exist here.
 
 Invariants:
-1. All events of a revision that a watcher wants are in one response.
-2. No watcher is matched of a revision twice, or of r before all those below r that it wants.
-3. A watcher whose next revision is compacted is canceled with the compacted revision, never passed over in silence.
+1. All events that a watcher wants from one revision are in one response.
+2. A watcher receives each revision at most once, and in ascending order.
+3. A watcher whose next revision is compacted is canceled with the compacted revision. It never skips events.
 4. A watcher is canceled if the previous values of one revision exceed `prev_kv_bytes_max`, since I1 forbids a split.
 
 Source: etcd server/storage/mvcc/watchable_store.go, docs/etcd-api.md#watches.
@@ -35,10 +35,12 @@ from etcdcore.types import KeyEvent
 WATCHERS_PER_ROUND_MAX: Final = 512
 REVISIONS_PER_ROUND_MAX: Final = 1000
 BYTES_PER_ROUND_MAX: Final = 8 << 20
-"""One round reads so much history, and then ends the revision that it is in. It also ends once it has sent as much,
-and so many bytes of large responses are sent while a revision is applied."""
+"""The bytes of history that one catch-up round reads, rounded up to a whole revision, and the bytes that it sends.
+
+It also limits the large responses that are sent while one revision is applied.
+"""
 EVENTS_PER_ROUND_MAX: Final = 20_000
-"""A round ends once it has tested this many events against its watchers."""
+"""A catch-up round ends once it has tested this many events against its watchers."""
 LARGE_RESPONSE_BYTES: Final = 64 * 1024
 PREV_KV_BYTES_MAX: Final = 64 << 20
 
@@ -49,7 +51,10 @@ DUPLICATE_ID: Final = "mvcc: duplicate watch ID provided on the WatchStream"
 
 @final
 class WatchHub:
-    """Owned by the store's owner. `notify` follows each apply; `catch_up` is called while `unsynced_count` is not 0."""
+    """All watchers of one store.
+
+    The store's owner calls `notify` after each revision, and `catch_up` while `unsynced_count` is not 0.
+    """
 
     __slots__ = (
         "_behind",
@@ -69,20 +74,20 @@ class WatchHub:
         self.watcher_count = 0
         self._streams: Final[dict[WatchStream, None]] = {}
         self.event_count = 0
-        """Events matched to watchers so far, each as often as it was matched."""
+        """The total number of delivered events, counted once for each watcher."""
         self._behind: Final[dict[WatchStream, None]] = {}
         """The streams with unsynced watchers, in the order in which they are served."""
         self.unsynced_count = 0
         self.prev_kv_bytes_max = PREV_KV_BYTES_MAX
         self._large_bytes = 0
-        """Of the large responses to the revision that is being applied."""
+        """The bytes of large responses sent for the revision that is being applied."""
 
     @property
     def stream_count(self) -> int:
         return len(self._streams)
 
     def count_pending(self) -> int:
-        """Events that wait in outboxes to be sent."""
+        """Returns the number of events that wait in outboxes."""
         return sum(stream.pending_event_count() for stream in self._streams)
 
     def open_stream(self, outlet: WatchOutlet) -> WatchStream:
@@ -103,7 +108,7 @@ class WatchHub:
         progress_notify: bool = False,
         can_fragment: bool = False,
     ) -> Watcher | None:
-        """A new watcher; its created response is the first it sends. None when refused, and the response says why."""
+        """Creates a watcher and queues its created response. If it is invalid, queues the reason and returns None."""
         current = self._store.current_revision
         key = key or b"\0"
         reason = ""
@@ -135,14 +140,14 @@ class WatchHub:
         return watcher
 
     def cancel(self, stream: WatchStream, watch_id: int) -> None:
-        """At the client's wish; an unknown id is passed over in silence."""
+        """Cancels a watcher at the client's request. An unknown id is ignored."""
         watcher = stream.watchers.get(watch_id)
         if watcher is not None:
             self._remove(watcher)
             stream.send(WatchResponse(watch_id, self._store.current_revision, [], canceled=True))
 
     def close_stream(self, stream: WatchStream, watchers_max: int = 1 << 60) -> bool:
-        """Ends the stream and forgets at most so many of its watchers. The caller repeats this until it is True."""
+        """Closes the stream and removes up to `watchers_max` of its watchers. Returns True once none are left."""
         stream.is_closed = True
         self._streams.pop(stream, None)
         for _ in range(min(watchers_max, len(stream.watchers))):
@@ -184,10 +189,10 @@ class WatchHub:
         watcher.is_synced = False
         self._synced.remove(watcher)
 
-    # Telling.
+    # Delivery.
 
     def notify(self, revision: int, events: list[KeyEvent]) -> None:
-        """One revision was applied: tells the synced watchers."""
+        """Delivers the events of a newly applied revision to the synced watchers."""
         synced = self._synced
         if synced.is_empty:
             return
@@ -200,7 +205,7 @@ class WatchHub:
             self._notify_group(group, revision, matched)
 
     def _notify_group(self, group: WatchGroup, revision: int, events: list[KeyEvent]) -> None:
-        """Each form of the events is made once, and its list shared by all who want it."""
+        """Delivers one revision's events to a group. Watchers with the same options share one list."""
         by_form: list[list[KeyEvent] | None] = [None] * 8
         bytes_by_form = [0] * 8
         behind: list[Watcher] = []
@@ -210,7 +215,7 @@ class WatchHub:
             form = watcher.form
             wanted = by_form[form]
             if wanted is None:
-                # Many previous values are not read while a revision is applied.
+                # Limit the previous values that are read during apply. Beyond the limit, the watcher becomes unsynced.
                 prev_kv_bytes_max = min(max(BYTES_PER_ROUND_MAX - self._large_bytes, 0), self.prev_kv_bytes_max)
                 wanted = None if bytes_by_form[form] else self._in_form(events, form, prev_kv_bytes_max)
                 if wanted is None:
@@ -235,16 +240,16 @@ class WatchHub:
             self._add_unsynced(watcher)
 
     def _admit(self, watcher: Watcher, event_bytes: int) -> bool:
-        """Whether a large response is sent while its revision is applied."""
+        """Returns True, and counts the bytes, if a large response may be sent while its revision is applied."""
         if self._large_bytes >= BYTES_PER_ROUND_MAX or not watcher.stream.has_capacity:
             return False
         self._large_bytes += event_bytes
         return True
 
     def _in_form(self, events: list[KeyEvent], form: int, prev_kv_bytes_max: int) -> list[KeyEvent] | None:
-        """New events where they differ: the ones given belong to other watchers too. A DELETE is any kind but 0.
+        """Returns the events with a watcher's filters and prev_kv option applied. The given events are not modified.
 
-        None if the previous values have more bytes than `prev_kv_bytes_max`.
+        Returns None if the previous values exceed `prev_kv_bytes_max`.
         """
         if form == 0:
             return events
@@ -274,9 +279,10 @@ class WatchHub:
         return KeyEvent(event.kind, pair, self._store.key_at(pair.key, pair.mod_revision - 1))
 
     def catch_up(self) -> bool:
-        """One round: a bounded number of unsynced watchers gets a bounded piece of history. True: go on at once.
+        """Runs one catch-up round, which sends a bounded amount of history to a bounded number of unsynced watchers.
 
-        False when nobody is behind, or all who are wait for their client to read.
+        Returns True if another round should follow at once. Returns False if all watchers are synced or wait for their
+        clients to read.
         """
         store = self._store
         round_watchers = self._choose_round()
@@ -311,7 +317,10 @@ class WatchHub:
         return chosen
 
     def _catch_up_watcher(self, watcher: Watcher, revisions: list[list[KeyEvent]], following: int) -> int:
-        """Sends what the watcher wants of the revisions before `following`, or the first of them. Returns the bytes."""
+        """Sends the watcher its events from `revisions`, up to the byte limit, and returns their size.
+
+        `following` is the first revision after `revisions`.
+        """
         wanted: list[KeyEvent] = []
         size = 0
         for events in revisions:
@@ -333,7 +342,7 @@ class WatchHub:
             wanted += formed
             size += _event_bytes(formed)
         current = self._store.current_revision
-        # A store that was rolled back may be behind what the watcher has been matched: it is not matched again.
+        # After a rollback the store may be behind the watcher, which must not receive those revisions twice.
         watcher.next_revision = max(watcher.next_revision, following)
         self._requeue(watcher, following > current)
         if wanted:
@@ -364,7 +373,9 @@ class WatchHub:
         watcher.stream.send(WatchResponse(watcher.watch_id, 0, [], canceled=True, compact_revision=compacted))
 
     def request_progress(self, stream: WatchStream) -> bool:
-        """Answers a progress request with one response for the stream if all its watchers are synced, else drops it."""
+        """Queues a progress response and returns True if all of the stream's watchers are synced. Otherwise does
+        nothing.
+        """
         current = self._store.current_revision
         if not stream.watchers or stream.is_full or stream.unsynced:
             return False
@@ -378,7 +389,9 @@ class WatchHub:
         return True
 
     def notify_progress(self, stream: WatchStream) -> None:
-        """The progress interval is over: every synced watcher that wants it and was sent nothing meanwhile is told."""
+        """Sends the periodic progress response to each synced watcher that wants it and got no events since the last
+        call.
+        """
         current = self._store.current_revision
         for watcher in stream.watchers.values():
             if not watcher.progress_notify:
@@ -389,9 +402,9 @@ class WatchHub:
             watcher.sent_since_progress = False
 
     def restore(self, store: Store) -> None:
-        """Goes on over another store (a snapshot was installed, or the engine was rolled back and the log replayed).
+        """Switches to another store, after a snapshot was installed or the engine was rolled back and the log replayed.
 
-        Synced watchers have been matched of everything up to the old store's present, and continue from there.
+        Synced watchers become unsynced and continue after the old store's current revision.
         """
         delivered_revision = self._store.current_revision
         self._store = store

@@ -1,10 +1,10 @@
-"""The data directory of one member: its layout, who holds it, what wrote it, and the room that is left.
+"""Creates, locks and checks the data directory of a member.
 
-<data-dir>/lock, <data-dir>/member/{format,wal,snap,db}
+    <data-dir>/lock, <data-dir>/member/{format,wal,snap,db}
 
 Invariants:
-1. One process at a time: everything but the lock file is written only while the lock is held.
-2. A directory that something else wrote is never written to.
+1. Every file except the lock file is written only while this process holds the lock.
+2. A directory that another program created is never modified.
 """
 
 import fcntl
@@ -21,17 +21,19 @@ from etcdcore.storage.space import SpacePlan
 
 FORMAT: Final = b"etcdcore data directory, format 1\n"
 RESTORING_NAME: Final = "restoring"
-"""Where a restore builds what it renames to `member` in the end. Beside it nothing starts: it would start empty."""
+"""A restore builds the new `member` directory in here. A server refuses to start beside an unfinished restore, because
+it would start with an empty store.
+"""
 _LOCK_NAME: Final = "lock"
 _NAMES_SHOWN_MAX: Final = 5
-# The owner writes its process id right after it got the lock; who comes in between waits this long for it.
+# The owner writes its process id just after taking the lock. A process that finds no id yet polls for it this long.
 _OWNER_TRIES: Final = 20
 _OWNER_WAIT_S: Final = 0.01
 
 
 @final
 class DataDir:
-    """An open, locked data directory. Closing it lets others in."""
+    """An open, locked data directory. `close` releases the lock."""
 
     __slots__ = ("_lock", "db_path", "file_ops", "member_path", "path", "snapshot_path", "wal_path")
 
@@ -46,12 +48,12 @@ class DataDir:
 
     @classmethod
     def open(cls, path: Path, file_ops: FileOps | None = None) -> "DataDir":
-        """Makes the directory if need be, locks it and checks its format.
+        """Creates the directory if necessary, locks it and checks its format.
 
-        Raises DataDirLocked, which names the owner's process id, DataDirUnusable, and OSError as it comes.
+        Raises DataDirLocked, DataDirUnusable or OSError.
         """
         ops = OsFileOps() if file_ops is None else file_ops
-        _has_format(path / "member", ops)  # I2: the lock file is a write too.
+        _has_format(path / "member", ops)  # Checked before locking, since creating the lock file is a write too (I2).
         make_private_directory(path, ops)
         data_dir = cls(path, _lock(path), ops)
         try:
@@ -63,19 +65,19 @@ class DataDir:
         return data_dir
 
     def free_bytes(self) -> int:
-        """What is left on the file system for this user."""
+        """Returns the disk space available to this user."""
         return self.file_ops.free_bytes(self.path)
 
     def plan_space(self) -> SpacePlan:
-        """How much the log may take of the volume. Raises OSError."""
+        """Measures the volume and returns the size limits of the WAL on it. Raises OSError."""
         ops = self.file_ops
         log_bytes = sum(ops.size(self.wal_path / name) for name in ops.list_names(self.wal_path))
         return SpacePlan(self.free_bytes() + log_bytes)
 
     def close(self) -> None:
         if self._lock is not None:
-            # Emptied first: a process id left behind would be named as the owner to whoever finds the next one's lock
-            # before it wrote its own.
+            # Erase our process id first. Otherwise it could be reported as the owner's until the next owner writes its
+            # own.
             os.ftruncate(self._lock, 0)
             os.close(self._lock)
             self._lock = None
@@ -91,23 +93,24 @@ class DataDir:
             return
         ops.sync_directory(self.path)
         ops.sync_directory(self.path.parent)
-        # Before anything else is made here: what has no format file is taken for somebody else's (I2).
+        # The format file comes first, because a directory without one is treated as another program's (I2).
         replace_file(ops, format_path, FORMAT)
         self._make_directories()
 
     def _make_directories(self) -> None:
-        """The engine makes its own, and a log's directory with a log in it comes from `Wal.create`."""
+        """Creates the WAL and snapshot directories. The engine creates its own."""
         self.file_ops.make_directory(self.wal_path)
         self.file_ops.make_directory(self.snapshot_path)
-        # At every start: the last process, or a restore, may have died before it had synced these names.
+        # Sync at every start: the previous process, or a restore, may have died before it synced these entries.
         self.file_ops.sync_directory(self.member_path)
         self.file_ops.sync_directory(self.path)
 
 
 def check_data_dir(path: Path) -> None:
-    """Raises DataDirUnusable, which says what is there, unless the path holds a store of ours that can be opened.
+    """Raises DataDirUnusable unless the path is a writable etcdcore data directory that holds a WAL.
 
-    It writes nothing, so a command that only wants the data calls it first: opening would create an empty store.
+    It writes nothing. Commands that only read the data call it first, because `DataDir.open` would create an empty
+    store.
     """
     ops = OsFileOps()
     try:
@@ -116,7 +119,9 @@ def check_data_dir(path: Path) -> None:
         if not path.is_dir():
             raise DataDirUnusable(f"{path} is a file, not a data directory")
         if not _has_format(path / "member", ops):
-            raise DataDirUnusable(f"{path} is not a data directory of ours: {_describe(sorted(ops.list_names(path)))}")
+            raise DataDirUnusable(
+                f"{path} is not an etcdcore data directory: {_describe(sorted(ops.list_names(path)))}"
+            )
         if not any((path / "member" / "wal").glob("*")):
             raise DataDirUnusable(f"{path} holds no log in member/wal")
     except OSError as error:
@@ -135,7 +140,10 @@ def _describe(names: list[str]) -> str:
 
 
 def _has_format(member_path: Path, ops: FileOps) -> bool:
-    """False if nothing is stored there yet. Raises DataDirUnusable if something else is. Only reads."""
+    """Returns True if the directory has a valid format file, and False if it is empty or missing.
+
+    Raises DataDirUnusable if it holds anything else. It writes nothing.
+    """
     names = ops.list_names(member_path) if ops.exists(member_path) else []
     if "format" in names:
         found = ops.read(member_path / "format")
@@ -149,13 +157,13 @@ def _has_format(member_path: Path, ops: FileOps) -> bool:
 
 
 def _describe_foreign(member_path: Path, unknown_names: list[str]) -> str:
-    found = f"{member_path} holds {', '.join(unknown_names)} but no format file: not ours"
+    found = f"{member_path} holds {', '.join(unknown_names)} but no format file, so etcdcore did not create it"
     if not {"snap", "wal"} <= set(unknown_names):
         return found
     database = member_path / "snap" / "db"
     return (
-        f"{found} but that of a real etcd, or of etcdutl snapshot restore; make one of ours from a snapshot, or "
-        f"from its store: etcdcore snapshot restore --skip-hash-check {database} --data-dir DIRECTORY"
+        f"{found}; it comes from a real etcd or from etcdutl snapshot restore. Restore a snapshot, or convert "
+        f"its store: etcdcore snapshot restore --skip-hash-check {database} --data-dir DIRECTORY"
     )
 
 
@@ -173,7 +181,7 @@ def _lock(path: Path) -> int:
     try:
         os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
     except OSError as error:
-        # The lock holds without the process id, and a start on a full disk makes room by shortening the log.
+        # The lock works without the process id, and a start on a full disk frees space later by shrinking the WAL.
         if not is_out_of_space(error):
             os.close(descriptor)
             raise

@@ -1,14 +1,14 @@
-"""What can go wrong with files, mapped once from `OSError` at this room's edge.
+"""The errors of the storage package, most of them translated from `OSError`.
 
-`DiskFull` is the one that heals; every other failure of a write or a sync stops the member, because after a failed
-fsync nobody knows what the disk holds.
+Only `DiskFull` is recoverable. Any other failed write or sync stops the member, because the content of the disk is
+unknown after a failed fsync.
 """
 
 from pathlib import Path
 
 
 class StorageError(Exception):
-    """A file of the data directory cannot be used as it should."""
+    """Base class of the errors that concern files in the data directory."""
 
 
 class DataDirLocked(StorageError):
@@ -22,11 +22,11 @@ class DataDirLocked(StorageError):
 
 
 class DataDirUnusable(StorageError):
-    """The data directory was written by another program, or by a version this one does not know."""
+    """The data directory cannot be used, for example because another program or an unknown version wrote it."""
 
 
 class WalCorrupted(StorageError):
-    """The log is damaged where it had been durable: nothing is guessed, nothing is cut."""
+    """The WAL is damaged in a part that was already durable. The log is neither repaired nor truncated."""
 
     def __init__(self, path: Path, offset: int, reason: str) -> None:
         super().__init__(f"write-ahead log corrupted in {path} at offset {offset}: {reason}")
@@ -36,7 +36,7 @@ class WalCorrupted(StorageError):
 
 
 class WalWriteFailed(StorageError):
-    """A write, sync or directory operation of the log failed: the member must stop."""
+    """A write, sync or directory operation on the WAL failed. The member must stop."""
 
     def __init__(self, path: Path, cause: str) -> None:
         super().__init__(f"write-ahead log {path} cannot be written: {cause}")
@@ -44,18 +44,18 @@ class WalWriteFailed(StorageError):
 
 
 class WalClosed(StorageError):
-    """Something was appended to a log whose writer was closed."""
+    """The caller appended to a WAL whose writer is closed."""
 
 
 class DiskFull(StorageError):
-    """There is no room for the log. What was handed over stays queued, in order, and is tried again.
+    """The disk has no space for the WAL. Appended records stay queued in order, and the writer retries them.
 
-    `blocked` says whether records already handed over wait for room. If not, the disk filled while the next segment was
-    reserved: the segment in use still has room for what is in flight, and new writes should be refused from now on.
+    If `blocked` is True, queued records are waiting for space. If it is False, only the next segment could not be
+    preallocated: the current one still holds the writes in flight, but the member should refuse new ones.
     """
 
     def __init__(self, path: Path, needed_bytes: int, blocked: bool) -> None:
-        state = "the log waits for room" if blocked else "the next log segment cannot be reserved"
+        state = "the log is waiting for space" if blocked else "the next log segment cannot be reserved"
         super().__init__(f"no space left for {path}: {needed_bytes} bytes needed, {state}")
         self.path = path
         self.needed_bytes = needed_bytes
@@ -63,7 +63,7 @@ class DiskFull(StorageError):
 
 
 class SnapshotUnreadable(StorageError):
-    """A snapshot marker file is damaged; an older one may still be good."""
+    """A snapshot marker file is damaged. An older marker may still be usable."""
 
     def __init__(self, path: Path, reason: str) -> None:
         super().__init__(f"snapshot marker {path} is unreadable: {reason}")

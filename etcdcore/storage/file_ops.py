@@ -1,9 +1,9 @@
-"""The file operations that durability rests on, as one interface, so that tests can fail each of them.
+"""An interface for the file operations that durability depends on, so that tests can make each of them fail.
 
 Invariants:
-1. Only `drop_cache` catches an `OSError`; otherwise the callers decide what an errno means.
-2. A name is durable once `sync_directory` returned after the call that made it.
-3. A sync that succeeds says nothing about data whose write-back has failed before. That data must be written again.
+1. I/O errors reach the caller, which decides what an errno means. Only `drop_cache` ignores them.
+2. A created or renamed file keeps its name after a crash only once `sync_directory` has returned.
+3. A successful sync does not cover data whose write-back failed earlier. That data must be written again.
 """
 
 import contextlib
@@ -19,24 +19,24 @@ from etcdcore.storage.write_back import write_back
 DIRECTORY_MODE = 0o700
 FILE_MODE = 0o600
 CLEAR_BYTES = 4 << 20
-"""Written at once when a file is cleared."""
+"""The size of one write when a file is filled with zeros."""
 _WRITE_LIBRARY: Final = load_library()
 
 
 class FileOps(ABC):
-    """Each method is one step that can fail by itself."""
+    """File system calls. Each method is one step that can fail on its own."""
 
     @abstractmethod
     def exists(self, path: Path) -> bool:
-        """Whether a file or directory has this name."""
+        """Returns True if a file or directory exists at the path."""
 
     @abstractmethod
     def make_directory(self, path: Path) -> None:
-        """Creates the directory with mode 0700 unless it exists; its parent must exist."""
+        """Creates the directory with mode 0700 unless it exists. Its parent must exist."""
 
     @abstractmethod
     def create(self, path: Path) -> int:
-        """Opens a new, empty file for reading and writing, emptying one that is there. Returns the descriptor."""
+        """Creates or truncates a file, opens it for reading and writing, and returns the descriptor."""
 
     @abstractmethod
     def open(self, path: Path) -> int: ...
@@ -49,36 +49,39 @@ class FileOps(ABC):
 
     @abstractmethod
     def read_at(self, descriptor: int, length: int, offset: int) -> bytes:
-        """At most `length` bytes; fewer, or none, where the file ends."""
+        """Reads `length` bytes at the offset, or fewer if the file ends first."""
 
     @abstractmethod
     def allocate(self, descriptor: int, offset: int, length: int) -> None:
-        """Reserves real blocks, reading as zeros, so that ENOSPC comes here and not when writing."""
+        """Preallocates disk blocks that read as zeros, so that ENOSPC is raised here and not by a later write."""
 
     @abstractmethod
     def write(self, descriptor: int, data: bytes, offset: int) -> None:
-        """Writes all of `data`; on error an unknown part of it is written."""
+        """Writes all of `data`. After an error, an unknown part of it has been written."""
 
     @abstractmethod
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
-        """As `write`, and the data is on the disk when this returns."""
+        """Writes all of `data` and returns once it is durable."""
 
     def unlocked_writes(self) -> UnlockedWrites | None:
-        """Does what `write_synced` does without the interpreter's lock; for its caller to close. None: nothing can."""
+        """Returns a helper that does synced writes without holding the GIL, or None if this build has none.
+
+        The caller must close it.
+        """
         return None
 
     @abstractmethod
     def clear(self, path: Path) -> None:
-        """Puts zeros in the place of all that is in the file; they are on the disk when this returns."""
+        """Overwrites the whole file with zeros and syncs it."""
 
     @abstractmethod
     def sync(self, descriptor: int) -> None: ...
 
     @abstractmethod
     def drop_cache(self, descriptor: int) -> None:
-        """Writes the file's dirty pages and evicts all its pages, so that later writes start from what the disk holds.
+        """Flushes the file and evicts it from the page cache, so that later writes start from what is on the disk.
 
-        A page whose write-back has failed may be unreadable afterwards, until all of it is written again.
+        A page whose write-back failed may be unreadable afterwards, until the whole page is written again.
         """
 
     @abstractmethod
@@ -92,22 +95,22 @@ class FileOps(ABC):
 
     @abstractmethod
     def size(self, path: Path) -> int:
-        """Its length in bytes."""
+        """Returns the length of the file in bytes."""
 
     @abstractmethod
     def list_names(self, directory: Path) -> list[str]:
-        """The names in the directory, sorted."""
+        """Returns the sorted names in the directory."""
 
     @abstractmethod
     def sync_directory(self, path: Path) -> None: ...
 
     @abstractmethod
     def free_bytes(self, path: Path) -> int:
-        """The room that is left to this user on the file system of `path`."""
+        """Returns the space available to this user on the file system of `path`."""
 
 
 def replace_file(ops: FileOps, path: Path, data: bytes, temporary_name: str = "") -> None:
-    """Writes a small file, which gets its name only when its content is on the disk. Raises OSError."""
+    """Writes a small file atomically and durably, through a temporary file and a rename. Raises OSError."""
     temporary = path.with_name(temporary_name or path.name + ".tmp")
     descriptor = ops.create(temporary)
     try:
@@ -120,7 +123,7 @@ def replace_file(ops: FileOps, path: Path, data: bytes, temporary_name: str = ""
 
 
 class OsFileOps(FileOps):
-    """The operating system's own."""
+    """The file operations of the operating system."""
 
     __slots__ = ("_has_synced_writes",)
 
@@ -163,8 +166,8 @@ class OsFileOps(FileOps):
             written += os.pwrite(descriptor, data[written:], offset + written)
 
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
-        # Write and sync in one system call where there is one (Linux): a thread gives up the interpreter's lock at each
-        # call and, beside a busy loop, waits long to get it back.
+        # Linux can write and sync in one system call. That matters because a thread releases the GIL for each call, and
+        # waits long to regain it while the event loop is busy.
         if self._has_synced_writes:
             try:
                 written = os.pwritev(descriptor, [data], offset, os.RWF_DSYNC)
@@ -174,7 +177,7 @@ class OsFileOps(FileOps):
             except OSError as error:
                 if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL):
                     raise
-                self._has_synced_writes = False  # a file system or sandbox without the flag
+                self._has_synced_writes = False  # The file system or sandbox lacks the flag.
         self.write(descriptor, data, offset)
         self.sync(descriptor)
 
@@ -193,7 +196,7 @@ class OsFileOps(FileOps):
             self.close(descriptor)
 
     def _flush(self, path: Path, descriptor: int) -> None:
-        write_back(path)  # the log's own writes do not wait for all of it
+        write_back(path)  # Flush gradually, so that WAL writes do not queue behind the whole file.
         self.sync(descriptor)
 
     def sync(self, descriptor: int) -> None:
@@ -203,7 +206,7 @@ class OsFileOps(FileOps):
             os.fsync(descriptor)
 
     def drop_cache(self, descriptor: int) -> None:
-        # An error here is about earlier writes, which the caller discards or repeats. If the disk still fails, the
+        # An error here concerns earlier writes, which the caller discards or repeats. If the disk still fails, the
         # caller's own sync reports that.
         with contextlib.suppress(OSError):
             self.sync(descriptor)
@@ -239,7 +242,7 @@ class OsFileOps(FileOps):
 
 @final
 class UnsyncedFileOps(OsFileOps):
-    """Nothing is synced: what the system has not written by itself is lost when the machine stops."""
+    """File operations that skip every sync, for `--unsafe-no-fsync`. A power failure can lose any recent write."""
 
     __slots__ = ()
 
@@ -250,10 +253,10 @@ class UnsyncedFileOps(OsFileOps):
         return None
 
     def _flush(self, path: Path, descriptor: int) -> None:
-        """Left out."""
+        """Does nothing."""
 
     def sync(self, descriptor: int) -> None:
-        """Left out."""
+        """Does nothing."""
 
     def sync_directory(self, path: Path) -> None:
-        """Left out."""
+        """Does nothing."""

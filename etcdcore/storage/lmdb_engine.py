@@ -1,21 +1,22 @@
-"""The engine of the product: LMDB, its one open write transaction as the batch.
+"""The production `Engine`, built on LMDB. The open batch is LMDB's single write transaction.
 
-LMDB runs without its own syncs, so a machine or a disk that fails can leave any mixture of old and new pages. Every
-open therefore goes back to the last synced state, and the log has what follows. Two things keep that state:
+LMDB runs without its own syncs, so a machine or disk failure can leave any mixture of old and new pages. Opening the
+engine therefore always reverts it to the last synced commit, and the member replays the rest from the WAL. Two
+mechanisms preserve that commit:
 
-- A read transaction stays open at the commit that was synced last, so LMDB never reuses a page of that state.
-- The meta page of that commit is kept in a file of its own, written after the sync (`synced_state`).
+- A read transaction (the pin) stays open on it, so LMDB never reuses its pages.
+- Its meta page is saved in a separate file after the sync (see `synced_state`).
 
 Invariants:
-1. All writes and the owner's reads go through the one write transaction; a failure in it goes back to the last commit.
-2. The data file always contains every page of the last synced state.
-3. The synced meta file names a state whose pages are on the disk.
-4. What was appended and waits is in the transaction before anything else is done there.
-5. After a failed sync of the data file no sync succeeds: the kernel reports lost pages only once.
+1. All writes and the owner's reads use the write transaction. A failed write rolls back to the last commit.
+2. The data file always contains every page of the last synced commit.
+3. The saved meta page refers only to pages that are on the disk.
+4. Buffered appends are flushed into the transaction before any other operation on it.
+5. After a failed sync of the data file, every later sync fails too, since the kernel reports lost pages only once.
 
-A map that is smaller than its maximum (`lmdb_map`) grows at a commit, which needs all transactions closed. When half of
-its headroom is used, it grows unless a view is open or a thread is at work. At three quarters it closes the views and
-waits for the thread.
+A memory map below its maximum size (see `lmdb_map`) grows during a commit, which requires closing all transactions.
+Once half of the headroom is used, it grows if no view is open and no thread is syncing or copying. At three quarters,
+the commit closes the views and waits for the thread.
 """
 
 import os
@@ -44,25 +45,23 @@ from etcdcore.storage.synced_state import (
 from etcdcore.storage.write_back import write_back
 
 REWRITTEN_NAME: Final = "rewritten"
-"""The directory of a new data file, empty or a copy without holes, until it is on the disk and gets its name."""
+"""The directory in which a new data file, empty or defragmented, is built and synced before it is renamed."""
 
 _APPENDED_BYTES_MAX: Final = 1 << 16
-"""Appended values wait until they have so many bytes: one call for a few hundred of them costs half of one for each."""
+"""Appends are buffered up to this many bytes. One bulk call costs half as much as a call for each record."""
 
 _PIN_ATTEMPTS_MAX: Final = 1000
-"""Commits come every 100 ms and an attempt takes microseconds: needing more than two of them would be a bug."""
+"""Commits happen every 100 ms and an attempt takes microseconds, so needing more than two attempts would be a bug."""
 
 _Pairs = Iterator[tuple[bytes, bytes]]
 
 
 @final
 class LmdbEngine(Engine):
-    """Opens the database in directory `path` at its last synced state, or creates it. `map_bytes` limits its size.
+    """An LMDB database in the directory `path`, created if missing and opened at its last synced commit.
 
-    `restored` is True when there were later commits. Raises EngineError and EngineCorrupt. `file_ops` moves successors
-    in, so that tests can stop it at each step.
-
-    It has more than thirty methods: two thirds are the engine's interface, the others work on the same transaction.
+    `restored` is True if opening discarded later commits. `map_bytes` limits the size. Installing a successor goes
+    through `file_ops`, so that tests can interrupt each step. The constructor raises EngineError or EngineCorrupt.
     """
 
     def __init__(self, path: str, map_bytes: int = MAP_BYTES_DEFAULT, file_ops: FileOps | None = None) -> None:
@@ -85,7 +84,7 @@ class LmdbEngine(Engine):
             self._appended_bytes = 0
             self._appended_table = KEY
             self._is_batch_lost = False
-            """A read found no room for what was appended before it: the batch is gone, which the next commit tells."""
+            """Set if flushing appends failed during a read, which rolled the batch back. The next commit reports it."""
             self._open()
         except (lmdb.Error, OSError) as error:
             raise EngineError(f"cannot open the engine in {path}: {error}") from error
@@ -105,7 +104,10 @@ class LmdbEngine(Engine):
         self._install_new_file()
 
     def _install_new_file(self) -> None:
-        """A crash in between leaves the old file or the new one. The synced state goes first: it is the old file's."""
+        """Renames the file in `rewritten` to the data file. A crash leaves either the old file or the new one.
+
+        The saved meta page is removed first, because it describes the old file.
+        """
         target = self._path / REWRITTEN_NAME
         remove_synced_state(self._path)
         (target / DATA_FILE_NAME).rename(self._path / DATA_FILE_NAME)
@@ -125,7 +127,7 @@ class LmdbEngine(Engine):
 
     def get(self, table: int, key: bytes) -> bytes | None:
         self._flush_for_read()
-        # Without buffers=True, which nobody sets here, LMDB's binding returns bytes and never a memoryview.
+        # The binding returns a memoryview only with buffers=True, which is never set here.
         return cast("bytes | None", self._txn.get(key, None, self._tables[table]))
 
     def put(self, table: int, key: bytes, value: bytes) -> None:
@@ -143,7 +145,7 @@ class LmdbEngine(Engine):
         self._appended_bytes += len(value)
 
     def _flush_appended(self) -> None:
-        """Puts what waits into the transaction. Raises EngineFull."""
+        """Writes the buffered appends into the transaction. Raises EngineFull."""
         if not self._appended:
             return
         try:
@@ -153,7 +155,10 @@ class LmdbEngine(Engine):
         self._clear_appended()
 
     def _flush_for_read(self) -> None:
-        """`_flush_appended` for a read. Whoever reads may go on after an error, without writing anything anew."""
+        """Flushes the buffered appends before a read.
+
+        A reader may continue after an error without redoing the lost writes, so a failure also fails the next commit.
+        """
         try:
             self._flush_appended()
         except EngineError:
@@ -173,12 +178,12 @@ class LmdbEngine(Engine):
             return False
 
     def _fail(self, error: lmdb.Error) -> None:
-        """A failed write leaves an LMDB transaction unusable: go back to the last commit, and say what happened."""
+        """Rolls back the transaction, which a failed write has made unusable, and raises the matching EngineError."""
         self.rollback()
         if isinstance(error, lmdb.MapFullError):
             raise map_full(self._path, self._mapped_bytes) from error
         if isinstance(error, lmdb.DiskError):
-            raise EngineFull(f"no room in the engine: {error}") from error
+            raise EngineFull(f"no space left for the engine: {error}") from error
         raise EngineError(f"write failed: {error}") from error
 
     def scan(
@@ -187,7 +192,7 @@ class LmdbEngine(Engine):
         self._flush_for_read()
         cursor = self._txn.cursor(self._tables[table])
         if reverse:
-            # Stand on the greatest key below `end`.
+            # Move to the greatest key below `end`.
             found = cursor.set_range(end) if end else False
             found = cursor.prev() if found else cursor.last()
             following = cursor.iterprev(keys=True, values=True)
@@ -199,7 +204,7 @@ class LmdbEngine(Engine):
     def commit(self) -> None:
         if self._is_batch_lost:
             self.rollback()
-            raise EngineCommitFailed("there was no room for the batch, back at the last commit")
+            raise EngineCommitFailed("no space left for the batch, rolled back to the last commit")
         self._flush_appended()
         try:
             self._txn.commit()
@@ -207,7 +212,7 @@ class LmdbEngine(Engine):
             self._txn = self._environment.begin(write=True)
             if isinstance(error, lmdb.MapFullError):
                 raise map_full(self._path, self._mapped_bytes) from error
-            raise EngineCommitFailed(f"commit failed, back at the last one: {error}") from error
+            raise EngineCommitFailed(f"commit failed and was rolled back: {error}") from error
         self._txn = self._environment.begin(write=True)
         if self._mapped_bytes < self._map_bytes:
             self._grow_if_due()
@@ -225,7 +230,7 @@ class LmdbEngine(Engine):
             self._in_use.release()
 
     def _grow(self) -> None:
-        # The pin is closed with the environment and can only be taken again at the last commit, so that must be synced.
+        # Closing the environment releases the pin, which can only be retaken at the last commit. So sync that first.
         try:
             self.sync()
         except EngineFull:
@@ -244,8 +249,8 @@ class LmdbEngine(Engine):
         self._txn = self._environment.begin(write=True)
 
     def sync(self) -> None:
-        # The order matters: pin the state, so that its pages stay; take its meta page before later commits overwrite
-        # it; write all pages; only then name it the synced state, and only then let the former one go.
+        # The order matters. Pin the commit so that its pages are not reused, and read its meta page before later
+        # commits overwrite it. Then sync all pages, save the meta page, and only then release the previous pin.
         with self._in_use:
             pin, meta = self._pin()
             try:
@@ -277,7 +282,7 @@ class LmdbEngine(Engine):
             raise (EngineFull(problem) if is_out_of_space(error) else EngineError(problem)) from error
 
     def _pin(self) -> tuple[lmdb.Transaction, bytes]:
-        """A read transaction at the last commit, and that commit's meta page."""
+        """Opens a read transaction at the last commit, and returns it with that commit's meta page."""
         for _ in range(_PIN_ATTEMPTS_MAX):
             try:
                 pin = self._environment.begin()
@@ -286,9 +291,9 @@ class LmdbEngine(Engine):
                 raise EngineError(f"cannot read the last commit of the store in {self._path}: {error}") from error
             if meta is not None:
                 return pin, meta
-            # Two commits passed in between, and the page is overwritten: there is a newer state to take.
+            # Two more commits have overwritten the meta page meanwhile. Try the newer commit.
             pin.abort()
-        raise EngineError(f"no commit held still for a sync in {_PIN_ATTEMPTS_MAX} attempts")
+        raise EngineError(f"could not pin a commit for a sync in {_PIN_ATTEMPTS_MAX} attempts")
 
     def backup(self, path: str) -> None:
         try:
@@ -300,10 +305,11 @@ class LmdbEngine(Engine):
             raise EngineError(f"backup to {path} failed: {error}") from error
 
     def _copy_to(self, directory: Path) -> None:
-        """Writes a synced copy without holes into a new directory. After a failure the directory is gone."""
+        """Writes a synced, defragmented copy into a new directory, which is removed again on failure."""
         directory.mkdir(mode=DIRECTORY_MODE)
         try:
-            # Our own descriptor sets the mode, and it is open during all writes, so its sync reports their errors.
+            # With our own descriptor we control the file mode. It stays open during all writes, so its sync reports
+            # their errors.
             descriptor = os.open(directory / DATA_FILE_NAME, os.O_WRONLY | os.O_CREAT | os.O_EXCL, FILE_MODE)
             try:
                 with self._in_use:
@@ -316,7 +322,7 @@ class LmdbEngine(Engine):
             raise
 
     def open_view(self) -> EngineView:
-        # Those that are closed are forgotten here, on the owner's thread.
+        # Closed views are pruned here, because only the owner's thread may change the list.
         self._views[:] = [view for view in self._views if not view.is_closed]
         try:
             view = LmdbView(self._environment.begin(), self._tables)
@@ -337,12 +343,12 @@ class LmdbEngine(Engine):
             self._copy_to(target)
         except (lmdb.Error, OSError) as error:
             if isinstance(error, lmdb.DiskError) or (isinstance(error, OSError) and is_out_of_space(error)):
-                raise EngineFull(f"no room to rewrite into {target}: {error}") from error
+                raise EngineFull(f"no space left to rewrite into {target}: {error}") from error
             raise EngineError(f"rewriting into {target} failed: {error}") from error
 
     def swap(self) -> None:
         try:
-            self._sync_pages()  # For a moment the old file has no synced state, and all of it counts.
+            self._sync_pages()  # The old file is briefly without a saved meta page, so all of it must be durable.
             self.close()
             self._install_new_file()
             self._open()
@@ -365,11 +371,11 @@ class LmdbEngine(Engine):
         try:
             install_successor(self._path, self._ops)
         except OSError as error:
-            raise EngineSwapFailed(f"the successor of {self._path} could not be moved in: {error}") from error
+            raise EngineSwapFailed(f"the successor of {self._path} could not be installed: {error}") from error
         successor.move(self._path)
 
     def move(self, path: Path) -> None:
-        """The file of this engine is in another directory now, and gets the name of its synced state there."""
+        """Switches to the directory into which the data file was renamed, and saves the synced meta page there."""
         self._path = path
         try:
             self.sync()
@@ -380,7 +386,7 @@ class LmdbEngine(Engine):
         discard(self._path, self._ops)
 
     def size(self) -> tuple[int, int]:
-        """Bytes of the file, and of the pages in the tables as the open batch sees them."""
+        """Returns the size of the file and the bytes of the pages in use, including the open batch."""
         allocated = (self._path / DATA_FILE_NAME).stat().st_size
         self._flush_for_read()
         pages = 2
@@ -405,7 +411,10 @@ class LmdbEngine(Engine):
 
 @final
 class LmdbView(EngineView):
-    """A read transaction, which may be used in any thread (the binding opens all with MDB_NOTLS), in one at a time."""
+    """A view backed by an LMDB read transaction.
+
+    Any thread may use it, one at a time, because the binding opens environments with MDB_NOTLS.
+    """
 
     def __init__(self, txn: lmdb.Transaction, tables: "list[lmdb._Database]") -> None:
         self._txn: Final = txn
@@ -433,7 +442,7 @@ class LmdbView(EngineView):
 
 
 def _take(following: _Pairs, start: bytes, end: bytes, limit: int, bytes_max: int) -> list[tuple[bytes, bytes]]:
-    """The pairs as they come, in either direction, as long as they are in the interval and within the bounds."""
+    """Collects pairs from a cursor until one is outside the interval, or `limit` or `bytes_max` is reached."""
     pairs: list[tuple[bytes, bytes]] = []
     size = 0
     for pair in following:
@@ -447,7 +456,7 @@ def _take(following: _Pairs, start: bytes, end: bytes, limit: int, bytes_max: in
 
 
 def _sync_path(path: Path) -> None:
-    """Makes a file durable, or the names in a directory."""
+    """Syncs a file, or the entries of a directory."""
     number = os.open(path, os.O_RDONLY)
     try:
         os.fsync(number)

@@ -1,11 +1,12 @@
-"""Opens LMDB environments with a map that fits into the address space of the process.
+"""Opens LMDB environments with a memory map that fits into the address space of the process.
 
 The map reserves addresses, not memory or disk, and the file cannot outgrow it. Usually it is far larger than any store.
-Under `ulimit -v`, or on a kernel with few address bits, it covers the file and some headroom, and its owner opens it
-again with a larger one before the headroom is used up.
+Under `ulimit -v`, or on a kernel with few address bits, it covers only the file plus some headroom. The engine then
+reopens the environment with a larger map before the headroom is used up.
 
-Example, `ulimit -v` of 2 GiB, 0.4 GiB in use, a file of 0.2 GiB: 1.4 GiB are left beside the file, a quarter of that is
-the headroom, and the map has 0.55 GiB. The rest stays free for the heap and for the map of a snapshot that arrives.
+Example: `ulimit -v` is 2 GiB, the process uses 0.4 GiB and the file has 0.2 GiB. That leaves 1.4 GiB, a quarter of
+which becomes headroom, so the map has 0.55 GiB. The rest stays free for the heap and for the map of an incoming
+snapshot.
 """
 
 import resource
@@ -22,16 +23,19 @@ from etcdcore.storage.synced_state import DATA_FILE_NAME
 MAP_BYTES_DEFAULT: Final = 1 << 40
 HEADROOM_BYTES_MIN: Final = 16 << 20
 _HEADROOM_BYTES_LIMITED: Final = 1 << 30
-"""Under `ulimit -v` the headroom is at most this or the size of the file: the heap cannot use what a map reserves."""
+"""Under `ulimit -v`, the headroom is at most the larger of this and the file size, to leave addresses for the heap."""
 _HEADROOM_SHARE: Final = 4
 _RETRY_SHARE: Final = 8
-"""A refused headroom is divided by this. Halving it would take nearly all of the largest free range."""
+"""If the kernel refuses a map, the headroom is divided by this. Halving would use up most of the largest free range."""
 _ALIGNMENT_BYTES: Final = 1 << 20
 _STATM: Final = Path("/proc/self/statm")
 
 
 def open_environment(directory: Path, map_bytes_max: int) -> lmdb.Environment:
-    """Opens or creates the database in the directory, without syncs. Raises lmdb.Error, OSError and EngineMapFull."""
+    """Opens or creates the database in the directory, with LMDB's own syncs turned off.
+
+    Raises lmdb.Error, OSError or EngineMapFull.
+    """
     data = directory / DATA_FILE_NAME
     file_bytes = data.stat().st_size if data.exists() else 0
     headroom_bytes = _headroom_bytes(file_bytes, map_bytes_max)
@@ -45,7 +49,7 @@ def open_environment(directory: Path, map_bytes_max: int) -> lmdb.Environment:
 
 
 def map_full(directory: Path, file_bytes: int) -> EngineMapFull:
-    """The error for a store that needs a larger map than it can get."""
+    """Builds the error for a store whose memory map cannot grow. The message names the limit that was hit."""
     limit_bytes = resource.getrlimit(resource.RLIMIT_AS)[0]
     problem = f"the store in {directory} has {file_bytes >> 20} MiB and its memory map cannot grow"
     if limit_bytes == resource.RLIM_INFINITY:
@@ -74,9 +78,10 @@ def _open(directory: Path, map_bytes: int) -> lmdb.Environment:
         sync=False,
         metasync=False,
         writemap=False,
-        # A start, a compaction and a snapshot read old pages in order, and the kernel may have dropped them.
+        # Startup, compaction and snapshots read old pages in order, and the kernel may have evicted them.
         readahead=True,
         max_spare_txns=4,
-        # The one whose meta pages `synced_state` reads and puts back, whatever the environment variable for it says.
+        # The binding ships two LMDB versions. `synced_state` depends on the meta page layout of 0.9, so ask for that
+        # one whatever the environment says.
         lib_version=0,
     )

@@ -1,14 +1,14 @@
-"""The files beside an LMDB engine's own: a successor that is being filled, one that is complete, and what it replaces.
+"""Builds and installs a successor: a new LMDB file, filled from a leader's snapshot, that replaces the engine.
 
-db/data.mdb             the engine in use
-db/incoming/data.mdb    a successor that is being filled
-db/successor/data.mdb   a successor: it has this name only when it is complete and on the disk
-db/former.mdb           an engine that has given way, until it is removed
+    db/data.mdb             the engine in use
+    db/incoming/data.mdb    a successor that is being filled
+    db/successor/data.mdb   a successor that is complete and synced
+    db/former.mdb           the replaced engine, until it is removed
 
-The steps of `install_successor`, each on the disk before the next, and what a crash behind it leaves in the directory:
-1. data.mdb becomes former.mdb             the successor, and no engine: opening makes an empty one
-2. the name of the synced state goes       the same; it says which pages of the old file count, not of the new one
-3. successor/data.mdb becomes data.mdb     the successor as the engine
+`install_successor` syncs each step before the next. The right column shows what a crash after the step leaves:
+1. Rename data.mdb to former.mdb.            The successor and no engine. Opening creates an empty one.
+2. Remove the old file's synced.meta.        The same.
+3. Rename successor/data.mdb to data.mdb.    The successor as the engine.
 """
 
 from pathlib import Path
@@ -28,12 +28,12 @@ SUCCESSOR_NAME: Final = "successor"
 FORMER_FILE_NAME: Final = "former.mdb"
 _LOCK_FILE_NAME: Final = "lock.mdb"
 _UNWRITTEN_BYTES_MAX: Final = 256 * 1024
-"""A successor goes to the disk while it comes. All of it at the end would keep others' writes waiting."""
+"""Write-back starts after this many bytes. Flushing the whole file at the end would delay other writes."""
 
 
 @final
 class LmdbIncoming(IncomingEngine):
-    """In `incoming`, until it is finished. Raises EngineError."""
+    """A successor that is being filled in the `incoming` directory. Its methods raise EngineError."""
 
     def __init__(self, directory: Path, map_bytes: int, file_ops: FileOps) -> None:
         self._directory: Final = directory
@@ -47,7 +47,7 @@ class LmdbIncoming(IncomingEngine):
                 file_ops.make_directory(directory / name)
             self._open()
         except (lmdb.Error, OSError) as error:
-            raise EngineError(f"cannot begin an engine in {self._path}: {error}") from error
+            raise EngineError(f"cannot create an engine in {self._path}: {error}") from error
 
     def _open(self) -> None:
         self._environment = open_environment(self._path, self._map_bytes_max)
@@ -58,7 +58,7 @@ class LmdbIncoming(IncomingEngine):
             try:
                 self._put(table, pairs)
             except lmdb.MapFullError:
-                # The new descriptor would not report a write-back that has failed so far.
+                # Sync before reopening: the new descriptor would not report earlier write-back errors.
                 self._environment.sync(True)
                 self._environment.close()
                 self._open()
@@ -71,18 +71,18 @@ class LmdbIncoming(IncomingEngine):
         except lmdb.MapFullError as error:
             raise map_full(self._path, self._environment.info()["map_size"]) from error
         except lmdb.DiskError as error:
-            raise EngineFull(f"no room in {self._path}: {error}") from error
+            raise EngineFull(f"no space left in {self._path}: {error}") from error
         except (lmdb.Error, OSError) as error:
             raise EngineError(f"cannot write to {self._path}: {error}") from error
 
     def _put(self, table: int, pairs: list[tuple[bytes, bytes]]) -> None:
-        # One thread begins and ends the transaction, as LMDB's lock wants it.
+        # LMDB's write lock requires that the same thread begins and ends the transaction.
         with self._environment.begin(write=True) as txn:
             txn.cursor(self._tables[table]).putmulti(pairs, append=True)
 
     def finish(self) -> None:
         try:
-            write_back(self._path / DATA_FILE_NAME)  # the log's own writes do not wait for all of it
+            write_back(self._path / DATA_FILE_NAME)  # Flush gradually, so that WAL writes do not queue behind it.
             self._environment.sync(True)
             self._environment.close()
             target = self._directory / SUCCESSOR_NAME
@@ -97,7 +97,7 @@ class LmdbIncoming(IncomingEngine):
 
 
 def install_successor(directory: Path, ops: FileOps) -> None:
-    """Puts the successor where the engine was, which is closed by now. Raises OSError."""
+    """Replaces the data file of the closed engine with the successor's. Raises OSError."""
     data = directory / DATA_FILE_NAME
     if ops.exists(data):
         ops.rename(data, directory / FORMER_FILE_NAME)
@@ -109,12 +109,12 @@ def install_successor(directory: Path, ops: FileOps) -> None:
     ops.rename(successor / DATA_FILE_NAME, data)
     ops.sync_directory(directory)
     ops.sync_directory(successor)
-    # It is open, and goes on with the lock that it has; the next successor must not get to share it.
+    # The open successor keeps using its lock file. Unlink it so that the next successor does not share it.
     ops.unlink(successor / _LOCK_FILE_NAME)
 
 
 def discard(directory: Path, ops: FileOps) -> None:
-    """Removes everything but the engine in use. Raises EngineError."""
+    """Removes the replaced data file and any successor, finished or not. Raises EngineError."""
     try:
         for name in (INCOMING_NAME, SUCCESSOR_NAME):
             if ops.exists(directory / name):
@@ -123,4 +123,4 @@ def discard(directory: Path, ops: FileOps) -> None:
         if ops.exists(directory / FORMER_FILE_NAME):
             ops.unlink(directory / FORMER_FILE_NAME)
     except OSError as error:
-        raise EngineError(f"cannot remove what is left in {directory}: {error}") from error
+        raise EngineError(f"cannot remove leftover files in {directory}: {error}") from error

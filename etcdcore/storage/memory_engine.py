@@ -1,6 +1,6 @@
-"""The engine for simulation and tests: sorted lists in memory, with commit, rollback and a crash to lose unsynced data.
+"""An in-memory `Engine` for simulations and tests.
 
-Invariants: as `mvcc.engine`. A crash goes back to what was synced, a rollback to what was committed.
+It keeps the invariants of `mvcc.engine`. A rollback reverts to the last commit, and a simulated crash to the last sync.
 """
 
 import pickle
@@ -17,7 +17,7 @@ BACKUP_FILE_NAME: Final = "memory.engine"
 
 @final
 class _Table:
-    """One table: the pairs, and their keys in order."""
+    """One table: a dict of the pairs and a sorted list of the keys."""
 
     __slots__ = ("keys", "values")
 
@@ -38,7 +38,7 @@ class _Table:
         return True
 
     def scan(self, start: bytes, end: bytes, limit: int, reverse: bool, bytes_max: int) -> list[tuple[bytes, bytes]]:
-        """As the engine's."""
+        """Implements `Engine.scan` for this table."""
         keys = self.keys
         values = self.values
         first = bisect_left(keys, start)
@@ -60,7 +60,7 @@ class _Table:
 
 @final
 class _MemoryView(EngineView):
-    """A copy of all tables."""
+    """A view that holds its own copy of all tables."""
 
     def __init__(self, tables: list[_Table]) -> None:
         self._tables: list[_Table] | None = tables
@@ -77,7 +77,7 @@ class _MemoryView(EngineView):
 
 @final
 class _Incoming(IncomingEngine):
-    """A new engine, which the old one gets to know when it is complete."""
+    """A successor that is being filled. `finish` registers it with the engine in use."""
 
     def __init__(self, beside: "MemoryEngine") -> None:
         self._beside: Final = beside
@@ -93,14 +93,14 @@ class _Incoming(IncomingEngine):
         self._beside.successor = self._engine
 
     def close(self) -> None:
-        """Nobody knows of it."""
+        """Does nothing, since an unfinished successor is not registered anywhere."""
 
 
 @final
 class MemoryEngine(Engine):
-    """Keeps the undo of the open batch and of all that is committed but not synced.
+    """An engine that keeps its tables in memory, with undo logs for uncommitted and for unsynced changes.
 
-    `fail_next_commit` makes the next commit fail as a full disk would; `crash` is a power failure.
+    Setting `fail_next_commit` simulates a full disk, and `crash` simulates a power failure.
     """
 
     def __init__(self) -> None:
@@ -146,7 +146,7 @@ class MemoryEngine(Engine):
         self._batch_undo = []
 
     def crash(self) -> None:
-        """Loses all that was not synced, as a power failure does."""
+        """Discards everything that was not synced, like a power failure."""
         self.rollback()
         self._undo(self._unsynced_undo)
         self._unsynced_undo = []
@@ -178,7 +178,7 @@ class MemoryEngine(Engine):
 
     @classmethod
     def restore(cls, path: str) -> "MemoryEngine":
-        """A new engine with the contents of a backup that this process wrote."""
+        """Creates an engine from a directory that `backup` wrote. The file is a pickle, so it must be trusted."""
         engine = cls()
         copies = pickle.loads((Path(path) / BACKUP_FILE_NAME).read_bytes())
         for number, values in enumerate(copies):
@@ -190,13 +190,13 @@ class MemoryEngine(Engine):
 
     @property
     def has_open_view(self) -> bool:
-        return False  # a view is a copy
+        return False  # Views are copies, so they never block a swap.
 
     def rewrite(self) -> None:
-        """Memory has no holes."""
+        """Does nothing, since memory is not fragmented."""
 
     def swap(self) -> None:
-        """As it is."""
+        """Does nothing, since `rewrite` made no new file."""
 
     def open_incoming(self) -> IncomingEngine:
         self.successor = None

@@ -1,7 +1,7 @@
-"""Keeps the data directory and what is in it private to its owner.
+"""Keeps the data directory and its content private to the owner.
 
-A data directory that exists already keeps its mode: it may be a mount point, or be shared with other programs. All data
-is below `member`, which is ours alone.
+An existing data directory keeps its mode, because it may be a mount point or shared with other programs. The store's
+data is below `member`, which no other program uses.
 """
 
 import errno
@@ -24,7 +24,7 @@ def make_private_directory(path: Path, file_ops: FileOps | None = None) -> None:
 
 
 def restrict_to_owner(directory: Path) -> None:
-    """Removes the access of group and others from the directory and from all below it. Raises OSError.
+    """Recursively removes the permissions of group and others from the directory. Raises OSError.
 
     The group keeps its access if the directory is group-writable and has the setgid bit. Kubernetes sets both for an
     `fsGroup`, and a pod that is given another user id reaches its data through that group.
@@ -41,4 +41,4 @@ def restrict_to_owner(directory: Path) -> None:
             except OSError as error:
                 if error.errno not in (errno.EPERM, errno.EOPNOTSUPP):
                     raise
-                return  # The file system has no modes of its own, as an SMB share or a folder of a Windows host.
+                return  # The file system has no modes, like an SMB share or a folder of a Windows host.

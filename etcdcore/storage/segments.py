@@ -1,17 +1,18 @@
-"""The files of the log: their names, their reservation ahead of need, and writing to the one in use.
+"""The segment files of the WAL: naming, preallocation, writing and recycling.
 
-name: sequence (16 hex digits) `-` first log index (16) `-` salt (8) `.wal`; `*.tmp` is a reservation, worth nothing
-The first index is that of the first entry that may be in it; the salt is random and seeds the checksums.
+    name: sequence (16 hex digits) `-` first log index (16) `-` salt (8) `.wal`
 
-A new segment is room that the file system has promised: writing into it changes the file system's own records, and each
-sync then waits for its journal, with all that others wrote meanwhile: now and then for 100 ms and more. So a segment
-that is not needed any more is filled with zeros and becomes the next one: its blocks are its own already.
+The first index is the index of the first entry that the segment may hold. The salt is random and seeds the checksums. A
+`*.tmp` file is only preallocated space and may be deleted.
+
+Writing into newly preallocated blocks changes file system metadata. Each sync then waits for the journal, including
+what other processes wrote, which sometimes takes over 100 ms. So an obsolete segment is filled with zeros and reused.
 
 Invariants:
-1. A segment gets its name only after everything in the segments before it is on the disk, and the name is durable
-   before anything in the segment counts as durable.
-2. Bytes behind the last record are zeros: a cut tail is truncated away, never overwritten, and the zeros of a recycled
-   segment are on the disk before it is used again.
+1. A segment gets its name only after all earlier segments are durable. The name is synced before any record in the
+   segment counts as durable.
+2. All bytes after the last record are zeros. A torn tail is truncated, never overwritten, and the zeros of a recycled
+   segment are synced before it is reused.
 """
 
 import errno
@@ -29,7 +30,7 @@ from etcdcore.types import LogIndex
 
 SEGMENT_BYTES: Final = 64 << 20
 RECYCLING_FREE_SEGMENTS_MIN: Final = 4
-"""With less room than for so many segments on the disk, none is kept to be used again."""
+"""A segment is recycled only if the disk has free space for this many segments."""
 TEMPORARY_SUFFIX: Final = ".tmp"
 _SPARE_NAME: Final = "spare" + TEMPORARY_SUFFIX
 _RECYCLED_NAME: Final = "recycled" + TEMPORARY_SUFFIX
@@ -53,7 +54,7 @@ class SegmentName:
 
     @property
     def seed(self) -> int:
-        """What the checksums of this segment start from; see wal_records I2."""
+        """The seed of this segment's checksums (see wal_records I2)."""
         return crc32(self.text.encode())
 
 
@@ -62,27 +63,27 @@ def new_salt() -> int:
 
 
 def list_segments(file_ops: FileOps, directory: Path) -> list[SegmentName]:
-    """The segments in order. Raises WalCorrupted if one in between is missing or a name is not ours."""
+    """Returns the segments in order. Raises WalCorrupted for a gap in the sequence or a file with an invalid name."""
     segments: list[SegmentName] = []
     for text in file_ops.list_names(directory):
         if text.endswith(TEMPORARY_SUFFIX):
             continue
         match = _NAME.fullmatch(text)
         if match is None:
-            raise WalCorrupted(directory / text, 0, "this is no name of a log segment")
+            raise WalCorrupted(directory / text, 0, "the file name is not that of a log segment")
         name = SegmentName(int(match[1], 16), LogIndex(int(match[2], 16)), int(match[3], 16))
         if segments and name.sequence != segments[-1].sequence + 1:
             expected = segments[-1].sequence + 1
-            raise WalCorrupted(directory / text, 0, f"segment {expected:#x} before it is missing or doubled")
+            raise WalCorrupted(directory / text, 0, f"segment {expected:#x} before it is missing or duplicated")
         segments.append(name)
     return segments
 
 
 def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
-    """Where reading must begin to see every entry from `first_wanted` on; -1 if that part of the log was dropped.
+    """Returns the position of the first segment needed to read all entries from `first_wanted` on, or -1 if it is gone.
 
-    From the back, because an overwritten tail makes a later segment begin at a lower index: what lies before the last
-    segment that begins low enough is either older or overwritten in it.
+    The search runs backwards, because a later segment starts at a lower index if Raft overwrote the tail of the log.
+    All entries before the last segment that starts low enough are either older or overwritten.
     """
     for position in range(len(segments) - 1, -1, -1):
         if segments[position].first_index <= first_wanted:
@@ -92,7 +93,7 @@ def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
 
 @final
 class SegmentWrite:
-    """Bytes for one segment, in one write. If the segment is not the one in use, it is started first."""
+    """The bytes of one write to one segment. If that segment is not the current one, the write starts it."""
 
     __slots__ = ("name", "offset", "parts")
 
@@ -104,7 +105,10 @@ class SegmentWrite:
 
 @final
 class SegmentFiles:
-    """The open segment and the spare one; used by one thread at a time, the writer's. Only `drop` may run beside it."""
+    """The open segment file and the preallocated next one (the spare).
+
+    Only the WAL writer's thread uses it, except that `drop` may run concurrently in another thread.
+    """
 
     __slots__ = (
         "_allocated",
@@ -134,7 +138,7 @@ class SegmentFiles:
         self._allocated = allocated
         self._has_spare = False
         self._has_recycled = False
-        """`drop` alone makes it true, the writer's thread alone makes it false."""
+        """A zeroed segment is ready for reuse. Only `drop` sets this, and only the writer's thread clears it."""
 
     @property
     def has_spare(self) -> bool:
@@ -145,17 +149,17 @@ class SegmentFiles:
         return self._directory / self._name.text
 
     def unlocked_writes(self) -> UnlockedWrites | None:
-        """See `FileOps.unlocked_writes`."""
+        """Returns a helper for synced writes without the GIL, or None (see `FileOps.unlocked_writes`)."""
         return self._file_ops.unlocked_writes()
 
     def descriptor_for(self, write: SegmentWrite, size: int) -> int:
-        """That of the segment in use if the write needs nothing else, no other segment and no more room; else -1."""
+        """Returns the current segment's descriptor if the write fits into its allocated space, otherwise -1."""
         if write.name.text != self._name.text or write.offset + size > self._allocated:
             return -1
         return self._descriptor
 
     def write(self, write: SegmentWrite, data: bytes) -> None:
-        """Puts the bytes on the disk. Raises DiskFull, after which it can be tried again, or WalWriteFailed."""
+        """Writes and syncs the data. Raises DiskFull, after which the call may be retried, or WalWriteFailed."""
         if write.name.text != self._name.text:
             self._start(write.name)
         end = write.offset + len(data)
@@ -172,12 +176,12 @@ class SegmentFiles:
             raise DiskFull(self.path, len(data), blocked=True) from error
 
     def reserve_spare(self) -> None:
-        """Prepares the next segment. Raises DiskFull or WalWriteFailed."""
+        """Preallocates the next segment, or reuses a recycled one. Raises DiskFull or WalWriteFailed."""
         path = self._directory / _SPARE_NAME
         try:
             if self._has_recycled:
                 self._file_ops.rename(self._directory / _RECYCLED_NAME, path)
-                self._has_recycled = False  # not before: `drop` may put the next one there at once
+                self._has_recycled = False  # Only after the rename, since `drop` may reuse the name at once.
                 self._has_spare = True
                 return
             descriptor = self._file_ops.create(path)
@@ -194,9 +198,9 @@ class SegmentFiles:
         self._has_spare = True
 
     def drop(self, names: Sequence[SegmentName]) -> None:
-        """Removes segments, the oldest first, so that a crash in between leaves no hole, and recycles one of them.
+        """Removes segments, oldest first so that a crash leaves no gap, and keeps one of them for recycling.
 
-        None where room is scarce: what the segment takes may be what others wait for. Raises WalWriteFailed.
+        None is kept if disk space is scarce, since other writes may be waiting for it. Raises WalWriteFailed.
         """
         recycled = self._directory / _RECYCLED_NAME
         is_recycling = False
@@ -214,7 +218,7 @@ class SegmentFiles:
                     else:
                         self._file_ops.unlink(path)
                 except FileNotFoundError:
-                    continue  # somebody made room by hand; it was to go anyway
+                    continue  # An operator has deleted it already.
             self._file_ops.sync_directory(self._directory)
             if is_recycling:
                 self._clear(recycled)
@@ -227,7 +231,7 @@ class SegmentFiles:
         except OSError as error:
             if not is_out_of_space(error):
                 raise
-            # A file system that writes nothing in place: here a new segment is as good.
+            # The file system is copy-on-write, so recycling gains nothing.
             self._file_ops.unlink(recycled)
             return
         self._has_recycled = True
@@ -261,10 +265,10 @@ class SegmentFiles:
         self._allocated = self._segment_bytes
 
     def discard_failed_write(self, offset: int) -> None:
-        """Truncates the segment in use where a write began that found no room. Raises WalWriteFailed.
+        """Truncates the current segment at the start of a write that ran out of space. Raises WalWriteFailed.
 
-        A restart meanwhile finds no torn tail, and the next try gets new pages and blocks instead of those whose
-        write-back has failed.
+        A restart then finds no torn tail, and the retry gets new pages and blocks instead of those whose write-back
+        failed.
         """
         try:
             self._file_ops.truncate(self._descriptor, offset)

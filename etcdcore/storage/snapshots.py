@@ -1,12 +1,14 @@
-"""Snapshot markers: which log position a snapshot of the store stands for, and the configuration there.
+"""Reads and writes snapshot markers: small files with the log index, term and membership of a checkpoint.
 
-name: term (16 hex digits) `-` log index (16) `.snap`
-file: magic 8 bytes | crc u32 | length u32 | encoded SnapshotMeta, integers little-endian; crc of the meta
-The state itself is in the engine's file, which carries its own applied index.
+    name: term (16 hex digits) `-` log index (16) `.snap`
+    file: magic 8 bytes | crc u32 | length u32 | encoded SnapshotMeta
+
+Integers are little-endian, and the CRC covers the SnapshotMeta. The state itself is in the engine's file, which records
+its own applied index.
 
 Invariants:
-1. A file has its name only when it is complete and on the disk.
-2. Saving never touches an older marker before the new one is durable.
+1. A marker gets its name only when it is complete and synced.
+2. Older markers are removed only after the new one is durable.
 """
 
 import re
@@ -31,7 +33,7 @@ _TEMPORARY: Final = "marker.tmp"
 
 @final
 class SnapshotStore:
-    """The snapshot markers of one member. Raises OSError as it comes."""
+    """The snapshot marker files of one member. Its methods may raise OSError."""
 
     __slots__ = ("_directory", "_file_ops")
 
@@ -43,7 +45,7 @@ class SnapshotStore:
         self._file_ops.sync_directory(directory)
 
     def save(self, meta: SnapshotMeta) -> Path:
-        """Writes the marker durably, then drops the oldest past RETAINED_MAX. Returns its path."""
+        """Writes the marker durably, removes all but the newest RETAINED_MAX markers, and returns the new path."""
         ops = self._file_ops
         path = self._directory / f"{meta.term:016x}-{meta.index:016x}.snap"
         body = encode_snapshot_meta(meta)
@@ -55,10 +57,10 @@ class SnapshotStore:
     def load_newest(
         self, known: Collection[tuple[int, int]] | None = None
     ) -> tuple[SnapshotMeta | None, list[SnapshotUnreadable]]:
-        """The newest marker that can be read, and the newer ones that cannot.
+        """Returns the newest readable marker, or None, and an error for each newer marker that is unreadable.
 
-        `known`: pairs of index and term that the log confirms; a marker that is not among them is passed over, as its
-        save had not been completed.
+        If `known` is given, it holds the (index, term) pairs that the WAL confirms. Other markers are skipped as
+        incomplete.
         """
         unreadable: list[SnapshotUnreadable] = []
         for text in self._names():
@@ -72,7 +74,7 @@ class SnapshotStore:
         return None, unreadable
 
     def _names(self) -> list[str]:
-        """Newest first: terms never fall along a log, so ordering by term and then index is ordering by both."""
+        """Returns the marker names, newest first. Terms never decrease along a log, so names sort in log order."""
         return [text for text in reversed(self._file_ops.list_names(self._directory)) if _NAME.fullmatch(text)]
 
     def _read(self, text: str) -> SnapshotMeta:

@@ -1,14 +1,14 @@
-"""The last synced state of an LMDB file: its meta page, kept in a file of its own and put back at every open.
+"""Saves the meta page of an LMDB file's last synced commit, and restores it whenever the file is opened.
 
-synced.meta: 36 bytes that are ignored | the meta page
+    synced.meta: 36 ignored bytes | the meta page
 
-Later commits are never used after a restart, even if they can still be read. After a failed write-back Linux marks the
-pages clean and keeps them in the page cache without ever writing them, and it reports the error only once, perhaps to a
-process that has died since. A new process cannot tell such pages from those that are on the disk.
+Later commits are never used after a restart, even if they are readable. After a failed write-back, Linux marks the
+pages clean and keeps them cached without ever writing them. It reports the error only once, perhaps to a process that
+has since died. A new process cannot distinguish such pages from durable ones.
 
 Invariants:
-1. synced.meta names a state of the data file beside it whose pages are all on the disk.
-2. A data file without synced.meta is completely on the disk: it was synced before it got its name.
+1. synced.meta describes a commit of the adjacent data file whose pages are all durable.
+2. A data file without synced.meta is entirely durable, because it was synced before it got its name.
 """
 
 from pathlib import Path
@@ -22,9 +22,10 @@ DATA_FILE_NAME: Final = "data.mdb"
 SYNCED_FILE_NAME: Final = "synced.meta"
 
 PREFIX: Final = b"0" * 36
-"""Earlier releases compare these bytes with the name of the current boot. Zeros make them restore the state too."""
+"""Earlier releases compare these bytes with the current boot id. Zeros make them restore the meta page too."""
 
-# LMDB 0.9 on 64 bit. Page header: number u64 | pad u16 | flags u16 | lower u16 | upper u16. Meta page behind it:
+# The layout of LMDB 0.9 on 64-bit systems.
+# Page header: number u64 | pad u16 | flags u16 | lower u16 | upper u16. The meta page follows:
 # magic u32 | version u32 | address u64 | map size u64 | 2 tables of 48 bytes | last page u64 | transaction u64.
 _META_HEAD: Final = Struct("=QHHHHII")
 _META_MAGIC: Final = 0xBEEFC0DE
@@ -37,27 +38,27 @@ _OPS: Final = OsFileOps()
 
 
 def read_meta_page(directory: Path, transaction: int, page_bytes: int) -> bytes | None:
-    """The meta page of that commit, or None when it is overwritten already. Raises OSError."""
+    """Returns the meta page of a transaction, or None if a later commit has overwritten it. Raises OSError."""
     with (directory / DATA_FILE_NAME).open("rb") as file:
         page = _OPS.read_at(file.fileno(), page_bytes, (transaction & 1) * page_bytes)
     return page if _transaction_of(page) == transaction else None
 
 
 def save_synced_state(directory: Path, page: bytes) -> None:
-    """Records the meta page of a commit that was synced. Raises OSError, after which it may be called again."""
+    """Saves the meta page of a synced commit. Raises OSError, after which the call may be retried."""
     replace_file(_OPS, directory / SYNCED_FILE_NAME, PREFIX + page)
 
 
 def remove_synced_state(directory: Path) -> None:
-    """Must be called before another file gets the data file's name. Raises OSError."""
+    """Deletes synced.meta, which must happen before the data file is replaced. Raises OSError."""
     (directory / SYNCED_FILE_NAME).unlink(missing_ok=True)
     _OPS.sync_directory(directory)
 
 
 def restore_synced_state(directory: Path) -> bool:
-    """Puts the synced meta page into both slots of the closed data file. True if that has discarded later commits.
+    """Reverts the closed data file to its last synced commit, by writing the saved meta page into both meta slots.
 
-    Raises OSError and EngineCorrupt.
+    Returns True if that discarded later commits. Raises OSError or EngineCorrupt.
     """
     synced = directory / SYNCED_FILE_NAME
     if not synced.exists():
@@ -76,7 +77,7 @@ def restore_synced_state(directory: Path) -> bool:
     descriptor = _OPS.open(data)
     try:
         found = [_transaction_of(_OPS.read_at(descriptor, len(page), number * len(page))) for number in (0, 1)]
-        # Later commits will use the discarded pages again, and must not find what a failed write-back has left of them.
+        # Later commits reuse the discarded pages, and must not find the remains of a failed write-back in them.
         state_bytes = (_NUMBER.unpack_from(page, _LAST_PAGE_OFFSET)[0] + 1) * len(page)
         if _OPS.size(data) > state_bytes:
             _OPS.truncate(descriptor, state_bytes)
@@ -88,7 +89,7 @@ def restore_synced_state(directory: Path) -> bool:
 
 
 def _transaction_of(page: bytes) -> int:
-    """The transaction number in a meta page, or -1 when it is none."""
+    """Returns the transaction id in a meta page, or -1 if the bytes are not a meta page."""
     if len(page) < _TRANSACTION_OFFSET + _NUMBER.size:
         return -1
     head = _META_HEAD.unpack_from(page, 0)

@@ -1,6 +1,6 @@
-/* The part of unlocked_writes.py that runs without the interpreter's lock. Part of the compiled wheel on Linux.
+/* The part of unlocked_writes.py that runs without the GIL. Only the compiled wheel for Linux includes it.
 
-   An request comes through one pipe; that it is on the disk, and how long that took, leaves through another. */
+   Write requests arrive through one pipe. When a write is durable, its duration is reported through another. */
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -13,7 +13,7 @@
 struct request {
     int descriptor;
     const char *data;
-    size_t size; /* 0: no write, the thread is called back */
+    size_t size; /* 0 makes `serve` return. */
     off_t offset;
 };
 
@@ -22,7 +22,7 @@ int send_request(int requests, int descriptor, const char *data, size_t size, of
     struct request request = {descriptor, data, size, offset};
     ssize_t sent;
     do {
-        sent = write(requests, &request, sizeof request); /* whole or not at all: it is less than PIPE_BUF */
+        sent = write(requests, &request, sizeof request); /* Atomic, since it is smaller than PIPE_BUF. */
     } while (sent < 0 && errno == EINTR);
     return sent < 0 ? errno : 0;
 }
@@ -32,7 +32,7 @@ static ssize_t write_synced(const struct request *request)
     struct iovec part = {(void *)request->data, request->size};
     ssize_t written = pwritev2(request->descriptor, &part, 1, request->offset, RWF_DSYNC);
     if (written < 0 && (errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL)) {
-        /* A file system or sandbox without the flag. */
+        /* The file system or sandbox lacks the flag. */
         written = pwrite(request->descriptor, request->data, request->size, request->offset);
         if (written >= 0 && fdatasync(request->descriptor) != 0)
             return -1;
@@ -63,8 +63,8 @@ static double now_s(void)
     return now.tv_sec + now.tv_nsec / 1e9;
 }
 
-/* Carries out requests until it is called back or `timeout_ms` are over (-1: never): 0. Or an errno: that of a write that
-   failed, of which nothing is told through `results`. */
+/* Executes write requests. Returns 0 after an empty request, or if none arrives within `timeout_ms` (-1: no timeout).
+   Returns the errno if a write fails, and reports nothing about that write through `results`. */
 int serve(int requests, int results, int timeout_ms)
 {
     for (;;) {
@@ -73,7 +73,7 @@ int serve(int requests, int results, int timeout_ms)
         double began_s, took_s;
         int error;
         if (timeout_ms >= 0 && poll(&source, 1, timeout_ms) <= 0)
-            return 0; /* a signal ends the time early: `read` would wait without one */
+            return 0; /* Also after a signal, since `read` would block without a timeout. */
         if (read(requests, &request, sizeof request) != sizeof request) {
             if (errno == EINTR)
                 continue;

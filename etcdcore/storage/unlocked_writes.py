@@ -1,11 +1,11 @@
-"""The log's writes without the interpreter's lock; only the compiled wheel for Linux has what it takes.
+"""Writes WAL groups without holding the GIL, through a small C library in the compiled wheel for Linux.
 
-A thread of Python takes the lock from a busy loop twice for each group, to begin the write and to say that it is done,
-and each time both stop and start again. Here the thread waits in C, where it needs no lock; it comes back for what is
-more than a write, and if one fails.
+A Python thread takes the GIL from a busy event loop twice for each group, to start the write and to report it, and each
+switch stalls both threads. Here the thread waits and writes in C. It returns to Python only if a write fails or it is
+interrupted for other work.
 
-    loop     send_request -> pipe                                   take_result <- pipe
-    thread   serve ........ write and sync, no lock .................. ^ serve goes on
+    loop     begin -> request pipe                       take_result <- result pipe
+    thread   serve ........ write and sync, no GIL ................... ^ serve continues
 """
 
 import ctypes
@@ -16,18 +16,21 @@ from pathlib import Path
 from typing import Final, final
 
 LIBRARY_PATH: Final = Path(__file__).with_suffix(".lib")
-"""Built by the packaging's compile_hook. It is no Python module, hence an ending that none has."""
+"""The library that the wheel's build hook compiles. Its suffix keeps it from being taken for a Python module."""
 _TOOK_S: Final = struct.Struct("d")
 
 SendRequest = Callable[[int, int, bytes, int, int], int]
-"""Pipe, descriptor, data, its size, offset; 0 or an errno. No data calls the thread back."""
+"""The C function `send_request(pipe, descriptor, data, size, offset)`, which returns 0 or an errno.
+
+Empty data interrupts `serve`.
+"""
 Serve = Callable[[int, int, int], int]
-"""Pipe of orders, pipe of results, milliseconds (-1: no end); see the C file."""
+"""The C function `serve(request_pipe, result_pipe, timeout_ms)`. A timeout of -1 means none."""
 
 
 @final
 class WriteLibrary:
-    """The two functions of the C file."""
+    """The two functions of `unlocked_writes.c`, loaded through ctypes."""
 
     __slots__ = ("send_request", "serve")
 
@@ -37,10 +40,10 @@ class WriteLibrary:
 
 
 def load_library(path: Path = LIBRARY_PATH) -> WriteLibrary | None:
-    """None where there is none: then Python writes."""
+    """Loads the C library, or returns None if this build has none. The WAL is then written from Python."""
     if not path.exists():
         return None
-    # Giving an order takes a microsecond: giving up the lock for it would cost more. Serving is what must not hold it.
+    # PyDLL keeps the GIL, since sending a request is cheaper than releasing it. CDLL releases it for `serve`.
     send_request = ctypes.PyDLL(str(path)).send_request
     send_request.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_char_p, ctypes.c_size_t, ctypes.c_int64)
     serve = ctypes.CDLL(str(path)).serve
@@ -50,7 +53,7 @@ def load_library(path: Path = LIBRARY_PATH) -> WriteLibrary | None:
 
 @final
 class UnlockedWrites:
-    """Between one loop and one thread. One write at a time is under way."""
+    """The pipes between the event loop and the C writer on the WAL thread. At most one write is in flight."""
 
     __slots__ = ("_data", "_is_closed", "_library", "_requests", "_requests_in", "_results_in", "results")
 
@@ -58,18 +61,18 @@ class UnlockedWrites:
         self._library: Final = library
         self._requests, self._requests_in = os.pipe()
         self.results, self._results_in = os.pipe()
-        """Readable when a write is on the disk."""
+        """The descriptor that becomes readable when a write is durable."""
         self._data = b""
-        """What is being written. The thread reads it in place, so it has to live that long."""
+        """Keeps the data of the write in flight alive, since the C code reads it without copying."""
         self._is_closed = False
 
     def begin(self, descriptor: int, data: bytes, offset: int) -> None:
-        """On the loop: has the thread write and sync."""
+        """Asks the thread to write and sync the data. Called on the event loop."""
         self._data = data
         self._send(descriptor, data, offset)
 
     def interrupt(self) -> None:
-        """From any thread: ends `serve`."""
+        """Makes `serve` return. Any thread may call it."""
         if not self._is_closed:
             self._send(-1, b"", 0)
 
@@ -78,16 +81,19 @@ class UnlockedWrites:
         assert error == 0, os.strerror(error)
 
     def take_result(self) -> float:
-        """On the loop, when `results` is readable: how many seconds the write took."""
+        """Returns how many seconds the finished write took. The event loop calls it when `results` is readable."""
         (took_s,) = _TOOK_S.unpack(os.read(self.results, _TOOK_S.size))
         return float(took_s)
 
     def serve(self, timeout_s: float | None) -> int:
-        """In the thread: returns 0 once called back or after the time, or the errno of the write that failed."""
+        """Executes write requests on the calling thread.
+
+        Returns 0 after an interrupt or the timeout, or the errno of a failed write.
+        """
         return self._library.serve(self._requests, self._results_in, -1 if timeout_s is None else int(timeout_s * 1000))
 
     def close(self) -> None:
-        """The thread has ended, and no loop reads `results` any more."""
+        """Closes the pipes. The thread must have ended, and the event loop must no longer watch `results`."""
         if not self._is_closed:
             self._is_closed = True
             for descriptor in (self._requests, self._requests_in, self.results, self._results_in):

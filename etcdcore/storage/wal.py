@@ -1,15 +1,16 @@
-"""The write-ahead log: creating it, reading it back, and turning records into bytes for its writer.
+"""The write-ahead log (WAL): creates it, reads it at startup, and encodes records for `wal_writer`.
 
-segment: crc (format version) | metadata | hard state, if there is one | entries, hard states, snapshot markers ...
+    segment: crc (format version) | metadata | hard state, if there is one | entries, hard states, snapshot markers ...
 
-Example: segments of 1 MiB, entries 1 to 900 in segment 0, 901 to 1700 in segment 1. A snapshot at 1000: segment 0 is
-dropped, the log opens with `after_index=1000` and gives entries 1001 to 1700, metadata and hard state from segment 1.
+Example: segment 0 holds entries 1 to 900 and segment 1 holds 901 to 1700. After a snapshot at index 1000, segment 0 is
+removed. Opening with `after_index=1000` returns entries 1001 to 1700, and the metadata and hard state from segment 1.
 
 Invariants:
-1. Entries read back have consecutive indexes; one that comes again replaces it and all behind it (Raft paper §5.3).
-2. Only the last segment may be torn, and only behind its metadata; all else that is damaged is refused.
-3. What `open` returns is on the disk, though the process that wrote it may have died before its sync or after a
-   failed one. The last group may be in the page cache only, marked as clean, so it is written again.
+1. The entries read back have consecutive indexes. A repeated index replaces that entry and all later ones (Raft paper
+   §5.3).
+2. Only the last segment may be torn. Any other damage raises WalCorrupted.
+3. Everything that `open` returns is durable, even if the previous process died before its sync or after a failed one.
+   The last group of records may exist only in the page cache, marked as clean, so `open` writes it again.
 """
 
 import struct
@@ -63,7 +64,7 @@ _VERSION: Final = struct.Struct("<I")
 
 @final
 class TornTail:
-    """A write that never finished was cut from the end of the log: it had been acknowledged to nobody."""
+    """Describes an unfinished write that was truncated from the end of the WAL. It had never been acknowledged."""
 
     __slots__ = ("dropped_bytes", "offset", "path")
 
@@ -78,9 +79,10 @@ class TornTail:
 
 @final
 class WalContents:
-    """What the log held behind `after_index`; the hard state and the markers are all that was read.
+    """The result of reading a WAL: the entries after `after_index`, the last hard state and all snapshot markers.
 
-    `installed`: the last snapshot that replaced the log; if it lies further on, the entries are those behind it.
+    `installed` is the last snapshot from a leader that replaced the log. If its index exceeds `after_index`, `entries`
+    starts after that snapshot instead.
     """
 
     __slots__ = ("entries", "hard_state", "installed", "metadata", "snapshot_markers", "torn_tail")
@@ -96,7 +98,7 @@ class WalContents:
 
 @final
 class WalGroup:
-    """What one round of the writer brings to the disk. The writer thread has it alone once it was taken."""
+    """The records and segment removals of one group commit. Once the writer thread takes a group, it owns it."""
 
     __slots__ = ("byte_count", "drops", "must_sync", "token", "writes")
 
@@ -110,7 +112,7 @@ class WalGroup:
 
 @final
 class Wal:
-    """The log's end: which segment, where in it, chained to what. Encodes; only `SegmentFiles` writes."""
+    """An open WAL. It tracks the append position and encodes records into groups, which `SegmentFiles` then writes."""
 
     __slots__ = (
         "_chain",
@@ -151,9 +153,9 @@ class Wal:
         segment_bytes: int = SEGMENT_BYTES,
         file_ops: FileOps | None = None,
     ) -> "Wal":
-        """A new log in `directory`, which is made unless it is there, and must hold no segment.
+        """Creates a new WAL in `directory`, which is created if missing and must hold no segment.
 
-        Raises WalWriteFailed; on a full disk as well, as there is nothing yet that could wait.
+        Raises WalWriteFailed, also on a full disk, because no writer exists yet that could retry.
         """
         ops = OsFileOps() if file_ops is None else file_ops
         name = SegmentName(0, LogIndex(1), new_salt())
@@ -170,7 +172,7 @@ class Wal:
             descriptor = ops.create(temporary)
             ops.allocate(descriptor, 0, segment_bytes)
             ops.write_synced(descriptor, b"".join(parts), 0)
-            # Only a complete first segment gets its name: the metadata in it must never be torn (I2).
+            # The first segment gets its name only when its head is synced, so the metadata is never torn (I2).
             ops.rename(temporary, path)
             ops.sync_directory(directory)
         except OSError as error:
@@ -191,10 +193,10 @@ class Wal:
         segment_bytes: int = SEGMENT_BYTES,
         file_ops: FileOps | None = None,
     ) -> tuple["Wal", WalContents]:
-        """Reads the entries behind `after_index` (the snapshot's index, 0 without one) and prepares to append.
+        """Reads the entries after `after_index` (the snapshot's index, or 0) and opens the WAL for appending.
 
-        A torn tail is cut and reported in the contents. Raises WalCorrupted, which names file and offset, and
-        WalWriteFailed if the tail cannot be brought to the disk. A full disk does not hinder opening.
+        A torn tail is truncated and reported in the contents. Raises WalCorrupted, or WalWriteFailed if the tail cannot
+        be synced. Opening works on a full disk.
         """
         ops = OsFileOps() if file_ops is None else file_ops
         _remove_temporaries(ops, directory)
@@ -216,13 +218,17 @@ class Wal:
         self._hard_state = body
 
     def encode_snapshot_marker(self, group: WalGroup, meta: SnapshotMeta, is_installed: bool) -> None:
-        """`is_installed`: the snapshot replaces the log, whatever it holds; else it is of the log's own entries."""
+        """Adds a snapshot marker to the group.
+
+        `is_installed` means that the snapshot came from the leader and replaces the whole log. Otherwise it is a local
+        checkpoint.
+        """
         self._encode(group, SNAPSHOT_INSTALLED if is_installed else SNAPSHOT, encode_snapshot_meta(meta))
         if is_installed:
             self._last_index = meta.index
 
     def release_before(self, group: WalGroup, index: LogIndex) -> None:
-        """Takes the segments that hold no entry from `index` on out of the log, to be removed behind the group."""
+        """Schedules the segments that hold only entries before `index` for removal once the group is durable."""
         position = position_of(self._segments, index)
         if position > 0:
             group.drops.extend(self._segments[:position])
@@ -232,7 +238,7 @@ class Wal:
         chain = self._chain
         need = HEADER_BYTES + len(body)
         if chain.offset + need > self.segment_bytes:
-            # A record that is larger than a whole segment makes its own one longer.
+            # A record that is larger than a whole segment extends the new segment.
             self._start_segment(group)
             chain = self._chain
         if group.writes:
@@ -269,7 +275,7 @@ def _remove_temporaries(ops: FileOps, directory: Path) -> None:
 
 @final
 class _WalReader:
-    """Opens one log, once."""
+    """Reads and validates the segments for one call of `Wal.open`."""
 
     __slots__ = ("_directory", "_ops", "_segment_bytes", "_torn_tail")
 
@@ -303,7 +309,11 @@ class _WalReader:
         return wal, contents
 
     def _read_tail(self, segments: list[SegmentName]) -> tuple[SegmentScan, bytes]:
-        """The last segment's scan and its bytes; one whose start never got written is taken off `segments`."""
+        """Returns the scan and the bytes of the last segment.
+
+        If that segment's head was never written, it is deleted and removed from `segments`, and the previous one is
+        used.
+        """
         name = segments[-1]
         path = self._directory / name.text
         try:
@@ -319,8 +329,9 @@ class _WalReader:
             self._torn_tail = TornTail(path, scan.end, scan.used_end - scan.end)
         if len(scan.records) >= 2:
             return scan, data
-        # The crash came while the segment was started. Its predecessor was durable by then (segments I1) and is the
-        # tail again; without one this is the first segment, which was complete before it got its name.
+        # The process crashed while starting this segment. The previous one was durable by then (segments I1) and
+        # becomes the tail again. The first segment cannot be in this state, since it is named only when its head is
+        # complete.
         if len(segments) == 1:
             raise WalCorrupted(path, scan.end, "the start of the only segment is damaged")
         self._ops.unlink(path)
@@ -329,7 +340,7 @@ class _WalReader:
         return self._read_full(segments[-1])
 
     def _read_full(self, name: SegmentName) -> tuple[SegmentScan, bytes]:
-        """A segment that others follow, all of which had been durable, and its bytes."""
+        """Returns the scan and the bytes of a segment that has a later one. Raises WalCorrupted for any damage."""
         data = self._ops.read(self._directory / name.text)
         scan = scan_segment(data, name.seed)
         if not scan.is_clean or len(scan.records) < 2:
@@ -394,7 +405,7 @@ class _WalReader:
         if version != _VERSION.pack(FORMAT_VERSION):
             raise WalCorrupted(path, 0, f"unknown format version {version.hex()}")
         if scan.records[1].body != metadata:
-            raise WalCorrupted(path, scan.records[1].offset, "the metadata is another cluster's or member's")
+            raise WalCorrupted(path, scan.records[1].offset, "the metadata belongs to another cluster or member")
 
     def _open_tail(self, name: SegmentName, scan: SegmentScan, data: bytes) -> SegmentFiles:
         path = self._directory / name.text
@@ -403,8 +414,8 @@ class _WalReader:
         try:
             descriptor = self._ops.open(path)
             if scan.used_end > scan.end or length > max(scan.end, self._segment_bytes):
-                # Bytes of the cut records must not reappear behind new ones, and a segment that was reserved with a
-                # larger size gives the rest back. The writer reserves room again: a full disk must not hinder a start.
+                # Truncate so that torn bytes cannot reappear after new records, and so that an oversized segment frees
+                # its unused space. The writer allocates space again later, because a start must work on a full disk.
                 self._ops.truncate(descriptor, scan.end)
                 length = scan.end
             self._rewrite_last_group(descriptor, scan, data, length)
@@ -416,10 +427,10 @@ class _WalReader:
         return SegmentFiles(self._directory, self._ops, self._segment_bytes, name, descriptor, length)
 
     def _rewrite_last_group(self, descriptor: int, scan: SegmentScan, data: bytes, length: int) -> None:
-        """I3. All groups before it were durable (wal_records I1).
+        """Writes and syncs the last group again, since only the earlier ones are known to be durable (I3).
 
-        Whole pages are written, since a lost one may be unreadable. The cached ones go first: the file system may
-        take their blocks for written although its own records say otherwise.
+        It writes whole pages, since a lost page may be unreadable. It evicts the cached pages first, since the file
+        system may consider their blocks written although its on-disk metadata does not.
         """
         start = max(record.offset for record in scan.records if record.starts_group) // PAGESIZE * PAGESIZE
         end = min(scan.end + -scan.end % PAGESIZE, length)

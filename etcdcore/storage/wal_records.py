@@ -1,23 +1,27 @@
-"""The records of the write-ahead log: their frame, and what a damaged place in a segment means.
+"""Encodes WAL records, and distinguishes a torn write from corruption.
 
-record: magic 2 bytes | kind u8 | flags u8 | length u32 | previous u32 | crc u32 | body, integers little-endian
-`length` counts the body, `previous` is the crc of the record before (across segments), and `crc` is the CRC-32 of the
-twelve bytes before it and the body, seeded with the segment's name and the record's offset.
+    record: magic 2 bytes | kind u8 | flags u8 | length u32 | previous u32 | crc u32 | body
 
-Worked example, three groups in one segment (a group is what one write and one sync carried; * starts a group):
-    *crc *metadata | *entry 1, entry 2, hard state | *entry 3, entry 4 | zeros
-    a bit of entry 2 flips    entry 3 is valid and starts a group, so entry 2 had been durable    corrupted
-    the file ends in entry 4  nothing valid follows                                             torn, cut at entry 4
-    the sectors of entry 3 never reached the disk, entry 4 is there                             torn, cut at entry 3
-    a bit of entry 3 flips    entry 4 follows in the same group and no sector is missing          corrupted
+Integers are little-endian. `length` is the size of the body. `previous` is the crc of the preceding record, also across
+segments. `crc` is the CRC-32 of the first twelve bytes and the body, seeded with the segment's name and the record's
+offset.
+
+A group is the records of one synced write. Example with three groups, where * marks the start of a group:
+
+    *crc, metadata | *entry 1, entry 2, hard state | *entry 3, entry 4 | zeros
+
+    a bit of entry 2 flips      corrupted: entry 3 is valid and starts a group, so entry 2 was durable
+    the file ends in entry 4    torn, truncated at entry 4: no valid record follows
+    entry 3's sectors are zero  torn, truncated at entry 3, even if entry 4 is valid
+    a bit of entry 3 flips      corrupted: entry 4 of the same group is valid and no sector is missing
 
 Invariants:
-1. A record that starts a group is written only after everything before it is on the disk.
-2. A record is valid at the one place it was written to: the seed holds a random number that no client knows, so bytes
-   in a client's value are never taken for a record.
+1. A record that starts a group is written only after everything before it is durable.
+2. A record is valid only at the offset where it was written. The seed includes a random salt that clients do not know,
+   so bytes in a client's value are never mistaken for a record.
 
-Differs from etcd, which chains its checksums only: there no record can be checked once one before it is lost, and
-damage is told from a torn write by zeroed sectors alone.
+etcd only chains its checksums. There, no record after a lost one can be verified, and only zeroed sectors distinguish a
+torn write from corruption.
 """
 
 import struct
@@ -29,18 +33,18 @@ ENTRY: Final = 2
 HARD_STATE: Final = 3
 CRC: Final = 4
 SNAPSHOT: Final = 5
-"""A snapshot of the log's own entries was taken."""
+"""The record kind of a local checkpoint."""
 SNAPSHOT_INSTALLED: Final = 6
-"""A snapshot came from the leader: the log before it is void, the next entry follows the snapshot."""
+"""The record kind of a snapshot from the leader. It voids the log before it, and the next entry follows its index."""
 
-STARTS_GROUP: Final = 0x80  # a flag
+STARTS_GROUP: Final = 0x80  # A bit of the flags byte.
 
 MAGIC: Final = b"\xd7\x6b"
 _MAGIC_NUMBER: Final = int.from_bytes(MAGIC, "little")
 HEADER_BYTES: Final = 16
-# Past any request the API takes in; a longer length in a header is damage, not a record.
+# Larger than any request that the API accepts, so a greater length in a header means damage.
 RECORD_BYTES_MAX: Final = 1 << 30
-# The smallest piece that a disk writes or loses as a whole.
+# The smallest unit that a disk writes or loses atomically.
 SECTOR_BYTES: Final = 512
 
 _HEAD: Final = struct.Struct("<HBBII")
@@ -52,7 +56,7 @@ _ZEROS: Final = bytes(1 << 16)
 
 @final
 class RecordChain:
-    """Where the next record of one segment goes, and what it is chained to."""
+    """The append position in a segment: the offset of the next record and the checksum of the previous one."""
 
     __slots__ = ("_seed", "crc", "offset")
 
@@ -62,7 +66,7 @@ class RecordChain:
         self.crc = crc
 
     def encode(self, parts: list[bytes], kind: int, flags: int, body: bytes) -> None:
-        """Appends the record's bytes to `parts` and moves on behind it."""
+        """Appends the bytes of one record to `parts` and advances the position."""
         length = len(body)
         assert length <= RECORD_BYTES_MAX, length
         head = _HEAD.pack(_MAGIC_NUMBER, kind, flags, length, self.crc)
@@ -92,7 +96,7 @@ class Record:
 
 
 def decode_record(data: bytes, offset: int, seed: int) -> Record | None:
-    """The valid record that begins at `offset`, or None."""
+    """Returns the record at `offset`, or None if there is no valid one."""
     if offset + HEADER_BYTES > len(data):
         return None
     magic, kind, flags, length, previous, crc = _HEADER.unpack_from(data, offset)
@@ -107,9 +111,9 @@ def decode_record(data: bytes, offset: int, seed: int) -> Record | None:
 
 @final
 class SegmentScan:
-    """What one segment holds: its records up to the first place that is not a record, and where that is.
+    """The valid records at the start of a segment, and `end`, the offset after them.
 
-    `used_end` is the offset behind the last byte that is not zero; beyond `end` it means damage or a torn write.
+    `used_end` is the offset after the last nonzero byte. If it exceeds `end`, the segment is torn or corrupted.
     """
 
     __slots__ = ("broken_chain", "end", "records", "used_end")
@@ -126,9 +130,9 @@ class SegmentScan:
 
 
 def scan_segment(data: bytes, seed: int) -> SegmentScan:
-    """Reads records from the start for as long as each is valid and names the one before it.
+    """Reads records from the start of a segment until one is invalid or does not chain to its predecessor.
 
-    The first record's `previous` is left to the caller, who knows the segment before.
+    The caller checks the first record's `previous` against the preceding segment.
     """
     records: list[Record] = []
     offset = 0
@@ -145,12 +149,12 @@ def scan_segment(data: bytes, seed: int) -> SegmentScan:
 
 
 def find_corruption(data: bytes, seed: int, scan: SegmentScan) -> str | None:
-    """Why the damage behind the valid records of the last segment cannot be a torn write; None if it can.
+    """Returns why the damage after the last segment's valid records is corruption, or None if it may be a torn write.
 
-    Three cases, by what valid records lie behind the damage:
-    1. none: the write was torn (or the very last record damaged, which looks the same); cut.
-    2. one that starts a group: the damage was durable (I1); corrupted.
-    3. only such as the same write carried: torn if a sector in between is missing, else corrupted.
+    The answer depends on the valid records after the damage:
+    1. There are none. The write was torn, or the very last record is damaged, which is indistinguishable.
+    2. One of them starts a group. The damaged part was durable (I1), so it is corrupted.
+    3. All belong to the damaged group. The write was torn if a sector in between is all zeros, otherwise corrupted.
     """
     if scan.broken_chain:
         return "the record is valid but does not follow the one before it"
@@ -172,9 +176,9 @@ def find_corruption(data: bytes, seed: int, scan: SegmentScan) -> str | None:
 
 
 def _has_missing_sector(data: bytes, start: int, end: int) -> bool:
-    """Whether a sector that `start` to `end` touches reads as zeros, from `start` on.
+    """Returns True if a sector that overlaps `start` to `end` is all zeros, ignoring the bytes before `start`.
 
-    The magic bytes at `start` are not zero, so a flipped bit cannot make its sector look missing.
+    The magic bytes at `start` are nonzero, so a single flipped bit cannot make that sector appear missing.
     """
     at = start
     while at < end:
@@ -187,7 +191,7 @@ def _has_missing_sector(data: bytes, start: int, end: int) -> bool:
 
 
 def _used_end(data: bytes, start: int) -> int:
-    """The offset behind the last byte from `start` on that is not zero, or `start`."""
+    """Returns the offset after the last nonzero byte, but at least `start`."""
     end = len(data)
     while end > start:
         begin = max(start, end - len(_ZEROS))

@@ -1,24 +1,25 @@
-"""Group commit: a thread that owns the log's file, and the loop's side of it.
+"""Writes the WAL on a dedicated thread, with group commit.
 
-Whatever the loop appends while one write is on its way to the disk goes there together with the next. The loop encodes
-and joins nothing but its own records; the thread makes one write-and-sync per group, as each system call costs it the
-interpreter's lock, and reports once per group.
+All records that the event loop appends while one write is in flight form the next group. The loop encodes the records.
+The thread makes a single write-and-sync call for each group, since every system call makes it wait for the GIL, and
+reports once for each group.
 
     loop    append 1 | append 2, append 3 ......... | on_durable(1) | append 4 ... | on_durable(3)
     thread           | write 1 --------------------> write 2+3 --------------------> write 4 ...
 
-Where there is a way to write without the interpreter's lock (`unlocked_writes`), the loop itself has the thread write a
-group that is one write into the segment in use. The thread looks after all else: new segments, full disks, the end.
+If `unlocked_writes` is available, the loop hands a group that fits into the current segment directly to the thread's C
+code. The thread's Python code handles everything else: new segments, full disks and shutdown.
 
 Invariants:
-1. Tokens are reported in the order they were given, each only after all that was appended up to it is on the disk.
-2. A group is taken only when the one before is on the disk, so its first record may say so (wal_records I1).
-3. On a full disk nothing is lost or reordered: the group at hand is kept and tried again until there is room.
-4. After any other failed write nothing is ever reported durable again: a failed sync says nothing about what is on the
-   disk. A failed removal stops the member too.
-5. Segments are removed in order and only behind their group, in a thread of their own: the pages of one take the system
-   tens of milliseconds to free, and the next group does not wait for that.
-6. While a group that the loop has handed over is under way, the thread takes none.
+1. Tokens are reported in order, each only after everything appended up to it is durable. Records appended without
+   `must_sync` are exempt.
+2. A group is written only when the previous one is durable, which its first record asserts (wal_records I1).
+3. A full disk loses and reorders nothing. The current group is retried until there is space.
+4. After any other write failure nothing is reported as durable again, since the content of the disk is unknown. A
+   failed removal of a segment stops the member too.
+5. Segments are removed in order, after their group is durable. A separate thread does it, because freeing a segment's
+   pages takes tens of milliseconds and would delay the next group.
+6. The thread takes no group while one that the loop handed over is in flight.
 """
 
 import asyncio
@@ -38,13 +39,13 @@ from etcdcore.storage.wal import Wal, WalGroup
 from etcdcore.types import LogIndex
 
 RETRY_S: Final = 1.0
-# Records that need no sync (commit indexes) wait for one that does, up to this many bytes.
+# Records that need no sync (commit indexes) are buffered until one does, or until they exceed this many bytes.
 UNSYNCED_BYTES_MAX: Final = 1 << 16
 
 
 @final
 class DiskRecovered:
-    """There is room again; all that waited is on the disk and the next segment is reserved."""
+    """Reports that the disk has space again: all queued records are durable and the next segment is preallocated."""
 
     __slots__ = ()
 
@@ -53,15 +54,17 @@ WalEvent = DiskFull | DiskRecovered | WalWriteFailed
 
 
 class _Stopped(Exception):
-    """The writer is to close while a group waits for room."""
+    """Raised in the thread if the writer is closed while a group waits for disk space."""
 
 
 @final
 class WalWriter:
-    """Append from the loop; hear back on the loop.
+    """Accepts WAL records on the event loop, writes them on a thread, and calls back on the loop.
 
-    `on_failure` gets `DiskFull` when room runs out (again if a group gets stuck after the reservation failed) and
-    `DiskRecovered` when it is back; `WalWriteFailed` once, after which the member must stop.
+    `on_durable` receives the caller's token once its records are durable. `on_failure` receives:
+    - `DiskFull` when space runs out, and once more if a group later blocks after only preallocation had failed;
+    - `DiskRecovered` when there is space again;
+    - `WalWriteFailed` at most once, after which the member must stop.
     """
 
     def __init__(
@@ -79,7 +82,7 @@ class WalWriter:
         self._retry_s: Final = retry_s
         self._lock: Final = threading.Lock()
         self._wake_up: Final[SimpleQueue[None]] = SimpleQueue()
-        # Under the lock: what is appended and not yet taken, whether the thread waits for a wake-up, and the end.
+        # The lock guards the fields from here to `_flush_group_count`.
         self._pending = WalGroup()
         self._is_idle = False
         self._is_closing = False
@@ -90,24 +93,24 @@ class WalWriter:
         if self._unlocked is not None:
             loop.add_reader(self._unlocked.results, self._handed_over_durable)
         self._remover: Final = ThreadPoolExecutor(1, "wal_remover")
-        # The thread's own; others may look.
+        # The disk-full state and the statistics may be read without the lock.
         self._full: DiskFull | None = None
         self.group_count = 0
         self.byte_count = 0
         self.write_bytes = (-1, -1, -1)
-        """The sizes of the last write, the shortest and the longest; -1 before there was one."""
+        """The sizes of the last, the smallest and the largest write, or -1 before the first."""
         self.write_s_last = 0.0
         self.write_s: Final = Histogram(DISK_BOUNDS_S)
-        """Each write with its sync: one system call."""
+        """The duration of each write, including its sync."""
         self._finished: Final[asyncio.Future[None]] = loop.create_future()
         self._log_thread: Final = threading.Thread(target=self._run, name="wal_writer", daemon=True)
         self._log_thread.start()
 
-    # --- the loop's side ---
+    # Methods that run on the event loop.
 
     @property
     def pending_bytes(self) -> int:
-        """What was appended and not yet taken to be written."""
+        """The size of the appended records that no write has picked up yet."""
         return self._pending.byte_count
 
     @property
@@ -115,22 +118,24 @@ class WalWriter:
         return self._full is not None
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
-        """Queues the records. Without `must_sync` they wait for the next that has it, and the token for nothing but
-        its predecessors. Raises WalWriteFailed after a failure and WalClosed after `close`.
+        """Queues entries and a hard state. `on_durable` later receives `token`, or a newer token that covers it.
+
+        Without `must_sync`, the records are written with the next group that needs a sync, and the token is reported as
+        soon as the earlier tokens are. Raises WalWriteFailed after a failure, and WalClosed after `close`.
         """
         with self._lock:
             self._check_open()
             group = self._pending
-            # Entries first, as etcd does: a hard state never speaks of a commit index that the log does not reach.
+            # Entries come first, as in etcd, so that a stored commit index never exceeds the stored log.
             self._wal.encode_entries(group, entries)
             if hard_state is not None:
                 self._wal.encode_hard_state(group, hard_state)
             self._submit(group, must_sync or group.byte_count > UNSYNCED_BYTES_MAX, token)
 
     def append_snapshot(self, meta: SnapshotMeta, is_installed: bool, token: int) -> None:
-        """Queues a snapshot marker, to be written once the snapshot itself is on the disk.
+        """Queues a snapshot marker. The snapshot itself must already be durable.
 
-        `is_installed`: it came from the leader and replaces the log. Raises as `append`.
+        `is_installed` means that it came from the leader and replaces the log. Raises the same errors as `append`.
         """
         with self._lock:
             self._check_open()
@@ -138,7 +143,7 @@ class WalWriter:
             self._submit(self._pending, True, token)
 
     def release_before(self, index: LogIndex) -> None:
-        """Drops the segments that hold only entries before `index`, once all that was appended so far is durable."""
+        """Removes the segments that hold only entries before `index`, once everything appended so far is durable."""
         with self._lock:
             self._check_open()
             self._wal.release_before(self._pending, index)
@@ -146,7 +151,7 @@ class WalWriter:
                 self._submit(self._pending, True, None)
 
     def flush_if_idle(self) -> None:
-        """Writes the records that need no sync, if no group was written since the last call."""
+        """Writes the buffered records that need no sync, unless a group was written since the previous call."""
         with self._lock:
             is_idle = self._is_idle and self.group_count == self._flush_group_count
             self._flush_group_count = self.group_count
@@ -154,11 +159,11 @@ class WalWriter:
                 self._submit(self._pending, True, None)
 
     def retry(self) -> None:
-        """Looks at once whether a full disk has room again, rather than within a second."""
+        """Retries at once after a full disk, instead of at the next retry interval."""
         self._wake()
 
     async def close(self) -> None:
-        """Writes what is pending and ends the thread. What a full disk keeps waiting is given up, never reported."""
+        """Writes the pending records and stops the thread. Records that a full disk blocks are dropped unreported."""
         with self._lock:
             self._is_closing = True
         self._wake()
@@ -181,7 +186,7 @@ class WalWriter:
         if must_sync:
             group.must_sync = True
         if not self._is_idle:
-            return  # the thread looks for itself when it is done
+            return  # The thread checks for pending records when it finishes its group.
         if group.must_sync:
             self._is_idle = False
             if not self._hand_over():
@@ -191,8 +196,11 @@ class WalWriter:
             group.token = None
 
     def _hand_over(self) -> bool:
-        """Under the lock, while the thread has no group: has the pending one written without the interpreter's lock.
-        False: that can't be, or there is more to do than to write."""
+        """Hands the pending group to the C writer. Returns False if there is none, or the group needs more than a
+        write.
+
+        The caller holds the lock, and no other group is in flight.
+        """
         unlocked, group = self._unlocked, self._pending
         if unlocked is None or len(group.writes) != 1 or group.drops or self._full is not None or self._is_closing:
             return False
@@ -207,7 +215,7 @@ class WalWriter:
         return True
 
     def _handed_over_durable(self) -> None:
-        """On the loop: the group that was handed over is on the disk."""
+        """Runs on the event loop when the C writer reports that its group is durable."""
         unlocked = self._unlocked
         assert unlocked is not None
         took_s = unlocked.take_result()
@@ -223,16 +231,16 @@ class WalWriter:
         self._record_write(took_s, group.byte_count)
         self.group_count += 1
         if token is not None:
-            self._loop.call_soon(self._on_durable, token)  # behind what the thread has told before (I1)
+            self._loop.call_soon(self._on_durable, token)  # Queued after the thread's earlier reports (I1).
 
     def _wake(self) -> None:
-        """The thread has something to look after, or just looks."""
+        """Wakes the thread so that it checks for work."""
         if self._unlocked is None:
             self._wake_up.put(None)
         else:
             self._unlocked.interrupt()
 
-    # --- the thread's side ---
+    # Methods that run on the writer thread.
 
     def _run(self) -> None:
         self._guard(self._serve)
@@ -241,7 +249,7 @@ class WalWriter:
         self._loop.call_soon_threadsafe(self._finished.set_result, None)
 
     def _guard(self, work: Callable[[], None]) -> None:
-        """A thread's outer boundary: a bug here must stop the member, not hang it."""
+        """Runs `work` and reports any exception as a WAL failure, so that a bug cannot hang the member."""
         try:
             work()
         except WalWriteFailed as failure:
@@ -275,13 +283,13 @@ class WalWriter:
                 self._reserve()
 
     def _remove(self, names: Sequence[SegmentName]) -> None:
-        """In the remover's thread."""
+        """Removes obsolete segments. Runs on the remover thread."""
         self._guard(lambda: self._wal.files.drop(names))
         if self._full is not None:
-            self.retry()  # there is more room now
+            self.retry()  # The removal has freed space.
 
     def _take(self) -> WalGroup | None:
-        """The next group that needs the disk, once there is one; None at the end."""
+        """Waits for the next group that must be written and returns it, or None once the writer is closing."""
         while True:
             with self._lock:
                 group = self._pending
@@ -294,7 +302,7 @@ class WalWriter:
                     return None
                 else:
                     if group.token is not None:
-                        # It came while the thread was busy with something else than a group.
+                        # The token arrived while the thread was busy with other work than a group.
                         self._loop.call_soon_threadsafe(self._on_durable, group.token)
                         group.token = None
                     self._is_idle = True
@@ -305,8 +313,11 @@ class WalWriter:
                 self._reserve()
 
     def _wait(self) -> int:
-        """For a wake-up; not longer than a retry is due if the disk is full. Writes what the loop hands over meanwhile:
-        returns the errno if that fails, else 0."""
+        """Blocks until the thread is woken or, on a full disk, until the next retry is due.
+
+        Meanwhile the C writer writes the groups that the loop hands over. Returns the errno if such a write fails, else
+        0.
+        """
         timeout_s = None if self._full is None else self._retry_s
         if self._unlocked is not None:
             return self._unlocked.serve(timeout_s)
@@ -317,8 +328,10 @@ class WalWriter:
         return 0
 
     def _recover_failed_handover(self, error_number: int) -> WalGroup:
-        """The group that was handed over and could not be written. If there was no room for it, the thread writes it
-        anew, as any that finds none; else raises WalWriteFailed."""
+        """Returns the group that the C writer could not write for lack of space, so that the thread can retry it.
+
+        Raises WalWriteFailed for any other errno.
+        """
         error = OSError(error_number, os.strerror(error_number))
         if not is_out_of_space(error):
             raise WalWriteFailed(self._wal.files.path, str(error)) from error
@@ -354,7 +367,7 @@ class WalWriter:
         self.write_bytes = (size, size if lowest < 0 or size < lowest else lowest, max(size, highest))
 
     def _reserve(self) -> None:
-        """The spare segment ahead of need; that there is one is what ends a full disk."""
+        """Preallocates the spare segment if there is none. Having one ends the disk-full state."""
         if not self._wal.files.has_spare:
             try:
                 self._wal.files.reserve_spare()
@@ -368,12 +381,15 @@ class WalWriter:
 
     def _report_full(self, full: DiskFull) -> None:
         if self._full is None or (full.blocked and not self._full.blocked):
-            # First: whoever is told asks `is_disk_full` at once.
+            # Set this first, because the listener reads `is_disk_full` at once.
             self._full = full
             self._loop.call_soon_threadsafe(self._on_failure, full)
 
     def _token_with_unsynced(self, token: int | None) -> int | None:
-        """Under the lock: the group's, or that of records behind it which need no sync and so are done as well."""
+        """Returns the token to report for a finished group. The caller holds the lock.
+
+        If the pending records need no sync, their newer token is reported instead.
+        """
         pending = self._pending
         if pending.token is not None and not pending.must_sync:
             token = pending.token

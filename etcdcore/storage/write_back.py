@@ -1,8 +1,8 @@
-"""Has a file's changed pages written to the disk gently, before a sync that would write them all at once.
+"""Flushes a file's dirty pages gradually, ahead of a sync that would write them all at once.
 
-A sync of a hundred megabytes keeps the disk busy for tens of milliseconds, and a write of the log that comes meanwhile
-waits behind it all. Written a piece at a time, with a pause as long as the piece took, it waits for one piece at most.
-Nothing is durable by this: the sync comes after it. Source: sync_file_range(2).
+Syncing a hundred megabytes keeps the disk busy for tens of milliseconds, and a concurrent WAL write waits for all of
+it. This module writes one piece at a time and then pauses for as long as the piece took, so a WAL write waits for one
+piece at most. It makes nothing durable: the caller still has to sync. Source: sync_file_range(2).
 """
 
 import ctypes
@@ -17,15 +17,15 @@ _WAIT_BEFORE: Final = 1
 _WRITE: Final = 2
 _WAIT_BEFORE_WRITE_AND_WAIT_AFTER: Final = 7
 _CLEAN_S: Final = 0.0001
-"""A piece that took less had nothing to write."""
+"""A piece that took less time than this had no dirty pages."""
 _PAUSE_S_MAX: Final = 0.02
 
 WriteRange = Callable[[int, int, int, int], int]
-"""Descriptor, offset, length, flags; 0, or -1 with errno set."""
+"""The signature of sync_file_range: descriptor, offset, length and flags. It returns 0, or -1 with errno set."""
 
 
 def find_write_range() -> WriteRange | None:
-    """The C library's sync_file_range; None where the system has none: then the sync does all the work."""
+    """Returns the C library's sync_file_range, or None if there is none. The final sync then does all the work."""
     function = getattr(ctypes.CDLL(None, use_errno=True), "sync_file_range", None)
     if function is not None:
         function.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
@@ -36,7 +36,7 @@ _WRITE_RANGE: Final = find_write_range()
 
 
 def write_back(path: Path, write_range: WriteRange | None = _WRITE_RANGE) -> None:
-    """Returns when every page of the file that was changed before is written. Raises OSError."""
+    """Writes the file's dirty pages to the disk piece by piece, pausing in between. Raises OSError."""
     if write_range is None:
         return
     with path.open("rb") as file:
@@ -50,7 +50,7 @@ def write_back(path: Path, write_range: WriteRange | None = _WRITE_RANGE) -> Non
 
 
 def start_write_back(path: Path, write_range: WriteRange | None = _WRITE_RANGE) -> None:
-    """Gives the disk the changed pages of a file that is being filled, and does not wait for it. Raises OSError."""
+    """Starts writing the file's dirty pages to the disk, without waiting for the result. Raises OSError."""
     if write_range is not None:
         with path.open("rb") as file:
             _check(write_range(file.fileno(), 0, 0, _WRITE), path)  # A length of 0 means the whole file.

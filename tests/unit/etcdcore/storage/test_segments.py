@@ -40,7 +40,7 @@ def test_names_are_read_back_in_order(tmp_path: Path) -> None:
 def test_two_segments_of_one_sequence_are_refused(tmp_path: Path) -> None:
     (tmp_path / name(1, 1).text).touch()
     (tmp_path / name(1, 50).text).touch()
-    with pytest.raises(WalCorrupted, match="segment 0x2 before it is missing or doubled"):
+    with pytest.raises(WalCorrupted, match="segment 0x2 before it is missing or duplicated"):
         list_segments(FaultyFileOps(), tmp_path)
 
 

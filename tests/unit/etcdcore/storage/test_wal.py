@@ -394,7 +394,7 @@ def test_a_log_without_segments_or_with_a_damaged_first_head_is_refused(tmp_path
 def test_a_strange_file_in_the_directory_is_refused(tmp_path: Path) -> None:
     create(tmp_path)
     (tmp_path / "0.wal").write_bytes(b"etcd's own")
-    with pytest.raises(WalCorrupted, match="no name of a log segment"):
+    with pytest.raises(WalCorrupted, match="not that of a log segment"):
         reopen(tmp_path)
 
 
