@@ -1,7 +1,7 @@
 """Builds the method table with all services of one member, and runs their background tasks.
 
 Add a new service in `build_services`. Hot services (`kv`, `watch`, `lease`) define their own method classes. The others
-register async functions with `unary`, `stream` or `server_stream`.
+register async functions with `unary` or `server_stream`.
 
 The owner calls `build_services`, passes `table` to the transports, and runs `serve` in a task beside the member's own.
 """
@@ -24,10 +24,8 @@ from etcdcore.api.calls.response_queue import ResponseQueue
 from etcdcore.api.calls.tasks import (
     CallTasks,
     ServerStreamHandler,
-    StreamHandler,
     TaskMethod,
     TaskServerStreamMethod,
-    TaskStreamMethod,
     UnaryHandler,
 )
 from etcdcore.api.calls.token_wait import TokenWait
@@ -84,9 +82,6 @@ class Services:
 
     def unary(self, path: str, handler: UnaryHandler) -> None:
         self.etcd_methods.add(TaskMethod(path, self.tasks, handler))
-
-    def stream(self, path: str, handler: StreamHandler) -> None:
-        self.etcd_methods.add(TaskStreamMethod(path, self.tasks, handler))
 
     def server_stream(self, path: str, handler: ServerStreamHandler) -> None:
         self.etcd_methods.add(TaskServerStreamMethod(path, self.tasks, handler))

@@ -18,11 +18,11 @@ from typing import Final, final
 from etcdcore.api.calls.gate import Gate, Identity
 from etcdcore.api.calls.leader_watch import LeaderWatch
 from etcdcore.api.calls.refused_stream import REFUSED
-from etcdcore.api.codec.generated import INTERNAL, MessageInvalid, parse
+from etcdcore.api.codec.generated import MessageInvalid, parse
 from etcdcore.api.codec.header import Headers
 from etcdcore.api.codec.watch import WatchEncoder
 from etcdcore.api.settings import OVERHEAD_BYTES, ApiSettings
-from etcdcore.errors import CoreError, ServerStopped, TooManyRequests
+from etcdcore.errors import INTERNAL, CoreError, ServerStopped, TooManyRequests
 from etcdcore.member.member import Member
 from etcdcore.member.proposals import Proposal, RevisionListener
 from etcdcore.mvcc.watch_outlet import WatchOutlet

@@ -181,7 +181,7 @@ class MethodTable:
             histogram.observe(seconds)
 
     def add(self, method: Method) -> None:
-        assert method.path not in self.methods, f"{method.path} is offered twice"
+        assert method.path not in self.methods, f"{method.path} is registered twice"
         self.methods[method.path] = method
         if isinstance(method, UnaryMethod):
             self.unary[method.path] = method

@@ -282,7 +282,7 @@ class GrpcioServer:
             bound = self._server.add_insecure_port
             arguments: tuple[Any, ...] = (target,)
         else:
-            assert credentials is not None, "a secure URL comes with credentials"
+            assert credentials is not None, "a secure URL needs credentials"
             bound, arguments = self._server.add_secure_port, (target, credentials)
         try:
             port: int = bound(*arguments)

@@ -137,10 +137,10 @@ class Listener(H2Owner):
         """
         address = parse_listen_url(url)
         context = tls if address.is_secure else None
-        assert context is not None or not address.is_secure, "a secure URL comes with a TLS context"
+        assert context is not None or not address.is_secure, "a secure URL needs a TLS context"
         loop = asyncio.get_running_loop()
         new_sniffer = partial(_Sniffer, self, verifier)
-        assert context is not None or not is_mixed, "a mixed port is given by its secure URL"
+        assert context is not None or not is_mixed, "a mixed port needs a secure URL"
         if context is not None:
             listening = _open_socket_at(address, reuse_port)
             new_plain = partial(_Sniffer, self, None) if is_mixed else None

@@ -109,7 +109,7 @@ def address_of(url: Url) -> tuple[str, int, str]:
 
 def _cannot_listen(url: Url, flag: str, error: OSError) -> str:
     cause = os.strerror(error.errno) if error.errno else str(error)
-    return f"cannot listen on {url}: {cause}; stop what holds the address, or give --{flag} another"
+    return f"cannot listen on {url}: {cause}; stop the process that uses the address, or change --{flag}"
 
 
 def port_tls(config: ServerConfig, tls: TlsConfig, urls: Sequence[str], port: str = "client") -> "ServerTls | None":

@@ -128,7 +128,9 @@ class Ports:
         try:
             ports = await self._grpcio.start(urls, credentials)
         except OSError as error:
-            raise StartError(f"{error}; stop what holds the address, or give --listen-client-urls another") from error
+            raise StartError(
+                f"{error}; stop the process that uses the address, or change --listen-client-urls"
+            ) from error
         parsed = [parse_url(url) for url in urls]
         pairs = zip(parsed, ports, strict=True)
         return tuple(url if url.is_unix else Url(url.scheme, url.host, port) for url, port in pairs)

@@ -14,7 +14,7 @@ import psutil
 import pytest
 
 from etcdcore.api import watch
-from etcdcore.api.kv import service as kv
+from etcdcore.api.kv.service import DELETE_RANGE, PUT, RANGE, TXN
 from etcdcore.errors import ResponseTooLarge
 from etcdcore.http2.codes import DATA, FLAG_END_HEADERS, FLAG_END_STREAM, HEADERS, PREFACE
 from etcdcore.http2.frames import encode_frame, encode_settings
@@ -46,13 +46,13 @@ def call(channel, path, request):
 
 
 def count_pairs(channel):
-    return len(pb.RangeResponse.FromString(call(channel, kv.RANGE, ALL)).kvs)
+    return len(pb.RangeResponse.FromString(call(channel, RANGE, ALL)).kvs)
 
 
 def fill(channel):
     """5 MB."""
     for number in range(PAIR_COUNT):
-        call(channel, kv.PUT, pb.PutRequest(key=b"k%02d" % number, value=bytes(100_000)))
+        call(channel, PUT, pb.PutRequest(key=b"k%02d" % number, value=bytes(100_000)))
 
 
 @pytest.fixture
@@ -72,7 +72,7 @@ def ask_http(server, path, body=None):
     return opener.open(server.client_url + path, body and json.dumps(body).encode(), TIMEOUT_S)
 
 
-def send_unread(port, count, path=kv.RANGE, request=ALL):
+def send_unread(port, count, path=RANGE, request=ALL):
     """Opens a connection, makes so many calls and reads nothing."""
     encoder = Client(greets=False)
     head = [(":method", "POST"), (":scheme", "http"), (":path", path), (":authority", "here")]
@@ -92,11 +92,11 @@ def test_128_ranges_over_5_mb_are_refused_with_the_default_limit(tmp_path):
         cap_memory(server.child.pid, 400)
         for ops in ([READ_ALL] * 128, [MARK] + [READ_ALL] * 127):
             with pytest.raises(grpc.RpcError) as refusal:
-                call(channel, kv.TXN, pb.TxnRequest(success=ops))
+                call(channel, TXN, pb.TxnRequest(success=ops))
             assert refusal.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
             assert refusal.value.details() == ResponseTooLarge.text
-        assert not pb.RangeResponse.FromString(call(channel, kv.RANGE, pb.RangeRequest(key=b"mark"))).kvs
-        served = pb.TxnResponse.FromString(call(channel, kv.TXN, pb.TxnRequest(success=[MARK] + [READ_ALL] * 10)))
+        assert not pb.RangeResponse.FromString(call(channel, RANGE, pb.RangeRequest(key=b"mark"))).kvs
+        served = pb.TxnResponse.FromString(call(channel, TXN, pb.TxnRequest(success=[MARK] + [READ_ALL] * 10)))
         assert [len(op.response_range.kvs) for op in served.responses] == [0] + [PAIR_COUNT] * 10
 
 
@@ -110,7 +110,7 @@ def test_the_gateway_refuses_such_a_transaction_too(server):
 
 def test_a_deep_pipeline_of_large_ranges_is_answered_in_full(server):
     with server.channel() as channel:
-        method = channel.unary_unary(kv.RANGE, response_deserializer=len)
+        method = channel.unary_unary(RANGE, response_deserializer=len)
         futures = [method.future(ALL.SerializeToString(), timeout=TIMEOUT_S) for _ in range(80)]
         assert all(future.result() > 5_000_000 for future in futures)
 
@@ -120,7 +120,7 @@ def test_clients_that_do_not_read_hold_bounded_memory_and_are_disconnected(serve
         for _ in range(40):
             stack.enter_context(send_unread(server.client_port, 100))
         wait_until(
-            lambda: call(channel, kv.PUT, MARK.request_put) and "does not read" in server.child.log_text(),
+            lambda: call(channel, PUT, MARK.request_put) and "does not read" in server.child.log_text(),
             TIMEOUT_S,
             "a stalled client is disconnected",
         )
@@ -139,9 +139,9 @@ def test_watchers_that_do_not_read_hold_bounded_memory(server, start_revision):
         wait_until(
             lambda: b"watcher_total 400\n" in ask_http(server, "/metrics").read(), TIMEOUT_S, "the watchers exist"
         )
-        call(channel, kv.DELETE_RANGE, pb.DeleteRangeRequest(key=b"k", range_end=b"l"))
+        call(channel, DELETE_RANGE, pb.DeleteRangeRequest(key=b"k", range_end=b"l"))
         for _ in range(200):
-            call(channel, kv.PUT, MARK.request_put)
+            call(channel, PUT, MARK.request_put)
         stack.close()
         create.start_revision = PAIR_COUNT + 2
         requests = [pb.WatchRequest(create_request=create).SerializeToString()]
@@ -160,7 +160,7 @@ def test_gateway_clients_that_do_not_read_hold_bounded_memory(server):
             connections.append(connection)
         assert connections[0].recv(12) == b"HTTP/1.1 200"
         for _ in range(50):
-            call(channel, kv.PUT, MARK.request_put)
+            call(channel, PUT, MARK.request_put)
         stack.close()
         assert count_pairs(channel) == PAIR_COUNT
 
@@ -179,6 +179,6 @@ def test_the_proxy_passes_the_refusal_on_and_paces_a_client_that_does_not_read(s
         cap_memory(proxy.pid, 300)
         stack.enter_context(send_unread(port, 200))
         with pytest.raises(grpc.RpcError) as refusal:
-            call(channel, kv.TXN, pb.TxnRequest(success=[READ_ALL] * 128))
+            call(channel, TXN, pb.TxnRequest(success=[READ_ALL] * 128))
         assert refusal.value.details() == ResponseTooLarge.text
         assert [count_pairs(channel) for _ in range(10)] == [PAIR_COUNT] * 10

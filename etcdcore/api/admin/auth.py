@@ -133,10 +133,10 @@ class AuthService:
         permissions = (_ROOT_PERMISSION,) if role.name == ROOT else role.permissions
         response = rpc_pb2.AuthRoleGetResponse()
         for permission in permissions:
-            shown = response.perm.add()
-            shown.permType = cast(auth_pb2.Permission.Type, permission.kind)
-            shown.key = permission.key
-            shown.range_end = permission.range_end
+            message = response.perm.add()
+            message.permType = cast(auth_pb2.Permission.Type, permission.kind)
+            message.key = permission.key
+            message.range_end = permission.range_end
         return self._calls.answer(response)
 
     async def role_list(self, request: bytes, call: Call) -> bytes:
@@ -165,7 +165,7 @@ class AuthService:
     async def _change(self, call: Call, command: commands.AdminCommand) -> bytes:
         calls = self._calls
         result = await calls.decide(calls.identify(call), command)
-        assert isinstance(result, AdminResult), "a change of auth is answered by nothing but its being done"
+        assert isinstance(result, AdminResult), f"unexpected outcome of an auth command: {result!r}"
         return calls.headers.encode(result.revision)
 
     async def _read_as_admin(self, call: Call) -> None:

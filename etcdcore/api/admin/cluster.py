@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, final
 
-from etcdcore.api.calls.admin_calls import AdminCalls
+from etcdcore.api.calls.admin_calls import AdminCalls, checked
 from etcdcore.api.calls.tasks import UnaryHandler
 from etcdcore.api.codec.generated import parse
 from etcdcore.apply.members import ClusterMember
@@ -50,7 +50,7 @@ class ClusterService:
         wanted = parse(rpc_pb2.MemberAddRequest, request)
         identity = self._calls.identify(call)
         urls = _checked_urls(wanted.peerURLs)
-        self._check_admin(identity.user)
+        checked(self._calls.gate.check_admin(identity))
         with _logging_rejection("add"):
             added = await self._calls.admin.add_member(urls, wanted.isLearner, int(time.time()))
         response = rpc_pb2.MemberAddResponse(member=_to_message(added), members=self._members())
@@ -88,11 +88,6 @@ class ClusterService:
         if wanted.linearizable:
             await self._calls.admin.read_index()
         return self._calls.answer(rpc_pb2.MemberListResponse(members=self._members()), 0)
-
-    def _check_admin(self, user_name: str) -> None:
-        error = self._calls.member.admin_state.auth.check_admin(user_name)
-        if error is not None:
-            raise error
 
     def _members(self) -> "Sequence[rpc_pb2.Member]":
         return [_to_message(member) for member in self._calls.admin.members()]

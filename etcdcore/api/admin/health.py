@@ -7,8 +7,7 @@ from typing import Final, TypeVar, final
 
 from google.protobuf.message import DecodeError, Message
 
-from etcdcore.api.codec.generated import INTERNAL
-from etcdcore.errors import INVALID_ARGUMENT, NOT_FOUND, RESOURCE_EXHAUSTED
+from etcdcore.errors import INTERNAL, INVALID_ARGUMENT, NOT_FOUND, RESOURCE_EXHAUSTED
 from etcdcore.pb.health_pb2 import HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 

@@ -73,7 +73,7 @@ class MaintenanceService:
         else:
             return calls.answer(rpc_pb2.AlarmResponse())
         result = await calls.decide(identity, command)
-        assert isinstance(result, AlarmResult), "an alarm command is answered by alarms"
+        assert isinstance(result, AlarmResult), f"unexpected outcome of an alarm command: {result!r}"
         return calls.answer(_to_message(result.alarms), result.revision)
 
     async def status(self, request: bytes, call: Call) -> bytes:
@@ -168,7 +168,7 @@ class MaintenanceService:
 def _to_message(alarms: Sequence[Alarm]) -> rpc_pb2.AlarmResponse:
     response = rpc_pb2.AlarmResponse()
     for alarm in alarms:
-        shown = response.alarms.add()
-        shown.memberID = alarm.member_id
-        shown.alarm = cast(rpc_pb2.AlarmType, alarm.kind)
+        message = response.alarms.add()
+        message.memberID = alarm.member_id
+        message.alarm = cast(rpc_pb2.AlarmType, alarm.kind)
     return response

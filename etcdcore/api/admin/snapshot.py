@@ -26,7 +26,7 @@ from etcdcore.api.calls.tasks import CallStream
 from etcdcore.api.codec.generated import parse
 from etcdcore.backup.export import Export, ExportFailed
 from etcdcore.backup.schema import STORAGE_VERSION
-from etcdcore.errors import CoreError, EngineError, TooManyRequests
+from etcdcore.errors import RESOURCE_EXHAUSTED, CoreError, EngineError, TooManyRequests
 from etcdcore.logs.logger import get_logger
 from etcdcore.member.member import Member
 from etcdcore.pb import rpc_pb2
@@ -40,7 +40,6 @@ SNAPSHOTS_MAX: Final = 4
 BLOB_BYTES: Final = 32 * 1024
 _READ_BYTES: Final = 32 * BLOB_BYTES
 """The size of one file read, and thus the most that is sent without yielding to the event loop."""
-_RESOURCE_EXHAUSTED: Final = 8
 
 _log = get_logger()
 _Result = TypeVar("_Result")
@@ -73,7 +72,7 @@ class SnapshotService:
                 _log.info("snapshot download finished", total_bytes=size, peer=stream.call.peer)
         except (ExportFailed, EngineError, OSError) as error:
             _log.warning("snapshot failed", error=str(error), peer=stream.call.peer)
-            stream.call.fail(_RESOURCE_EXHAUSTED, f"etcdserver: no snapshot could be made: {error}")
+            stream.call.fail(RESOURCE_EXHAUSTED, f"etcdserver: no snapshot could be made: {error}")
         finally:
             thread.shutdown(wait=False)
             self._running_count -= 1

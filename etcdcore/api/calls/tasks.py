@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import Final, final
 
 from etcdcore.api.codec.generated import MessageInvalid
-from etcdcore.errors import CoreError, ServerStopped, TooManyRequests
+from etcdcore.errors import INTERNAL, INVALID_ARGUMENT, CoreError, ServerStopped, TooManyRequests
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import Call, CallListener, StreamMethod, UnaryMethod
 from etcdcore.rpc.status import EtcdError
@@ -25,8 +25,6 @@ INPUT_MESSAGES_MAX: Final = 1024
 """The limit on unread messages of one streaming call. A client that exceeds it is not reading its responses."""
 INPUT_BYTES_MAX: Final = 4 << 20
 """The limit on the total size of a call's unread messages. One message may cross it."""
-_INTERNAL: Final = 13
-_INVALID_ARGUMENT: Final = 3
 
 _log = get_logger()
 
@@ -84,15 +82,15 @@ class CallTasks:
         except EtcdError as error:
             call.fail(error.code, error.text)
         except MessageInvalid as error:
-            call.fail(_INTERNAL, str(error))
+            call.fail(INTERNAL, str(error))
         except RequestInvalid as error:
-            call.fail(_INVALID_ARGUMENT, str(error))
+            call.fail(INVALID_ARGUMENT, str(error))
         except asyncio.CancelledError:
             call.refuse(ServerStopped())
             raise
         except Exception as error:  # I2
             _log.exception("call_failed", peer=call.peer)
-            call.fail(_INTERNAL, f"{type(error).__name__} in a handler")
+            call.fail(INTERNAL, f"{type(error).__name__} in a handler")
 
 
 class CallStream(CallListener):
@@ -183,7 +181,7 @@ class TaskStreamMethod(StreamMethod):
         try:
             await self._handler(stream)
         except MessageInvalid as invalid:
-            stream.call.fail(_INTERNAL, invalid.in_stream)
+            stream.call.fail(INTERNAL, invalid.in_stream)
             return
         stream.call.finish()
 
@@ -209,6 +207,6 @@ class TaskServerStreamMethod(StreamMethod):
         try:
             await self._handler(request, stream)
         except MessageInvalid as invalid:
-            stream.call.fail(_INTERNAL, invalid.in_stream)
+            stream.call.fail(INTERNAL, invalid.in_stream)
             return
         stream.call.finish()

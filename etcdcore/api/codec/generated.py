@@ -27,9 +27,6 @@ from etcdcore.apply.commands import (
 )
 from etcdcore.pb import rpc_pb2
 
-INTERNAL: Final = 13
-"""The gRPC status code for a request that cannot be parsed."""
-
 _OPERANDS: Final = ("version", "create_revision", "mod_revision", "value", "lease")
 """The name of the `target_union` field for each compare target."""
 

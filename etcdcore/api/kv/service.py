@@ -13,7 +13,7 @@ from typing import Final, final
 
 from etcdcore.api.calls.gate import Identity
 from etcdcore.api.calls.write_call import WriteCall
-from etcdcore.api.codec.generated import INTERNAL, MessageInvalid, parse
+from etcdcore.api.codec.generated import MessageInvalid, parse
 from etcdcore.api.codec.kv import (
     decode_delete_range,
     decode_put,
@@ -38,7 +38,7 @@ from etcdcore.apply.results import (
     TxnResult,
 )
 from etcdcore.apply.txn import is_read_only, is_serializable, is_small_read, read_txn
-from etcdcore.errors import CoreError, RequestTimedOut, TooManyKeysVisited, TooManyRequests
+from etcdcore.errors import INTERNAL, CoreError, RequestTimedOut, TooManyKeysVisited, TooManyRequests
 from etcdcore.member.proposals import Proposal
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call, MethodTable, UnaryMethod
@@ -178,7 +178,7 @@ class KvCall(WriteCall):
         self._release()
         call = self.call
         if not isinstance(result, (PutResult, TxnResult, DeleteRangeResult)):
-            assert isinstance(result, CoreError), f"a write of KV is answered by {result!r}"
+            assert isinstance(result, CoreError), f"unexpected outcome of a KV write: {result!r}"
             call.refuse(result)
             return
         op = self._reading_op
@@ -210,7 +210,7 @@ class CompactCall(WriteCall):
         if isinstance(result, CoreError):
             self.call.refuse(result)
             return
-        assert isinstance(result, CompactionResult), f"a compaction is answered by {result!r}"
+        assert isinstance(result, CompactionResult), f"unexpected outcome of a compaction: {result!r}"
         if self._is_physical:
             self._service.member.when_compacted(_Compacted(self._service, self.call))
         else:

@@ -14,14 +14,14 @@ from etcdcore.api.calls.gate import Identity
 from etcdcore.api.calls.leader_watch import LeaderWatch
 from etcdcore.api.calls.refused_stream import REFUSED
 from etcdcore.api.calls.write_call import WriteCall
-from etcdcore.api.codec.generated import INTERNAL, MessageInvalid, parse
+from etcdcore.api.codec.generated import MessageInvalid, parse
 from etcdcore.api.codec.header import Headers
 from etcdcore.api.kv.jobs import KvContext
 from etcdcore.api.lease.keys_job import LeaseKeysJob
 from etcdcore.api.lease.list_job import LeaseListJob
 from etcdcore.apply.commands import Command, LeaseGrant, LeaseRevoke
 from etcdcore.apply.results import LeaseGrantResult, LeaseRevokeResult, Outcome
-from etcdcore.errors import CoreError
+from etcdcore.errors import INTERNAL, RESOURCE_EXHAUSTED, CoreError
 from etcdcore.member.leader_calls import LEASE_TIMES, RENEW, Reply, pack_numbers, unpack_numbers
 from etcdcore.member.proposals import Proposal
 from etcdcore.pb import rpc_pb2
@@ -96,7 +96,7 @@ class LeaseCall(WriteCall):
         elif isinstance(result, LeaseRevokeResult):
             call.reply(self._headers.encode(result.revision))
         else:
-            assert isinstance(result, CoreError), f"a lease command is answered by {result!r}"
+            assert isinstance(result, CoreError), f"unexpected outcome of a lease command: {result!r}"
             call.refuse(result)
 
 
@@ -121,7 +121,7 @@ class KeepAliveStream(CallListener):
             self._fail(INTERNAL, invalid.in_stream)
             return
         if len(self._requests) >= KEEP_ALIVES_WAITING_MAX:
-            self._fail(8, f"more than {KEEP_ALIVES_WAITING_MAX} renewals wait on one stream")
+            self._fail(RESOURCE_EXHAUSTED, f"more than {KEEP_ALIVES_WAITING_MAX} renewals wait on one stream")
             return
         self._requests.append(lease_id)
         if len(self._requests) == 1 and self._call.is_writable:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from etcdcore.api import watch
-from etcdcore.api.kv import service as kv
+from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, TXN
 from etcdcore.api.settings import OVERHEAD_BYTES, ApiSettings
 from etcdcore.mvcc.watch_stream import RESPONSES_MAX
 from etcdcore.pb import kv_pb2
@@ -21,13 +21,13 @@ _DELETE = kv_pb2.Event.DELETE
 
 
 async def put(client: Client, key: bytes, value: bytes = b"v") -> int:
-    answer = await client.call(kv.PUT, pb.PutRequest(key=key, value=value), pb.PutResponse)
+    answer = await client.call(PUT, pb.PutRequest(key=key, value=value), pb.PutResponse)
     return answer.header.revision
 
 
 async def delete(client: Client, key: bytes, range_end: bytes = b"") -> int:
     request = pb.DeleteRangeRequest(key=key, range_end=range_end)
-    return (await client.call(kv.DELETE_RANGE, request, pb.DeleteRangeResponse)).header.revision
+    return (await client.call(DELETE_RANGE, request, pb.DeleteRangeResponse)).header.revision
 
 
 async def create(stream: Stream, request: pb.WatchCreateRequest) -> pb.WatchResponse:
@@ -98,7 +98,7 @@ async def test_a_start_below_the_compacted_revision_is_cancelled_with_it(tmp_pat
     async with serving(tmp_path) as client:
         for _ in range(4):
             await put(client, b"a")
-        await client.call(kv.COMPACT, pb.CompactionRequest(revision=4), pb.CompactionResponse)
+        await client.call(COMPACT, pb.CompactionRequest(revision=4), pb.CompactionResponse)
         stream = client.open(watch.WATCH)
         assert not (await create(stream, _CREATE(key=b"a", start_revision=3))).canceled
         cancelled = await stream.read(pb.WatchResponse)
@@ -143,7 +143,7 @@ async def test_all_events_of_a_revision_come_together(tmp_path: Path) -> None:
         stream = client.open(watch.WATCH)
         await create(stream, _CREATE(key=b"a", range_end=b"b"))
         ops = [pb.RequestOp(request_put=pb.PutRequest(key=b"a%d" % number)) for number in range(3)]
-        await client.call(kv.TXN, pb.TxnRequest(success=ops), pb.TxnResponse)
+        await client.call(TXN, pb.TxnRequest(success=ops), pb.TxnResponse)
         await delete(client, b"a", b"b")
         assert await told(stream) == (0, [("put", b"a%d" % number, 2) for number in range(3)])
         assert await told(stream) == (0, [("delete", b"a%d" % number, 3) for number in range(3)])

@@ -11,7 +11,7 @@ import pytest
 from google.protobuf.message import Message
 
 from etcdcore.api.admin.auth import PREFIX
-from etcdcore.api.kv import service as kv
+from etcdcore.api.kv.service import PUT, RANGE
 from etcdcore.auth.store import NAME_BYTES_MAX
 from etcdcore.pb import auth_pb2
 from etcdcore.pb import rpc_pb2 as pb
@@ -54,12 +54,12 @@ async def test_a_user_does_what_his_role_lets_him_by_the_token_of_his_login(tmp_
     async with serving(tmp_path) as client:
         await enable(client)
         token = await login(client, "u")
-        written = await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse, {"token": token})
+        written = await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse, {"token": token})
         assert written.header.revision == 2
         for path, request, kind, metadata, text in (
-            (kv.PUT, pb.PutRequest(key=b"b"), pb.PutResponse, {"token": token}, "permission denied"),
-            (kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse, {}, "user name is empty"),
-            (kv.RANGE, pb.RangeRequest(key=b"a"), pb.RangeResponse, {"token": "x"}, "invalid auth token"),
+            (PUT, pb.PutRequest(key=b"b"), pb.PutResponse, {"token": token}, "permission denied"),
+            (PUT, pb.PutRequest(key=b"a"), pb.PutResponse, {}, "user name is empty"),
+            (RANGE, pb.RangeRequest(key=b"a"), pb.RangeResponse, {"token": "x"}, "invalid auth token"),
         ):
             with pytest.raises(Refused, match=text):
                 await client.call(path, request, kind, metadata)

@@ -1,6 +1,5 @@
 from etcdcore.api.admin.health import HealthService, add_health
-from etcdcore.api.codec.generated import INTERNAL
-from etcdcore.errors import NOT_FOUND
+from etcdcore.errors import INTERNAL, NOT_FOUND
 from etcdcore.pb.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from etcdcore.rpc.calls import CallListener, MethodTable, StreamMethod, UnaryMethod
 from tests.unit.etcdcore.api.harness import FakeCall

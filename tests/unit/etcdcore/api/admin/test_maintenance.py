@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from etcdcore.api.admin.maintenance import PREFIX
-from etcdcore.api.kv import service as kv
+from etcdcore.api.kv.service import DELETE_RANGE, PUT
 from etcdcore.api.settings import ApiSettings
 from etcdcore.config.settings import ETCD_VERSION
 from etcdcore.pb import rpc_pb2 as pb
@@ -45,19 +45,19 @@ async def test_an_alarm_is_among_the_errors_until_it_is_taken_back(tmp_path: Pat
         assert await alarm(client, pb.AlarmRequest.ACTIVATE, pb.NOSPACE, own) == [(own, pb.NOSPACE)]
         assert list((await status(client)).errors) == [f"memberID:{own} alarm:NOSPACE "]
         with pytest.raises(Refused, match="mvcc: database space exceeded"):
-            await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
-        await client.call(kv.DELETE_RANGE, pb.DeleteRangeRequest(key=b"a"), pb.DeleteRangeResponse)
+            await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
+        await client.call(DELETE_RANGE, pb.DeleteRangeRequest(key=b"a"), pb.DeleteRangeResponse)
         assert await alarm(client, pb.AlarmRequest.DEACTIVATE, pb.NOSPACE, 0) == []
         assert await alarm(client, pb.AlarmRequest.GET) == [(own, pb.NOSPACE)]
         assert await alarm(client, pb.AlarmRequest.DEACTIVATE, pb.NOSPACE, own) == [(own, pb.NOSPACE)]
-        await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
+        await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
 
 
 @on_loop
 async def test_hashkv_is_of_a_revision_and_says_which(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         for value in (b"1", b"2"):
-            await client.call(kv.PUT, pb.PutRequest(key=b"a", value=value), pb.PutResponse)
+            await client.call(PUT, pb.PutRequest(key=b"a", value=value), pb.PutResponse)
         newest = await client.call(PREFIX + "HashKV", pb.HashKVRequest(), pb.HashKVResponse)
         assert (newest.header.revision, newest.hash_revision, newest.compact_revision) == (3, 3, -1)
         older = await client.call(PREFIX + "HashKV", pb.HashKVRequest(revision=2), pb.HashKVResponse)

@@ -9,7 +9,7 @@ import pytest
 
 from etcdcore.api.admin.snapshot import BLOB_BYTES, SNAPSHOT_PATH, SNAPSHOTS_MAX
 from etcdcore.api.calls.tasks import CallStream
-from etcdcore.api.kv import service as kv
+from etcdcore.api.kv.service import PUT
 from etcdcore.backup import export
 from etcdcore.bbolt.reader import Database, FileSource
 from etcdcore.errors import TooManyRequests
@@ -22,7 +22,7 @@ from tests.waiting import until
 
 async def fill(client: Client, count: int, value: bytes = b"v" * 500) -> None:
     for number in range(count):
-        await client.call(kv.PUT, pb.PutRequest(key=b"%05d" % number, value=value), pb.PutResponse)
+        await client.call(PUT, pb.PutRequest(key=b"%05d" % number, value=value), pb.PutResponse)
 
 
 def begin(client: Client) -> Stream:

@@ -11,8 +11,8 @@ from etcdcore import Member, MemberConfig
 from etcdcore.api import watch
 from etcdcore.api.admin.snapshot import SNAPSHOT_PATH
 from etcdcore.api.calls.gate import Gate, Identity
-from etcdcore.api.kv import service as kv
-from etcdcore.api.lease import service as lease
+from etcdcore.api.kv.service import PUT, RANGE
+from etcdcore.api.lease.service import GRANT, KEEP_ALIVE
 from etcdcore.api.services import build_services
 from etcdcore.api.settings import ApiSettings
 from etcdcore.apply import admin_commands as commands
@@ -148,11 +148,11 @@ async def test_a_follower_refuses_no_put_for_an_alarm_that_is_over(tmp_path: Pat
         await follower.admin.activate_alarm(follower.member_id, ALARM_NOSPACE)
         async with client_of(follower) as client:
             with pytest.raises(Refused, match="space exceeded"):
-                await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
+                await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
             three.cut.add(follower.config.name)
             await leader.admin.decide(commands.alarm_deactivate(follower.member_id, ALARM_NOSPACE))
             asyncio.get_running_loop().call_soon(three.cut.clear)
-            await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
+            await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
 
 
 @on_loop
@@ -166,7 +166,7 @@ async def test_a_follower_serves_a_read_behind_a_change_of_permissions(tmp_path:
             three.cut.add(follower.config.name)
             await leader.admin.decide(commands.role_grant_permission("r", Permission(READ_WRITE, b"c", b"d")))
             asyncio.get_running_loop().call_soon(three.cut.clear)
-            await client.call(kv.RANGE, pb.RangeRequest(key=b"c"), pb.RangeResponse, token)
+            await client.call(RANGE, pb.RangeRequest(key=b"c"), pb.RangeResponse, token)
 
 
 @on_loop
@@ -218,13 +218,13 @@ async def test_a_learner_serves_its_own_state_and_nothing_else(tmp_path: Path) -
     async with serving(tmp_path) as client:
         await _become_learner(client.services.member)
         serializable = pb.RangeRequest(key=b"a", serializable=True)
-        await client.call(kv.RANGE, serializable, pb.RangeResponse)
+        await client.call(RANGE, serializable, pb.RangeResponse)
         status = await client.call("/etcdserverpb.Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
         assert status.isLearner
         refused: list[tuple[str, Message, type[Message]]] = [
-            (kv.RANGE, pb.RangeRequest(key=b"a"), pb.RangeResponse),
-            (kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse),
-            (lease.GRANT, pb.LeaseGrantRequest(TTL=5), pb.LeaseGrantResponse),
+            (RANGE, pb.RangeRequest(key=b"a"), pb.RangeResponse),
+            (PUT, pb.PutRequest(key=b"a"), pb.PutResponse),
+            (GRANT, pb.LeaseGrantRequest(TTL=5), pb.LeaseGrantResponse),
             ("/etcdserverpb.Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse),
             ("/etcdserverpb.Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse),
             ("/v3lockpb.Lock/Lock", v3lock_pb2.LockRequest(name=b"a"), v3lock_pb2.LockResponse),
@@ -256,12 +256,12 @@ async def test_renewing_a_lease_needs_write_on_its_keys(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         member = client.services.member
         for lease_id, key in ((11, b"a"), (12, b"z")):
-            await client.call(lease.GRANT, pb.LeaseGrantRequest(TTL=100, ID=lease_id), pb.LeaseGrantResponse)
-            await client.call(kv.PUT, pb.PutRequest(key=key, lease=lease_id), pb.PutResponse)
+            await client.call(GRANT, pb.LeaseGrantRequest(TTL=100, ID=lease_id), pb.LeaseGrantResponse)
+            await client.call(PUT, pb.PutRequest(key=key, lease=lease_id), pb.PutResponse)
         await enable(member)
 
         async def renew(client: Client, lease_id: int, metadata: Mapping[str, str]) -> int:
-            stream = client.open(lease.KEEP_ALIVE, metadata)
+            stream = client.open(KEEP_ALIVE, metadata)
             stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
             answer = await stream.read(pb.LeaseKeepAliveResponse)
             return answer.TTL

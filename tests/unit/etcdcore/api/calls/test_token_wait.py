@@ -7,8 +7,8 @@ import pytest
 
 from etcdcore.api import watch
 from etcdcore.api.calls.token_wait import CALL_BYTES, HELD_BYTES_MAX
-from etcdcore.api.kv import service as kv
-from etcdcore.api.lease import service as lease
+from etcdcore.api.kv.service import PUT
+from etcdcore.api.lease.service import KEEP_ALIVE
 from etcdcore.apply.admin_commands import authenticate
 from etcdcore.apply.results import AuthenticateResult
 from etcdcore.pb import rpc_pb2 as pb
@@ -38,11 +38,11 @@ async def test_a_member_that_lags_takes_a_fresh_token(knows_of_users: bool, tmp_
             for stream in (gone, watching):
                 stream.write(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"a", start_revision=1)))
             gone.cancel()
-            renewing = client.open(lease.KEEP_ALIVE, {"authorization": f"Bearer {login.token}"})
+            renewing = client.open(KEEP_ALIVE, {"authorization": f"Bearer {login.token}"})
             renewing.write(pb.LeaseKeepAliveRequest(ID=7))
             renewing.listener.input_ended()
             asyncio.get_running_loop().call_soon(three.cut.clear)
-            await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse, token)
+            await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse, token)
             assert not (await watching.read(pb.WatchResponse)).canceled
             assert (await watching.read(pb.WatchResponse)).events[0].kv.key == b"a"
             watching.write(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"z")))
@@ -63,10 +63,10 @@ async def test_forged_indexes_are_refused_and_take_bounded_room(tmp_path: Path) 
             request = pb.PutRequest(key=b"a", value=value).SerializeToString()
             calls = [FakeCall(forged) for _ in range(count)]
             for call in calls:
-                client.services.table.unary[kv.PUT].call(request, call)
+                client.services.table.unary[PUT].call(request, call)
             assert "too many requests" in str(calls[-1].status)
             await until(lambda: all(call.is_done for call in calls))  # noqa: B023  # it is awaited at once
             assert "invalid auth token" in str(calls[0].status)
         for index in ("999999", "", "-1", "²", "9" * 5000):
             with pytest.raises(Refused, match="invalid auth token"):
-                await client.call(kv.PUT, request, pb.PutResponse, {"token": f"abcdefghijklmnop.{index}"})
+                await client.call(PUT, request, pb.PutResponse, {"token": f"abcdefghijklmnop.{index}"})

@@ -8,10 +8,10 @@ import pytest
 from etcdcore.api import watch
 from etcdcore.api.calls import response_queue
 from etcdcore.api.codec.kv import encode_range, encode_txn
-from etcdcore.api.kv import service as kv
 from etcdcore.api.kv.range_stream import RANGE_STREAM
 from etcdcore.api.kv.response_builder import ResponseBuilder
-from etcdcore.api.lease import service as lease
+from etcdcore.api.kv.service import DELETE_RANGE, PUT, RANGE, TXN
+from etcdcore.api.lease.service import LEASES, TIME_TO_LIVE
 from etcdcore.api.settings import ApiSettings
 from etcdcore.apply import demands, scans
 from etcdcore.apply.applier import Applier
@@ -149,15 +149,15 @@ def test_reads_in_steps_between_later_writes_equal_reads_in_one_step(seed, monke
 @pytest.mark.parametrize(
     ("path", "request_"),
     [
-        (kv.RANGE, ALL),
-        (kv.RANGE, pb.RangeRequest(key=b"k", range_end=b"l", sort_order=2, sort_target=4, keys_only=True)),
-        (kv.RANGE, pb.RangeRequest(key=b"k", range_end=b"l", min_mod_revision=1)),
-        (kv.TXN, pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"k000001"))] * 128)),
-        (kv.TXN, pb.TxnRequest(success=[MARK, READ_ALL])),
-        (kv.TXN, pb.TxnRequest(success=[MARK, pb.RequestOp(request_txn=pb.TxnRequest(success=[READ_ALL]))])),
-        (kv.DELETE_RANGE, DELETE_ALL),
+        (RANGE, ALL),
+        (RANGE, pb.RangeRequest(key=b"k", range_end=b"l", sort_order=2, sort_target=4, keys_only=True)),
+        (RANGE, pb.RangeRequest(key=b"k", range_end=b"l", min_mod_revision=1)),
+        (TXN, pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"k000001"))] * 128)),
+        (TXN, pb.TxnRequest(success=[MARK, READ_ALL])),
+        (TXN, pb.TxnRequest(success=[MARK, pb.RequestOp(request_txn=pb.TxnRequest(success=[READ_ALL]))])),
+        (DELETE_RANGE, DELETE_ALL),
         (
-            kv.TXN,
+            TXN,
             pb.TxnRequest(
                 success=[pb.RequestOp(request_put=pb.PutRequest(key=b"k%06d" % n, prev_kv=True)) for n in range(30)]
             ),
@@ -178,7 +178,7 @@ async def test_a_sort_with_a_small_limit_is_served_over_more_than_the_limit(tmp_
     async with serving(tmp_path, ApiSettings(response_bytes_max=MIB)) as client:
         await fill(client, 30, 50_000)
         wanted = pb.RangeRequest(key=b"k", range_end=b"l", sort_order=2, sort_target=4, limit=1)
-        found = await client.call(kv.RANGE, wanted, pb.RangeResponse)
+        found = await client.call(RANGE, wanted, pb.RangeResponse)
         assert (found.count, found.more, len(found.kvs)) == (30, True, 1)
 
 
@@ -187,7 +187,7 @@ async def test_a_write_whose_response_outgrows_the_limit_says_that_it_was_applie
     async with serving(tmp_path, ApiSettings(response_bytes_max=MIB)) as client:
         large = pb.RequestOp(request_put=pb.PutRequest(key=b"k", value=bytes(600_000)))
         with pytest.raises(Refused) as refusal:
-            await client.call(kv.TXN, pb.TxnRequest(success=[large, READ_ALL, READ_ALL]), pb.TxnResponse)
+            await client.call(TXN, pb.TxnRequest(success=[large, READ_ALL, READ_ALL]), pb.TxnResponse)
         assert (refusal.value.code, refusal.value.text) == (2, AppliedResponseTooLarge.text)
         assert client.services.member.revision() == 2
 
@@ -207,11 +207,11 @@ async def test_a_member_reads_no_pairs_for_a_command_that_it_does_not_answer(tmp
 @pytest.mark.parametrize(
     ("path", "request_"),
     [
-        (kv.RANGE, ALL),
-        (kv.RANGE, pb.RangeRequest(key=b"k", range_end=b"l", count_only=True, revision=2)),
-        (kv.RANGE, pb.RangeRequest(key=b"k", range_end=b"l", sort_order=2, sort_target=3, limit=1)),
-        (kv.TXN, pb.TxnRequest(compare=[pb.Compare(key=b"k", range_end=b"l", version=2)])),
-        (lease.TIME_TO_LIVE, pb.LeaseTimeToLiveRequest(ID=7, keys=True)),
+        (RANGE, ALL),
+        (RANGE, pb.RangeRequest(key=b"k", range_end=b"l", count_only=True, revision=2)),
+        (RANGE, pb.RangeRequest(key=b"k", range_end=b"l", sort_order=2, sort_target=3, limit=1)),
+        (TXN, pb.TxnRequest(compare=[pb.Compare(key=b"k", range_end=b"l", version=2)])),
+        (TIME_TO_LIVE, pb.LeaseTimeToLiveRequest(ID=7, keys=True)),
     ],
 )
 async def test_small_reads_overtake_a_long_one(tmp_path, path, request_):
@@ -222,9 +222,9 @@ async def test_small_reads_overtake_a_long_one(tmp_path, path, request_):
         long_call = begin(client, path, request_)
         iteration_count = 0
         while not long_call.is_done:
-            assert begin(client, kv.RANGE, pb.RangeRequest(key=b"k000001")).is_done
+            assert begin(client, RANGE, pb.RangeRequest(key=b"k000001")).is_done
             if member.store.sorted_keys.sort_some_pending():
-                assert begin(client, kv.RANGE, pb.RangeRequest(key=b"k000001", range_end=b"k000050")).is_done
+                assert begin(client, RANGE, pb.RangeRequest(key=b"k000001", range_end=b"k000050")).is_done
             iteration_count += 1
             await asyncio.sleep(0)
         assert long_call.status is None and iteration_count >= 3
@@ -234,7 +234,7 @@ async def test_small_reads_overtake_a_long_one(tmp_path, path, request_):
 async def test_a_long_range_keeps_its_revision_through_a_delete_and_a_compaction(tmp_path):
     async with serving(tmp_path) as client:
         member = await fill(client, 50, 100_000)
-        call = begin(client, kv.RANGE, ALL, BackloggedCall())
+        call = begin(client, RANGE, ALL, BackloggedCall())
         call.is_reading = True
         await until_pinned(member)
         call.is_reading = False
@@ -253,11 +253,11 @@ async def test_a_long_range_keeps_its_revision_through_a_delete_and_a_compaction
 async def test_long_responses_survive_another_store_if_it_has_their_revision(tmp_path, is_compacted):
     async with serving(tmp_path) as client:
         member = await fill(client, 50, 100_000)
-        read = begin(client, kv.RANGE, ALL, BackloggedCall())
+        read = begin(client, RANGE, ALL, BackloggedCall())
         read.is_reading = True
         await until_pinned(member)
         read.is_reading = False
-        write = begin(client, kv.PUT, pb.PutRequest(key=b"k000001", prev_kv=True), BackloggedCall())
+        write = begin(client, PUT, pb.PutRequest(key=b"k000001", prev_kv=True), BackloggedCall())
         await until(lambda: member.revision() == 3)
         if is_compacted:
             await decide(member, Compaction(3))
@@ -278,7 +278,7 @@ async def test_many_long_ranges_share_the_memory_and_all_are_answered(tmp_path):
     async with serving(tmp_path, ApiSettings(response_bytes_max=4 * MIB)) as client:
         member = await fill(client, 30, 100_000)
         memory = client.services.table.memory
-        calls = [begin(client, kv.RANGE, ALL) for _ in range(20)]
+        calls = [begin(client, RANGE, ALL) for _ in range(20)]
         calls[3].is_done = True  # Its client has gone.
         peak_bytes = 0
         while not all(call.is_done for call in calls):
@@ -294,7 +294,7 @@ async def test_a_transaction_that_visits_the_same_keys_too_often_is_refused(tmp_
         await fill(client, 9000, 0)
         compares = [pb.Compare(key=b"k", range_end=b"l", version=1)] * 128
         with pytest.raises(Refused) as refusal:
-            await client.call(kv.TXN, pb.TxnRequest(compare=compares, success=[MARK]), pb.TxnResponse)
+            await client.call(TXN, pb.TxnRequest(compare=compares, success=[MARK]), pb.TxnResponse)
         assert refusal.value.text == TooManyKeysVisited.text
 
 
@@ -303,8 +303,8 @@ async def test_a_put_overtakes_writes_that_visit_many_keys(tmp_path):
     async with serving(tmp_path) as client:
         await fill(client, 12_000, 0)
         heavy = pb.TxnRequest(compare=[pb.Compare(key=b"k", range_end=b"l", version=1)], success=[MARK])
-        calls = [begin(client, kv.TXN, heavy) for _ in range(5)]
-        put = await client.call(kv.PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
+        calls = [begin(client, TXN, heavy) for _ in range(5)]
+        put = await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
         revisions = [(await response_of(call, pb.TxnResponse)).header.revision for call in calls]
         assert (put.header.revision, revisions) == (4, [3, 5, 6, 7, 8])
 
@@ -360,7 +360,7 @@ async def test_the_watchers_of_a_closed_stream_are_forgotten_over_many_iteration
             create_watch(stream)
         stream.cancel()
         assert hub.watcher_count > 1500
-        await client.call(kv.PUT, pb.PutRequest(key=b"k"), pb.PutResponse)
+        await client.call(PUT, pb.PutRequest(key=b"k"), pb.PutResponse)
         await until(lambda: not hub.watcher_count)
         hub.check_invariants()
         assert len(stream.call.sent) == 2000
@@ -373,12 +373,10 @@ async def test_the_keys_of_a_lease_past_the_limit_are_refused(tmp_path):
         await decide(member, LeaseGrant(7, 100))
         await decide(member, Txn((), [Put(b"%02d" % number + bytes(50_000), b"", 7) for number in range(30)], ()))
         with pytest.raises(Refused) as refusal:
-            await client.call(
-                lease.TIME_TO_LIVE, pb.LeaseTimeToLiveRequest(ID=7, keys=True), pb.LeaseTimeToLiveResponse
-            )
+            await client.call(TIME_TO_LIVE, pb.LeaseTimeToLiveRequest(ID=7, keys=True), pb.LeaseTimeToLiveResponse)
         assert (refusal.value.code, refusal.value.text) == (8, ResponseTooLarge.text)
         assert client.services.table.memory.held_bytes == 0
-        times = await client.call(lease.TIME_TO_LIVE, pb.LeaseTimeToLiveRequest(ID=7), pb.LeaseTimeToLiveResponse)
+        times = await client.call(TIME_TO_LIVE, pb.LeaseTimeToLiveRequest(ID=7), pb.LeaseTimeToLiveResponse)
         assert times.grantedTTL == 100
 
 
@@ -390,7 +388,7 @@ async def test_a_long_list_of_leases_is_built_in_steps(tmp_path):
         for ttl_s, lease_id in enumerate(ids, 100):
             member.submit(LeaseGrant(lease_id, ttl_s), None)
         await until(lambda: len(member.lessor.leases) == len(ids))
-        call = begin(client, lease.LEASES, pb.LeaseLeasesRequest())
+        call = begin(client, LEASES, pb.LeaseLeasesRequest())
         await asyncio.sleep(0)
         assert not call.is_done
         assert [one.ID for one in (await response_of(call, pb.LeaseLeasesResponse)).leases] == ids

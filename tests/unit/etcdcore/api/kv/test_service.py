@@ -8,7 +8,7 @@ import pytest
 from google.protobuf.message import Message
 
 from etcdcore import KeyEvent, Proposal
-from etcdcore.api.kv import service as kv
+from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
 from etcdcore.api.settings import ApiSettings
 from etcdcore.mvcc.engine import KEY
 from etcdcore.pb import rpc_pb2 as pb
@@ -19,12 +19,12 @@ from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 
 
 async def put(client: Client, key: bytes, value: bytes = b"v", **fields: int) -> pb.PutResponse:
-    return await client.call(kv.PUT, pb.PutRequest(key=key, value=value, **fields), pb.PutResponse)  # type: ignore[arg-type]  # bools among the ints
+    return await client.call(PUT, pb.PutRequest(key=key, value=value, **fields), pb.PutResponse)  # type: ignore[arg-type]  # bools among the ints
 
 
 async def get(client: Client, key: bytes, range_end: bytes = b"", **fields: int) -> pb.RangeResponse:
     request = pb.RangeRequest(key=key, range_end=range_end, **fields)  # type: ignore[arg-type]  # bools among the ints
-    return await client.call(kv.RANGE, request, pb.RangeResponse)
+    return await client.call(RANGE, request, pb.RangeResponse)
 
 
 @on_loop
@@ -56,7 +56,7 @@ async def test_a_physical_compaction_is_answered_when_what_it_removes_is_gone(tm
             last = await put(client, b"k")
         store = client.services.member.store
         request = pb.CompactionRequest(revision=last.header.revision, physical=True)
-        answer = await client.call(kv.COMPACT, request, pb.CompactionResponse)
+        answer = await client.call(COMPACT, request, pb.CompactionResponse)
         assert store.compaction is None and len(store.engine.scan(KEY, b"", b"")) == 1
         assert answer.header.revision == last.header.revision
 
@@ -78,11 +78,11 @@ async def test_transactions_that_only_read_do_not_enter_the_log(tmp_path: Path) 
         applied = client.services.member.applied_index
         get_k = pb.RequestOp(request_range=pb.RangeRequest(key=b"k"))
         for request in (pb.TxnRequest(success=[get_k]), pb.TxnRequest()):
-            answer = await client.call(kv.TXN, request, pb.TxnResponse)
+            answer = await client.call(TXN, request, pb.TxnResponse)
             assert (answer.succeeded, answer.header.revision) == (True, 2)
         assert client.services.member.applied_index == applied
         nested = pb.RequestOp(request_txn=pb.TxnRequest(success=[get_k]))
-        await client.call(kv.TXN, pb.TxnRequest(success=[nested]), pb.TxnResponse)
+        await client.call(TXN, pb.TxnRequest(success=[nested]), pb.TxnResponse)
         assert client.services.member.applied_index == applied + 1
 
 
@@ -131,8 +131,8 @@ class Leaving(Asking):
 
 
 LINEARIZABLE = {
-    kv.RANGE: pb.RangeRequest(key=b"k"),
-    kv.TXN: pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"k"))]),
+    RANGE: pb.RangeRequest(key=b"k"),
+    TXN: pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"k"))]),
 }
 
 
@@ -145,7 +145,7 @@ async def test_a_linearizable_read_waits_for_all_that_is_committed_when_it_comes
         await asyncio.gather(*(put(client, b"k", b"%d" % number) for number in range(5)))
         call = asking.call
         assert call is not None and call.is_done
-        answer = (pb.RangeResponse if path == kv.RANGE else pb.TxnResponse).FromString(call.sent[0])
+        answer = (pb.RangeResponse if path == RANGE else pb.TxnResponse).FromString(call.sent[0])
         assert answer.header.revision == 6
 
 
@@ -162,7 +162,7 @@ async def test_a_client_that_has_gone_is_not_answered(tmp_path: Path, path: str)
 @on_loop
 async def test_what_is_no_message_is_an_internal_error(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
-        for path in (kv.RANGE, kv.PUT, kv.DELETE_RANGE, kv.TXN, kv.COMPACT):
+        for path in (RANGE, PUT, DELETE_RANGE, TXN, COMPACT):
             with pytest.raises(Refused) as refused:
                 await client.call(path, b"\x0a\xff", pb.PutResponse)
             assert refused.value.code == 13

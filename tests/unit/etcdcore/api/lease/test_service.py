@@ -6,8 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.api.kv import service as kv
-from etcdcore.api.lease import service as lease
+from etcdcore.api.kv.service import PUT, RANGE
+from etcdcore.api.lease.service import (
+    GRANT,
+    KEEP_ALIVE,
+    KEEP_ALIVES_WAITING_MAX,
+    LEASES,
+    REVOKE,
+    TIME_TO_LIVE,
+    decode_lease_id,
+)
 from etcdcore.api.settings import ApiSettings
 from etcdcore.apply.commands import LeaseGrant, LeaseRevoke
 from etcdcore.member.leader_calls import PAUSE_TICKS
@@ -20,15 +28,15 @@ from tests.waiting import until
 
 
 async def grant(client: Client, ttl_s: int, lease_id: int = 0) -> pb.LeaseGrantResponse:
-    return await client.call(lease.GRANT, pb.LeaseGrantRequest(TTL=ttl_s, ID=lease_id), pb.LeaseGrantResponse)
+    return await client.call(GRANT, pb.LeaseGrantRequest(TTL=ttl_s, ID=lease_id), pb.LeaseGrantResponse)
 
 
 async def attach(client: Client, key: bytes, lease_id: int) -> None:
-    await client.call(kv.PUT, pb.PutRequest(key=key, value=b"v", lease=lease_id), pb.PutResponse)
+    await client.call(PUT, pb.PutRequest(key=key, value=b"v", lease=lease_id), pb.PutResponse)
 
 
 async def keys(client: Client) -> list[bytes]:
-    found = await client.call(kv.RANGE, pb.RangeRequest(key=b"\0", range_end=b"\0"), pb.RangeResponse)
+    found = await client.call(RANGE, pb.RangeRequest(key=b"\0", range_end=b"\0"), pb.RangeResponse)
     return [pair.key for pair in found.kvs]
 
 
@@ -59,10 +67,10 @@ async def test_a_revocation_deletes_the_keys_in_one_revision(tmp_path: Path) -> 
         granted = await grant(client, 100)
         for key in (b"b", b"a"):
             await attach(client, key, granted.ID)
-        revoked = await client.call(lease.REVOKE, pb.LeaseRevokeRequest(ID=granted.ID), pb.LeaseRevokeResponse)
+        revoked = await client.call(REVOKE, pb.LeaseRevokeRequest(ID=granted.ID), pb.LeaseRevokeResponse)
         assert (revoked.header.revision, await keys(client)) == (4, [])
         with pytest.raises(Refused) as refused:
-            await client.call(lease.REVOKE, pb.LeaseRevokeRequest(ID=granted.ID), pb.LeaseRevokeResponse)
+            await client.call(REVOKE, pb.LeaseRevokeRequest(ID=granted.ID), pb.LeaseRevokeResponse)
         assert (refused.value.code, refused.value.text) == (5, "etcdserver: requested lease not found")
 
 
@@ -70,7 +78,7 @@ async def test_a_revocation_deletes_the_keys_in_one_revision(tmp_path: Path) -> 
 async def test_renewals_are_answered_in_order_and_a_missing_lease_has_no_time(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         long, short = await grant(client, 100), await grant(client, 50)
-        stream = client.open(lease.KEEP_ALIVE)
+        stream = client.open(KEEP_ALIVE)
         for lease_id in (long.ID, 999, short.ID, long.ID):
             stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
         answers = [await stream.read(pb.LeaseKeepAliveResponse) for _ in range(4)]
@@ -90,7 +98,7 @@ async def test_a_renewal_does_not_wait_for_what_the_disk_holds_up(tmp_path: Path
         try:
             with pytest.raises(Refused, match="request timed out"):
                 await attach(client, b"k", granted.ID)
-            stream = client.open(lease.KEEP_ALIVE)
+            stream = client.open(KEEP_ALIVE)
             stream.write(pb.LeaseKeepAliveRequest(ID=granted.ID))
             assert (await stream.read(pb.LeaseKeepAliveResponse)).TTL == 100
         finally:
@@ -101,7 +109,7 @@ async def test_a_renewal_does_not_wait_for_what_the_disk_holds_up(tmp_path: Path
 async def test_renewals_of_a_client_that_does_not_read_wait(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         granted = await grant(client, 100)
-        stream = client.open(lease.KEEP_ALIVE)
+        stream = client.open(KEEP_ALIVE)
         stream.set_writable(False)
         for _ in range(3):
             stream.write(pb.LeaseKeepAliveRequest(ID=granted.ID))
@@ -109,7 +117,7 @@ async def test_renewals_of_a_client_that_does_not_read_wait(tmp_path: Path) -> N
         stream.set_writable(True)
         assert [(await stream.read(pb.LeaseKeepAliveResponse)).TTL for _ in range(3)] == [100] * 3
         stream.set_writable(False)
-        for _ in range(lease.KEEP_ALIVES_WAITING_MAX + 1):
+        for _ in range(KEEP_ALIVES_WAITING_MAX + 1):
             stream.write(pb.LeaseKeepAliveRequest(ID=granted.ID))
         with pytest.raises(Refused) as refused:
             await stream.read(pb.LeaseKeepAliveResponse)
@@ -123,7 +131,7 @@ async def test_a_renewal_of_a_lease_that_has_run_out_waits_until_it_is_revoked(t
         await attach(client, b"k", granted.ID)
         member = client.services.member
         member.lessor.leases[granted.ID].deadline_ms = 0
-        stream = client.open(lease.KEEP_ALIVE)
+        stream = client.open(KEEP_ALIVE)
         stream.write(pb.LeaseKeepAliveRequest(ID=granted.ID))
         stream.write(pb.LeaseKeepAliveRequest(ID=granted.ID))
         assert not stream.call.sent
@@ -151,7 +159,7 @@ async def test_time_to_live_tells_what_is_left_and_the_keys_in_order(tmp_path: P
 
         async def ask(lease_id: int, with_keys: bool) -> tuple[int, int, list[bytes]]:
             request = pb.LeaseTimeToLiveRequest(ID=lease_id, keys=with_keys)
-            answer = await client.call(lease.TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)
+            answer = await client.call(TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)
             return answer.TTL, answer.grantedTTL, list(answer.keys)
 
         assert await ask(granted.ID, True) == (99, 100, [b"a", b"b"])
@@ -163,15 +171,15 @@ async def test_time_to_live_tells_what_is_left_and_the_keys_in_order(tmp_path: P
 async def test_leases_are_listed_by_expiry(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         ids = [(await grant(client, ttl_s)).ID for ttl_s in (300, 100, 200)]
-        listed = await client.call(lease.LEASES, pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse)
+        listed = await client.call(LEASES, pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse)
         assert [one.ID for one in listed.leases] == [ids[1], ids[2], ids[0]]
 
 
 def test_ids_of_leases_are_read_as_by_the_generated_classes() -> None:
     for lease_id in (0, 1, 127, 128, 1 << 62, -1, -(1 << 63)):
-        assert lease.decode_lease_id(pb.LeaseRevokeRequest(ID=lease_id).SerializeToString()) == lease_id
-    assert lease.decode_lease_id(b"\x08\x01\x08\x02") == 2
-    assert lease.decode_lease_id(b"\x12\x01x") == 0
+        assert decode_lease_id(pb.LeaseRevokeRequest(ID=lease_id).SerializeToString()) == lease_id
+    assert decode_lease_id(b"\x08\x01\x08\x02") == 2
+    assert decode_lease_id(b"\x12\x01x") == 0
 
 
 @on_loop
@@ -183,7 +191,7 @@ async def test_a_leader_that_was_paused_renews_nothing_on_its_own(tmp_path: Path
         async with client_of(old) as client:
             three.cut.add(old.config.name)
             time.sleep((PAUSE_TICKS + 1) * old.config.tick_ms / 1000)  # noqa: ASYNC251  # the pause
-            before, after = client.open(lease.KEEP_ALIVE), client.open(lease.KEEP_ALIVE)
+            before, after = client.open(KEEP_ALIVE), client.open(KEEP_ALIVE)
             before.write(pb.LeaseKeepAliveRequest(ID=7))
             old.tick()
             after.write(pb.LeaseKeepAliveRequest(ID=7))
@@ -200,7 +208,7 @@ async def test_a_leader_says_that_a_lease_is_gone_only_if_a_quorum_confirms_it(t
         await decide(await three.leader(), LeaseGrant(7, 100))
         old = await three.leader()
         async with client_of(old) as client:
-            stream = client.open(lease.KEEP_ALIVE)
+            stream = client.open(KEEP_ALIVE)
             for lease_id in (7, 8, 7):
                 stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
             assert [(await stream.read(pb.LeaseKeepAliveResponse)).TTL for _ in range(3)] == [100, 0, 100]
@@ -222,4 +230,4 @@ async def test_a_member_that_lags_lists_all_keys_of_a_lease(tmp_path: Path) -> N
             await attach(ahead, b"k", 7)
             asyncio.get_running_loop().call_soon(three.cut.clear)
             request = pb.LeaseTimeToLiveRequest(ID=7, keys=True)
-            assert (await behind.call(lease.TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)).keys == [b"k"]
+            assert (await behind.call(TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)).keys == [b"k"]
