@@ -4,7 +4,8 @@ The servers count in plain integers. A scrape builds a `Family` for each metric 
 
 The `prometheus-client` library cannot write these pages. It appends `_total` to the name of every counter, but
 ZooKeeper and etcd have counters without that suffix, such as `commit_count` and `etcd_server_health_success`. With it,
-these would be renamed or lose their type, and dashboards depend on both.
+these would be renamed or lose their type, and dashboards depend on both. It also takes about four times as long to
+write etcd's page, and the event loop waits meanwhile.
 """
 
 from collections.abc import Iterable

@@ -1,33 +1,35 @@
-"""How often, how much in all, between which bounds: a quantity as `mntr` and Prometheus show it.
+"""Running statistics of a series of integers, for `mntr` and Prometheus: count, sum, minimum, maximum and quantiles.
 
-The last values are kept for percentiles, and are what is recent: with 4096 of them, those of a busy second.
+Quantiles are computed from the most recent values.
 
 Worked example, 2 values kept: observe(5), observe(2), observe(9), reset(), observe(4)
     after the third   count 3  total 16  lowest 2  highest 9   recent [9, 2]
     after reset       count 3  total 16  lowest 0  highest 0   recent []     count_since_reset 0
     at the end        count 4  total 20  lowest 4  highest 4   recent [4]    count_since_reset 1, total_since_reset 4
 
-Source: ZooKeeper AvgMinMaxCounter, AvgMinMaxPercentileCounter.
-Differs: ZooKeeper's 4096 values are a random choice of all since the last reset; ours are the last ones.
+Source: ZooKeeper AvgMinMaxCounter, AvgMinMaxPercentileCounter. ZooKeeper keeps a random sample of all values since the
+last reset. Keeping the latest ones instead reflects the present and needs no random numbers.
 """
 
 from typing import Final, final
 
 KEPT_FOR_PERCENTILES: Final = 4096
-"""As many as ZooKeeper keeps of a quantity with percentiles."""
+"""The number of recent values kept for a metric with percentiles, the same as in ZooKeeper."""
 KEPT: Final = 256
-"""So many are kept of a quantity for which only Prometheus is told a median."""
+"""The number of recent values kept for a metric whose only quantile is the median for Prometheus."""
 
 
 _NO_VALUE: Final = -(2**61)
-"""What nobody notes."""
+"""A sentinel that never occurs as an observed value."""
 
 
 @final
 class Summary:
-    """Sums up integers, milliseconds or counts. `count` and `total` never go back, since Prometheus counts with them.
+    """Accumulates integer observations, such as latencies in milliseconds.
 
-    Most values are as the one before. Such a run is one addition each; only its end is worked into the rest.
+    `count` and `total` survive a reset, because Prometheus treats them as counters. Most values equal the previous one,
+    so
+    they are run-length encoded, and a repeated value costs one addition.
     """
 
     __slots__ = (
@@ -47,20 +49,20 @@ class Summary:
 
     def __init__(self, kept: int = KEPT) -> None:
         self._kept: Final = kept
-        # The run that goes on, and a ring of the runs before it: as many as values are kept, so never too few.
+        # The current run, and a ring of earlier runs. The ring holds `kept` runs, so at least `kept` values.
         self._run_value = _NO_VALUE
         self._run_length = 0
         self._values: list[int] = []
         self._lengths: list[int] = []
         self._next = 0
-        # Of the runs that have ended.
+        # These exclude the current run.
         self._count = 0
         self._total = 0
         self._count_before = 0
         self._total_before = 0
         self.lowest = 0
         self.highest = 0
-        """Since the last reset; 0 before anything is noted."""
+        """`lowest` and `highest` cover the values since the last reset, and are 0 if there are none."""
 
     def observe(self, value: int) -> None:
         if value == self._run_value:
@@ -69,7 +71,7 @@ class Summary:
             self._begin_run(value, 1)
 
     def observe_many(self, value: int, count: int) -> None:
-        """So many at once that are all alike."""
+        """Records `count` observations of the same value."""
         if count > 0:
             if value == self._run_value:
                 self._run_length += count
@@ -99,7 +101,7 @@ class Summary:
         self._run_length = length
 
     def replace(self, count: int, total: int, lowest: int, highest: int, recent: list[int]) -> None:
-        """Takes over what was counted elsewhere, in place of all that was noted."""
+        """Replaces all observations with statistics that were computed elsewhere."""
         self._count = count
         self._total = total
         self.lowest = lowest
@@ -111,7 +113,7 @@ class Summary:
         self._next = 0
 
     def reset(self) -> None:
-        """`srst`."""
+        """Clears the minimum, the maximum and the recent values, and restarts the `*_since_reset` counts (`srst`)."""
         self._count = self._count_before = self.count
         self._total = self._total_before = self.total
         self._run_value = _NO_VALUE
@@ -124,25 +126,25 @@ class Summary:
 
     @property
     def count(self) -> int:
-        """Since the start."""
+        """The number of observations since the server started."""
         return self._count + self._run_length
 
     @property
     def total(self) -> int:
-        """Since the start."""
+        """The sum of all observations since the server started."""
         return self._total + self._run_length * self._run_value
 
     @property
     def recent(self) -> list[int]:
-        """The last values, in no order that means anything."""
+        """The most recent values, in no particular order."""
         kept = self._kept
         found = [self._run_value] * min(self._run_length, kept)
-        place = self._next
+        position = self._next
         for _ in range(len(self._values)):
             if len(found) >= kept:
                 break
-            place = (place if place else len(self._values)) - 1
-            found += [self._values[place]] * min(self._lengths[place], kept - len(found))
+            position = (position if position else len(self._values)) - 1
+            found += [self._values[position]] * min(self._lengths[position], kept - len(found))
         return found
 
     @property
@@ -155,29 +157,29 @@ class Summary:
 
     @property
     def average(self) -> float:
-        """Since the last reset, 0.0 before anything is noted."""
+        """The mean of the values since the last reset, or 0.0 if there are none."""
         count = self.count - self._count_before
         return (self.total - self._total_before) / count if count else 0.0
 
-    def quantiles(self, shares: list[float]) -> list[int]:
-        """Quantiles of the recent values; all 0 if there are none. Between two values as ZooKeeper's histogram."""
+    def quantiles(self, quantiles: list[float]) -> list[int]:
+        """Returns quantiles of the recent values, interpolated as in ZooKeeper. All are 0 if there are no values."""
         values = sorted(self.recent)
         found: list[int] = []
-        for share in shares:
-            found.append(_quantile(values, share))
+        for quantile in quantiles:
+            found.append(_quantile(values, quantile))
         return found
 
 
-def _quantile(values: list[int], share: float) -> int:
-    """Source: com.codahale.metrics UniformSnapshot.getValue, then Math.round."""
+def _quantile(values: list[int], quantile: float) -> int:
+    """Returns a quantile of sorted values. Source: com.codahale.metrics UniformSnapshot.getValue, then Math.round."""
     count = len(values)
     if count == 0:
         return 0
-    place = share * (count + 1)
-    index = int(place)
+    position = quantile * (count + 1)
+    index = int(position)
     if index < 1:
         return values[0]
     if index >= count:
         return values[count - 1]
     lower = values[index - 1]
-    return int(lower + (place - index) * (values[index] - lower) + 0.5)
+    return int(lower + (position - index) * (values[index] - lower) + 0.5)

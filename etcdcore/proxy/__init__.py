@@ -1,5 +1,5 @@
-"""What stands in front of a cluster: `gateway` (bytes only) and `grpc-proxy` (merges watches, caches, renews once).
+"""The two stateless proxies for an etcd cluster: `etcdcore gateway` and `etcdcore grpc-proxy` (docs/etcd-proxies.md).
 
-Both are processes of their own without any data. May import the client, the carriers and api's pure parts; knows
-nothing of members or stores. Read `grpc_proxy` for the wiring.
+`gateway` forwards TCP bytes. `grpc_proxy`, where to start reading, assembles the gRPC proxy from the other modules.
+"Upstream" is the cluster behind the proxy. May import client, api, rpc and the layers below them, but runs no member.
 """

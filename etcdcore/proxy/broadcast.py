@@ -1,12 +1,13 @@
-"""One watch of the cluster, and all the watchers of clients that it serves.
+"""A broadcast: one upstream watch whose events go to any number of client watchers, its receivers.
 
-Upstream it always asks for the former pairs and for progress; each watcher is told what it asked for. The responses of
-one broadcast are encoded once for each form that some watcher wants.
+The upstream watch always requests previous values and progress notifications, and each receiver gets only what it
+requested. A response is encoded once for each combination of options in use. Each broadcast has its own upstream
+stream, so it can be ended, merged and resumed independently.
 
 Invariants:
-1. `next_revision` is the first that upstream has not told yet: every receiver has been told all that it wants below.
-2. A receiver is told of no revision twice, and of none below its `start_revision`.
-3. When upstream is lost the broadcast asks again from `next_revision`: nothing is passed over, receivers stay.
+1. `next_revision` is the first revision that upstream has not sent. Every receiver has all of its events below it.
+2. A receiver gets no revision twice, and none below its `start_revision`.
+3. If the upstream stream is lost, the broadcast resumes from `next_revision`. It keeps its receivers and skips nothing.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ from abc import ABC, abstractmethod
 from typing import Final, final
 
 from etcdcore.api.watch import WATCH
+from etcdcore.errors import UNAVAILABLE
 from etcdcore.logs.logger import get_logger
 from etcdcore.pb import kv_pb2, rpc_pb2
 from etcdcore.proxy.counts import ProxyCounts
@@ -32,7 +34,7 @@ _PUT: Final = kv_pb2.Event.EventType.PUT
 
 
 class Receiver(ABC):
-    """One watcher of a client."""
+    """A client's watcher, as its broadcast sees it."""
 
     __slots__ = ("broadcast", "filters_delete", "filters_put", "start_revision", "wants_prev_kv", "wants_progress")
 
@@ -45,51 +47,55 @@ class Receiver(ABC):
         self.broadcast: Broadcast | None = None
 
     @abstractmethod
-    def tell(self, body: bytes, revision: int, is_progress: bool) -> None:
-        """A response without its watch id, and the revision in its header."""
+    def deliver(self, body: bytes, revision: int, is_progress: bool) -> None:
+        """Delivers an encoded response that lacks the watch ID. `revision` is the revision in its header."""
 
     @abstractmethod
     def progressed(self) -> None:
-        """The broadcast has learned that it is at a revision without being told of events."""
+        """Called when the broadcast has received a progress notification from upstream."""
 
     @abstractmethod
     def canceled(self, compact_revision: int, reason: str) -> None:
-        """Upstream ended it for good."""
+        """Called when upstream has cancelled the watch, or refused it with an error that a retry would not fix."""
 
 
-class Audience(ABC):
-    """Who keeps the broadcasts."""
+class BroadcastOwner(ABC):
+    """The owner of all broadcasts, which merges them and removes the unused ones."""
 
     @abstractmethod
     def advanced(self, broadcast: "Broadcast") -> None:
-        """Its next revision is another: perhaps it can join another broadcast now."""
+        """Called after each upstream response. The broadcast may now have caught up with an equal one."""
 
     @abstractmethod
     def ended(self, broadcast: "Broadcast") -> None:
-        """Nobody is left in it."""
+        """Called when the broadcast has no receivers left."""
 
 
 @final
 class Broadcast:
-    """`name` is what equal watches have in common: the interval, and in whose name it is asked."""
+    """One upstream watch and its receivers.
+
+    `name` holds the key, the range end and the caller's forwarded headers. Only watchers with equal names share a
+    broadcast.
+    """
 
     def __init__(
         self,
-        audience: Audience,
+        owner: BroadcastOwner,
         upstream: Upstream,
         namespace: Namespace,
         counts: ProxyCounts,
         name: tuple[bytes, bytes, tuple[tuple[str, str], ...]],
         start_revision: int,
     ) -> None:
-        self._audience: Final = audience
+        self._owner: Final = owner
         self._upstream: Final = upstream
         self._namespace: Final = namespace
         self._counts: Final = counts
         self.name: Final = name
         self.next_revision = start_revision
-        self.told_revision = 0
-        """The last revision that upstream said it had told everything of, by events or by progress."""
+        self.confirmed_revision = 0
+        """The revision up to which upstream has confirmed, by events or progress, that it sent everything."""
         self.receivers: Final[dict[Receiver, None]] = {}
         self.task: asyncio.Task[None] | None = None
         self._stream: Stream | None = None
@@ -97,7 +103,7 @@ class Broadcast:
         self._header = rpc_pb2.ResponseHeader()
 
     def join(self, receiver: Receiver) -> None:
-        assert receiver.start_revision >= self.next_revision, "what it wants was told already"
+        assert receiver.start_revision >= self.next_revision, "the broadcast has passed the receiver's start revision"
         receiver.broadcast = self
         self.receivers[receiver] = None
 
@@ -105,10 +111,10 @@ class Broadcast:
         receiver.broadcast = None
         del self.receivers[receiver]
         if not self.receivers:
-            self._audience.ended(self)
+            self._owner.ended(self)
 
     async def request_progress(self) -> None:
-        """Asks upstream how far it is; `Receiver.progressed` follows."""
+        """Sends a progress request upstream. The reply triggers `Receiver.progressed`."""
         stream = self._stream
         if stream is None:
             self._is_progress_due = True
@@ -117,10 +123,10 @@ class Broadcast:
         try:
             await stream.send(request.SerializeToString())
         except EtcdError:
-            self._is_progress_due = True  # asked again on the next stream
+            self._is_progress_due = True  # The next stream repeats the request.
 
     async def serve(self) -> None:
-        """Long-lived: until it is cancelled, or upstream ends the watch for good."""
+        """Runs the upstream watch and resumes it after a lost connection, until either side cancels it."""
         retry_s = RETRY_S
         while True:
             try:
@@ -155,30 +161,30 @@ class Broadcast:
                         self._is_progress_due = False
                         await self.request_progress()
                 else:
-                    self._tell(response)
+                    self._distribute(response)
         finally:
             self._stream = None
             stream.cancel()
-        raise EtcdError(14, "etcdserver: server stopped")
+        raise EtcdError(UNAVAILABLE, "etcdserver: server stopped")
 
     def _cancel(self, compact_revision: int, reason: str) -> None:
         for receiver in list(self.receivers):
             self.leave(receiver)
             receiver.canceled(compact_revision, reason)
 
-    def _tell(self, response: rpc_pb2.WatchResponse) -> None:
+    def _distribute(self, response: rpc_pb2.WatchResponse) -> None:
         self._header.CopyFrom(response.header)
         if not response.events:
-            self.told_revision = max(self.told_revision, response.header.revision)
+            self.confirmed_revision = max(self.confirmed_revision, response.header.revision)
             self.next_revision = max(self.next_revision, response.header.revision + 1)
             if response.watch_id >= 0:
-                self._tell_progress()
+                self._distribute_progress()
             for receiver in list(self.receivers):
                 receiver.progressed()
-            self._audience.advanced(self)
+            self._owner.advanced(self)
             return
         last = response.events[-1].kv.mod_revision
-        self.told_revision = max(self.told_revision, last)
+        self.confirmed_revision = max(self.confirmed_revision, last)
         self.next_revision = max(self.next_revision, last + 1)
         self._namespace.events_down(response)
         first = response.events[0].kv.mod_revision
@@ -195,19 +201,19 @@ class Broadcast:
                 body = bodies[form]
             receiver.start_revision = max(receiver.start_revision, last + 1)
             if body:
-                receiver.tell(body, response.header.revision, False)
-        self._audience.advanced(self)
+                receiver.deliver(body, response.header.revision, False)
+        self._owner.advanced(self)
 
-    def _tell_progress(self) -> None:
-        """Upstream's own timer: those who asked for it are told."""
+    def _distribute_progress(self) -> None:
+        """Passes a periodic progress notification from upstream to the receivers that requested them."""
         body = rpc_pb2.WatchResponse(header=self._header).SerializeToString()
         for receiver in list(self.receivers):
             if receiver.wants_progress and receiver.start_revision <= self.next_revision:
-                receiver.tell(body, self._header.revision, True)
+                receiver.deliver(body, self._header.revision, True)
 
 
 def _encode(response: rpc_pb2.WatchResponse, receiver: Receiver, start_revision: int) -> bytes:
-    """What a receiver wants of a response; empty if that is nothing."""
+    """Encodes the events of a response that pass the receiver's options. Returns b"" if none does."""
     wanted = rpc_pb2.WatchResponse(header=response.header)
     for event in response.events:
         if event.kv.mod_revision < start_revision:
@@ -222,13 +228,15 @@ def _encode(response: rpc_pb2.WatchResponse, receiver: Receiver, start_revision:
 
 
 def with_watch_id(body: bytes, watch_id: int) -> bytes:
-    """A response for one watcher: fields of a message may come in any order."""
+    """Appends a watch ID to an encoded WatchResponse. Protobuf allows fields in any order."""
     return body + b"\x10" + encode_varint(watch_id) if watch_id else body
 
 
 def with_revision(body: bytes, revision: int) -> bytes:
-    """A response whose header has another revision: of a field that comes twice, messages are merged, numbers replaced.
+    """Overrides the header's revision in an encoded WatchResponse.
 
-    `0a` header, `18` its revision."""
+    It appends a second header (tag `0a`) with only the revision (tag `18`). Protobuf merges the two, and the last value
+    wins.
+    """
     number = encode_varint(revision)
     return body + b"\x0a" + encode_varint(len(number) + 1) + b"\x18" + number

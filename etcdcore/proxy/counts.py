@@ -1,4 +1,4 @@
-"""What the proxy counts: plain integers where it happens, written out under etcd's names when asked."""
+"""The gRPC proxy's counters, and their Prometheus metrics."""
 
 from typing import final
 
@@ -23,14 +23,14 @@ class ProxyCounts:
         self.cache_misses = 0
         self.cache_keys = 0
         self.client_watchers = 0
-        """Watchers of clients at present..."""
+        """The watchers that clients have open."""
         self.upstream_watches = 0
-        """...and the watches that serve them all."""
+        """The watches open on the cluster, which serve all client watchers."""
         self.events_merged = 0
-        """Events that did not have to come from upstream once more."""
+        """Events that further watchers received from a shared upstream watch."""
         self.renewals = 0
         self.renewals_merged = 0
-        """Renewals of leases that were answered by one for somebody else."""
+        """Lease renewals that were answered from another client's upstream renewal."""
 
     def families(self) -> list[Family]:
         """Returns the metrics. Those named `etcd_*` have etcd's types, which is why some gauges end in `_total`."""

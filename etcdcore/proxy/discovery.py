@@ -1,4 +1,4 @@
-"""Endpoints from DNS: `_etcd-client._tcp.<domain>` and, for those with TLS, `_etcd-client-ssl._tcp.<domain>`."""
+"""Finds a cluster's endpoints in DNS SRV records: `_etcd-client._tcp.<domain>`, and `_etcd-client-ssl` for TLS."""
 
 from dataclasses import dataclass
 
@@ -8,7 +8,7 @@ import dns.resolver
 
 
 class DiscoveryError(Exception):
-    """No endpoint was found; the text says where was looked."""
+    """DNS discovery found no endpoint. The message lists the names that were queried."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,20 +27,21 @@ class FoundEndpoint:
 async def discover(
     domain: str, name: str = "", *, insecure: bool = True, resolver: dns.asyncresolver.Resolver | None = None
 ) -> list[FoundEndpoint]:
-    """All endpoints, those with TLS first. `name` is a suffix of the service's name, as in etcd.
+    """Returns the domain's endpoints, those with TLS first. Raises DiscoveryError if there are none.
 
-    Without `insecure` only endpoints with TLS count. Raises DiscoveryError.
+    `name` is a suffix of the SRV service name, as in etcd. Endpoints without TLS are included only if `insecure` is
+    set.
     """
     found: list[FoundEndpoint] = []
     suffix = f"-{name}" if name else ""
     services = [(f"_etcd-client-ssl{suffix}._tcp.{domain}", True)]
     if insecure:
         services.append((f"_etcd-client{suffix}._tcp.{domain}", False))
-    asked = resolver or dns.asyncresolver.get_default_resolver()
+    dns_resolver = resolver or dns.asyncresolver.get_default_resolver()
     causes: list[str] = []
     for service, is_secure in services:
         try:
-            answer = await asked.resolve(service, "SRV")
+            answer = await dns_resolver.resolve(service, "SRV")
         except (dns.resolver.NXDOMAIN, dns.resolver.NoAnswer):
             causes.append(f"{service} has no SRV record")
         except dns.exception.DNSException as error:
@@ -50,5 +51,5 @@ async def discover(
                 host = record.target.to_text(omit_final_dot=True)
                 found.append(FoundEndpoint(host, record.port, record.priority, record.weight, is_secure))
     if not found:
-        raise DiscoveryError(f"no endpoints of {domain}: {'; '.join(causes)}")
+        raise DiscoveryError(f"found no endpoints for {domain}: {'; '.join(causes)}")
     return found

@@ -1,4 +1,4 @@
-"""Keeps a proxy's list of servers that of the cluster's members, as clientv3 does when it is told an interval.
+"""Keeps the proxy's endpoints in step with the cluster's member list, like clientv3's auto-sync.
 
 Source: etcd client/v3/client.go, autoSync.
 """
@@ -13,14 +13,14 @@ from etcdcore.rpc.status import EtcdError
 
 SYNC_TIMEOUT_S: Final = 5.0
 RETIREMENT_S: Final = 60.0
-"""For calls in progress on a server that is no member any more; watches begin anew elsewhere after it."""
+"""How long calls may continue on a server that has left the member list. Its watches then resume on another server."""
 _MEMBER_LIST: Final = "/etcdserverpb.Cluster/MemberList"
 
 _log = get_logger()
 
 
 async def serve_endpoint_sync(channel: RemoteChannel, interval_s: float) -> None:
-    """Long-lived: asks every so many seconds. When nobody answers, the list stays as it is."""
+    """Reloads the channel's endpoints from the member list at each interval. A failed request leaves them unchanged."""
     known: list[str] = []
     async with asyncio.TaskGroup() as group:
         while True:
@@ -40,6 +40,6 @@ async def serve_endpoint_sync(channel: RemoteChannel, interval_s: float) -> None
 
 
 def endpoints_of(members: rpc_pb2.MemberListResponse) -> list[str]:
-    """Where clients are served: members that have started and vote."""
+    """Returns the client URLs of the voting members that have started."""
     started = [member for member in members.members if member.name and not member.isLearner]
     return [url for member in started for url in member.clientURLs]

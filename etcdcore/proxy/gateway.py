@@ -1,11 +1,11 @@
-"""The TCP gateway: a static address in front of servers that change. It forwards bytes and knows no protocol.
+"""The TCP gateway: a fixed address that forwards each connection to one of the cluster's servers, byte for byte.
 
-Of the servers that answer, those of the lowest SRV priority take turns, by their weight. One that could not be
-reached is left out until it is tried again, every `retry_delay_s`.
+It picks among the active servers of the lowest SRV priority by weighted round-robin. An unreachable server is inactive
+until a retry, made every `retry_delay_s`, succeeds.
 
 Invariants:
-1. A connection's bytes are forwarded in order, and each half of it is closed when the other side closes it.
-2. At most BUFFER_BYTES of a direction wait in memory: who sends faster than the other side reads has to wait.
+1. Bytes are forwarded in order, and a half-close is passed on in each direction.
+2. The buffers of each direction are limited by BUFFER_BYTES, so a slow reader slows the sender.
 """
 
 import asyncio
@@ -33,19 +33,19 @@ class Server:
         self.endpoint: Final = endpoint
         self.is_active = True
         self.share = 0
-        """How much of its weight it is due: smooth weighted round-robin."""
+        """The server's current weight in smooth weighted round-robin. The highest is picked next."""
 
 
 @final
 class Servers:
-    """Picks the next one to be used. Pure."""
+    """Chooses the server for each new connection. Does no I/O."""
 
     def __init__(self, endpoints: Sequence[FoundEndpoint]) -> None:
         assert endpoints, "there is at least one server"
         self.all: Final = [Server(endpoint) for endpoint in endpoints]
 
     def pick(self) -> Server | None:
-        """Among the active ones of the lowest priority, by weight (0 counts as 1). None if none is active."""
+        """Returns the next active server of the lowest priority, by weight (0 counts as 1), or None."""
         active = [server for server in self.all if server.is_active]
         if not active:
             return None
@@ -73,12 +73,12 @@ class TcpGateway:
         self._connections: Final[set[asyncio.Task[None]]] = set()
 
     async def serve(self, host: str, port: int, ready: asyncio.Future[int] | None = None) -> None:
-        """Long-lived: until it is cancelled. `ready` gets the port. Raises OSError when the address is taken."""
+        """Listens and forwards until cancelled. `ready` receives the bound port. Raises OSError if it cannot listen."""
         is_ending = False
         async with asyncio.TaskGroup() as group:
 
             def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-                # One that was accepted just before the end is told of after it, when the group takes no more tasks.
+                # A connection accepted just before shutdown is reported when the group no longer accepts tasks.
                 if is_ending or len(self._connections) >= CONNECTIONS_MAX:
                     writer.close()
                     return
@@ -109,19 +109,19 @@ class TcpGateway:
                 _log.info("server_active", endpoint=server.endpoint.address)
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """The outer boundary of a connection: what goes wrong with it ends it, and nothing else."""
+        """Forwards one client connection. A network error ends only this connection."""
         try:
-            far = await self._dial()
-            if far is None:
+            upstream = await self._dial()
+            if upstream is None:
                 _log.warning("no_server_active")
                 return
-            far_reader, far_writer = far
+            upstream_reader, upstream_writer = upstream
             try:
                 async with asyncio.TaskGroup() as group:
-                    group.create_task(_forward(reader, far_writer), name="gateway_up")
-                    group.create_task(_forward(far_reader, writer), name="gateway_down")
+                    group.create_task(_forward(reader, upstream_writer), name="gateway_up")
+                    group.create_task(_forward(upstream_reader, writer), name="gateway_down")
             finally:
-                far_writer.close()
+                upstream_writer.close()
         except* OSError as errors:
             _log.debug("connection_ended", error=str(errors.exceptions[0]))
         finally:

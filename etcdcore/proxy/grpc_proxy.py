@@ -1,7 +1,8 @@
-"""The gRPC proxy: every service of etcd, answered by a cluster behind it. Read this first of the room.
+"""Assembles the gRPC proxy, which serves all of etcd's services from an upstream cluster.
 
-KV goes through the namespace and the cache, equal watches are one, a lease is renewed once for all; locks and elections
-are our own services over the proxied KV, so the namespace holds for them too; everything else goes up as it is.
+KV requests pass through the namespace and the range cache. Equal watches share one upstream watch, and renewals of one
+lease share one upstream renewal. The Lock and Election services run here, on top of the proxied KV, so the namespace
+applies to them too. All other calls are forwarded unchanged.
 """
 
 import asyncio
@@ -17,6 +18,7 @@ from etcdcore.api.kv.range_stream import RANGE_STREAM
 from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
 from etcdcore.api.lease.service import KEEP_ALIVE, REVOKE, TIME_TO_LIVE
 from etcdcore.api.watch import WATCH
+from etcdcore.errors import PERMISSION_DENIED
 from etcdcore.pb import rpc_pb2
 from etcdcore.prometheus import CONTENT_TYPE, render
 from etcdcore.proxy.counts import ProxyCounts
@@ -36,7 +38,6 @@ from etcdcore.rpc.status import EtcdError
 MEMBER_LIST: Final = "/etcdserverpb.Cluster/MemberList"
 HEALTH_TIMEOUT_S: Final = 5.0
 HEALTH_KEY: Final = b"health"
-PERMISSION_DENIED: Final = 7
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +50,7 @@ class ProxyConfig:
 
 @final
 class GrpcProxy:
-    """`table` is for the carriers; `serve` runs beside them."""
+    """The gRPC proxy. A listener serves its `table` and `pages`, and `serve` must run meanwhile."""
 
     def __init__(self, upstream: Upstream, config: ProxyConfig) -> None:
         namespace = Namespace(config.namespace.encode())
@@ -80,11 +81,11 @@ class GrpcProxy:
         self.table.add(TaskStreamMethod(WATCH, self._tasks, self._watch.serve_stream))
         self.table.add(TaskStreamMethod(KEEP_ALIVE, self._tasks, self._lease.keep_alive))
         add_lock_and_election(self.table, self._tasks, LocalChannel(self.table))
-        self._forward_the_rest()
+        self._forward_other_methods()
         add_health(self.table, HealthService())
         add_reflection(self.table)
 
-    def _forward_the_rest(self) -> None:
+    def _forward_other_methods(self) -> None:
         for service in rpc_pb2.DESCRIPTOR.services_by_name.values():
             for method in service.methods:
                 path = f"/{service.full_name}/{method.name}"
@@ -98,7 +99,7 @@ class GrpcProxy:
                     self.table.add(TaskMethod(path, self._tasks, Forward(self._upstream, path).call))
 
     async def serve(self) -> None:
-        """Long-lived: cancel it to end all that is in progress."""
+        """Runs the proxy's calls and background tasks until it is cancelled."""
         async with asyncio.TaskGroup() as group:
             for name, work in (
                 ("proxy_tasks", self._tasks.serve()),
@@ -111,7 +112,7 @@ class GrpcProxy:
 
 @final
 class _ForwardStream:
-    """A server-streaming method that goes up as it is."""
+    """Forwards a server-streaming method to the cluster unchanged."""
 
     def __init__(self, upstream: Upstream, path: str) -> None:
         self._upstream: Final = upstream
@@ -130,7 +131,7 @@ class _ForwardStream:
 
 @final
 class ProxyPages(HttpHandler):
-    """`/health` and `/metrics`, of the proxy and, under `/proxy`, of the same."""
+    """Serves the proxy's `/health` and `/metrics`. `/proxy/health` and `/proxy/metrics` are aliases."""
 
     def __init__(self, upstream: Upstream, counts: ProxyCounts) -> None:
         self._upstream: Final = upstream
@@ -147,7 +148,7 @@ class ProxyPages(HttpHandler):
         return await self._health()
 
     async def _health(self) -> HttpResponse:
-        """Whether the cluster answers a linearizable read; a refusal for want of permission is an answer."""
+        """Reports healthy if the cluster answers a linearizable read, even by denying permission."""
         started_s = time.monotonic()
         read = rpc_pb2.RangeRequest(key=HEALTH_KEY).SerializeToString()
         reason = ""

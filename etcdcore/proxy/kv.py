@@ -1,4 +1,4 @@
-"""KV through the proxy: the namespace, the cache of ranges, and what writes make of it."""
+"""The proxy's KV service. It applies the namespace, caches range responses and invalidates them on writes."""
 
 from typing import Final, final
 
@@ -8,6 +8,7 @@ from etcdcore.api.calls.tasks import CallStream
 from etcdcore.api.codec.generated import parse
 from etcdcore.api.kv.range_stream import RANGE_STREAM
 from etcdcore.api.kv.service import COMPACT, DELETE_RANGE, PUT, RANGE, TXN
+from etcdcore.errors import INTERNAL, UNAVAILABLE
 from etcdcore.pb import rpc_pb2
 from etcdcore.proxy.namespace import Namespace
 from etcdcore.proxy.range_cache import RangeCache
@@ -30,16 +31,16 @@ class ProxyKv:
         if request.serializable and (found := self._cache.get(token, request)) is not None:
             return found
         epoch = self._cache.epoch
-        answer = await self._ask(RANGE, request, call)
+        answer = await self._forward(RANGE, request, call)
         if self._namespace.prefix:
             response = rpc_pb2.RangeResponse.FromString(answer)
             self._namespace.range_down(response)
             answer = response.SerializeToString()
-        self._cache.keep(token, request, answer, epoch)
+        self._cache.put(token, request, answer, epoch)
         return answer
 
     async def range_stream(self, message: bytes, stream: CallStream) -> None:
-        """etcd's own proxy has none. Pieces are not kept for others."""
+        """Forwards a RangeStream call, without caching. etcd's own proxy lacks this method."""
         request = parse(rpc_pb2.RangeRequest, message)
         self._namespace.range_up(request)
         upstream = self._upstream.stream(RANGE_STREAM, stream.call.metadata)
@@ -65,8 +66,8 @@ class ProxyKv:
     async def delete_range(self, message: bytes, call: Call) -> bytes:
         request = parse(rpc_pb2.DeleteRangeRequest, message)
         self._namespace.delete_up(request)
-        touched = [(request.key, request.range_end)]
-        answer = await self._write(DELETE_RANGE, request, call, touched)
+        written = [(request.key, request.range_end)]
+        answer = await self._write(DELETE_RANGE, request, call, written)
         if not self._namespace.prefix:
             return answer
         response = rpc_pb2.DeleteRangeResponse.FromString(answer)
@@ -76,9 +77,9 @@ class ProxyKv:
     async def txn(self, message: bytes, call: Call) -> bytes:
         request = parse(rpc_pb2.TxnRequest, message)
         self._namespace.txn_up(request)
-        touched: list[tuple[bytes, bytes]] = []
-        _collect_writes(request, touched)
-        answer = await self._write(TXN, request, call, touched)
+        written: list[tuple[bytes, bytes]] = []
+        _collect_writes(request, written)
+        answer = await self._write(TXN, request, call, written)
         if not self._namespace.prefix:
             return answer
         response = rpc_pb2.TxnResponse.FromString(answer)
@@ -86,36 +87,36 @@ class ProxyKv:
         return response.SerializeToString()
 
     async def compact(self, message: bytes, call: Call) -> bytes:
-        """An answer at a revision that is gone must not live on."""
+        """Forwards a compaction and clears the cache, which may hold responses at the compacted revisions."""
         self._cache.clear()
         return await self._upstream.unary(COMPACT, message, call.metadata, None)
 
-    async def _write(self, path: str, request: Message, call: Call, touched: list[tuple[bytes, bytes]]) -> bytes:
+    async def _write(self, path: str, request: Message, call: Call, written: list[tuple[bytes, bytes]]) -> bytes:
         try:
-            return await self._ask(path, request, call)
+            return await self._forward(path, request, call)
         finally:
-            # Also after a failure: it may have been written all the same.
-            for key, range_end in touched:
-                self._cache.forget(key, range_end)
+            # A write that failed may still have been applied.
+            for key, range_end in written:
+                self._cache.invalidate(key, range_end)
 
-    async def _ask(self, path: str, request: Message, call: Call) -> bytes:
+    async def _forward(self, path: str, request: Message, call: Call) -> bytes:
         return await self._upstream.unary(path, request.SerializeToString(), call.metadata, None)
 
 
-def _collect_writes(request: rpc_pb2.TxnRequest, touched: list[tuple[bytes, bytes]]) -> None:
+def _collect_writes(request: rpc_pb2.TxnRequest, written: list[tuple[bytes, bytes]]) -> None:
     for ops in (request.success, request.failure):
         for op in ops:
             if op.HasField("request_put"):
-                touched.append((op.request_put.key, b""))
+                written.append((op.request_put.key, b""))
             elif op.HasField("request_delete_range"):
-                touched.append((op.request_delete_range.key, op.request_delete_range.range_end))
+                written.append((op.request_delete_range.key, op.request_delete_range.range_end))
             elif op.HasField("request_txn"):
-                _collect_writes(op.request_txn, touched)
+                _collect_writes(op.request_txn, written)
 
 
 @final
 class Forward:
-    """A unary method that goes up as it is."""
+    """Forwards a unary method to the cluster unchanged."""
 
     def __init__(self, upstream: Upstream, path: str) -> None:
         self._upstream: Final = upstream
@@ -126,5 +127,5 @@ class Forward:
 
 
 def is_lost(error: EtcdError) -> bool:
-    """Whether a stream ended because its server or the way to it is gone, so that it may be opened again."""
-    return error.code in (13, 14)
+    """Returns True if a stream ended because its server or connection failed, so that it may be reopened."""
+    return error.code in (INTERNAL, UNAVAILABLE)

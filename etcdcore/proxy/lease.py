@@ -1,7 +1,7 @@
-"""Keepalives through the proxy: one stream upstream for each caller's name, a lease renewed once for all its clients.
+"""The proxy's Lease service. Clients with equal forwarded headers share one upstream keepalive stream.
 
-A renewal younger than FRESH_S answers another client too, with a TTL that is a second less, so that nobody is promised
-more time than the lease has.
+A renewal that is in flight also answers other requests for the same lease. So does one younger than FRESH_S, with a TTL
+one second shorter, so that no client is promised more time than the lease has.
 """
 
 import asyncio
@@ -20,14 +20,14 @@ from etcdcore.rpc.status import EtcdError, unavailable
 
 FRESH_S: Final = 0.5
 FRESH_MAX: Final = 65_536
-"""Leases whose last renewal is remembered."""
+"""The most leases whose last renewal one upstream stream remembers."""
 IDLE_S: Final = 60.0
-"""A stream upstream that nobody has used for so long is closed."""
+"""An upstream keepalive stream is closed after it has been unused for this long."""
 
 
 @final
 class _Renewals:
-    """One stream upstream: requests go up in order, answers come back in order."""
+    """One upstream keepalive stream, with the renewals that are in flight on it and its recent responses."""
 
     def __init__(self, upstream: Upstream, headers: dict[str, str], counts: ProxyCounts) -> None:
         self._upstream: Final = upstream
@@ -89,7 +89,7 @@ class _Renewals:
             self._fail(error)
 
     def _fail(self, error: EtcdError) -> None:
-        """The stream is gone: everybody who waits is told, the next renewal opens another."""
+        """Drops the failed stream and fails all waiting renewals. The next renewal opens a new stream."""
         if self._stream is not None:
             self._stream.cancel()
             self._stream = None
@@ -113,7 +113,7 @@ class _Renewals:
 
 @final
 class ProxyLease:
-    """Keepalive streams and times to live; grants and revocations go up as they are."""
+    """Serves LeaseKeepAlive, LeaseRevoke and LeaseTimeToLive in the proxy."""
 
     def __init__(self, upstream: Upstream, namespace: Namespace, counts: ProxyCounts) -> None:
         self._upstream: Final = upstream
@@ -123,7 +123,7 @@ class ProxyLease:
         self._tasks: asyncio.TaskGroup | None = None
 
     async def serve(self) -> None:
-        """Long-lived: cancel it to end the streams upstream."""
+        """Runs the upstream keepalive streams and closes the idle ones, until it is cancelled."""
         async with asyncio.TaskGroup() as group:
             self._tasks = group
             try:
@@ -137,16 +137,16 @@ class ProxyLease:
                     renewals.close()
 
     async def keep_alive(self, call: CallStream) -> None:
-        """One client's stream: an answer for each request, in order."""
+        """Serves one client's keepalive stream, answering its requests in order."""
         headers = forwarded(call.call.metadata)
         name = tuple(sorted(headers.items()))
         revision = 0
         while (message := await call.receive()) is not None:
             request = parse(rpc_pb2.LeaseKeepAliveRequest, message)
             renewals = self._streams.setdefault(name, _Renewals(self._upstream, headers, self._counts))
-            assert self._tasks is not None, "the proxy serves"
+            assert self._tasks is not None, "serve() is running"
             answer = await renewals.renew(request.ID, self._tasks)
-            # A renewal that is answered again, or by another server, may be from before what this client has seen.
+            # A reused response, or one from another server, may have an older revision than the client has seen.
             revision = max(revision, answer.header.revision)
             if answer.header.revision != revision:
                 seen = rpc_pb2.LeaseKeepAliveResponse()
@@ -156,7 +156,7 @@ class ProxyLease:
             await call.send(answer.SerializeToString())
 
     async def revoke(self, message: bytes, call: Call) -> bytes:
-        """A lease that is gone must not be answered from a renewal of before."""
+        """Forwards a revocation and forgets the lease's last renewal, which must not be reused."""
         request = parse(rpc_pb2.LeaseRevokeRequest, message)
         try:
             return await self._upstream.unary("/etcdserverpb.Lease/LeaseRevoke", message, call.metadata, None)

@@ -1,6 +1,6 @@
-"""What the proxy says of the cluster's members: itself, or all proxies that are registered under one prefix.
+"""The proxy's MemberList, which returns this proxy, or all proxies that are registered under one prefix.
 
-A registration is the key `prefix/address` on a lease of the proxy's own, as etcd's naming library writes it.
+A proxy registers as the key `prefix/address` on a lease of its own, in the format of etcd's naming library.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ REGISTER_RETRY_S: Final = 1.0
 
 @final
 class ProxyMembers:
-    """`prefix` empty: not registered, and alone."""
+    """Registers this proxy in the cluster and lists the registered ones. Without `prefix` it lists only itself."""
 
     def __init__(self, upstream: Upstream, advertise_url: str, prefix: str, ttl_s: int) -> None:
         self._upstream: Final = upstream
@@ -33,7 +33,7 @@ class ProxyMembers:
         self._ttl_s: Final = ttl_s
 
     async def serve(self) -> None:
-        """Long-lived: keeps the registration, and registers anew when it was lost."""
+        """Keeps this proxy registered until cancelled, and registers again if the lease is lost."""
         while self._prefix:
             try:
                 await self._register()
@@ -64,7 +64,7 @@ class ProxyMembers:
             stream.cancel()
 
     async def member_list(self, message: bytes, call: Call) -> bytes:
-        """Members as clients of the proxy may know them: addresses of proxies."""
+        """Answers MemberList with the addresses of proxies, so that clients do not bypass them."""
         found: list[rpc_pb2.Member] = []
         if self._prefix:
             prefix = f"{self._prefix}/".encode()
@@ -77,7 +77,7 @@ class ProxyMembers:
 
 
 def _member(value: bytes) -> rpc_pb2.Member | None:
-    """None for what is no registration: others may write under the prefix too."""
+    """Parses a proxy's registration. Returns None for any other value, since clients may write under the prefix too."""
     try:
         registered = json.loads(value)
         return rpc_pb2.Member(name=str(registered["Metadata"]["Name"]), clientURLs=[str(registered["Addr"])])

@@ -1,4 +1,4 @@
-"""A namespace: every key of a client gets a prefix on its way up, and loses it on its way down.
+"""The proxy's namespace: a prefix that is added to the keys of requests and removed from the keys of responses.
 
 Source: etcd client/v3/namespace; docs/etcd-api.md#namespaces.
 """
@@ -12,7 +12,7 @@ from etcdcore.types import prefix_end
 
 @final
 class Namespace:
-    """Changes messages in place. An empty prefix changes nothing."""
+    """Adds a key prefix to requests (`*_up`) and removes it from responses (`*_down`), in place. It may be empty."""
 
     def __init__(self, prefix: bytes) -> None:
         self.prefix: Final = prefix
@@ -27,7 +27,7 @@ class Namespace:
         return key[len(self.prefix) :]
 
     def range_up(self, request: rpc_pb2.RangeRequest) -> None:
-        if request.key:  # an empty one is the server's to refuse
+        if request.key:  # An empty key stays empty, so that the server rejects it.
             request.key, request.range_end = self.interval(request.key, request.range_end)
 
     def put_up(self, request: rpc_pb2.PutRequest) -> None:
@@ -89,7 +89,7 @@ class Namespace:
                 self.pair_down(event.prev_kv)
 
     def lease_down(self, response: rpc_pb2.LeaseTimeToLiveResponse) -> None:
-        """Keys of others on the same lease are nobody's business here."""
+        """Removes the prefix from a lease's keys, and hides its keys outside the namespace."""
         keys = [self.key_down(key) for key in response.keys if key.startswith(self.prefix)]
         del response.keys[:]
         response.keys.extend(keys)

@@ -1,11 +1,12 @@
-"""Answers of ranges, for serializable reads that don't mind if they are old.
+"""The proxy's cache of range responses, which serves serializable reads.
 
-A linearizable read is always asked upstream, and its answer kept for the others. What is written through this proxy is
-forgotten at once; what others write is not seen, as in etcd's proxy: a serializable read through it may be stale.
+A linearizable read always goes upstream, and its response is cached too. A write through this proxy invalidates the
+entries that it overlaps. Other writes do not, so a serializable read may be stale, as with etcd's proxy.
 
 Invariants:
-1. At most ENTRIES_MAX answers and BYTES_MAX bytes, requests included, are kept; the least recently read goes first.
-2. No answer outlives a write through this proxy that touches its interval, nor one that was asked before such a write.
+1. The cache holds at most ENTRIES_MAX entries and BYTES_MAX bytes, requests included. It evicts the least recently
+   used.
+2. After a write through this proxy, the cache holds no overlapping response that was requested before the write ended.
 """
 
 from collections import OrderedDict
@@ -41,7 +42,7 @@ def _is_before_end(key: bytes, start: bytes, range_end: bytes) -> bool:
 
 @final
 class RangeCache:
-    """`epoch` changes with every write: an answer is only kept if it is the one from before it was asked."""
+    """An LRU cache of encoded range responses, by auth token and request. `epoch` counts invalidations."""
 
     __slots__ = ("_bytes", "_counts", "_entries", "epoch")
 
@@ -52,18 +53,18 @@ class RangeCache:
         self.epoch = 0
 
     def get(self, token: str, request: rpc_pb2.RangeRequest) -> bytes | None:
-        """The answer for the caller with this token."""
-        found = self._entries.get((token, _name(request)))
+        """Returns the cached response to this request for this auth token, or None."""
+        found = self._entries.get((token, _request_key(request)))
         if found is None:
             self._counts.cache_misses += 1
             return None
-        self._entries.move_to_end((token, _name(request)))
+        self._entries.move_to_end((token, _request_key(request)))
         self._counts.cache_hits += 1
         return found.answer
 
-    def keep(self, token: str, request: rpc_pb2.RangeRequest, answer: bytes, epoch: int) -> None:
-        """`epoch` as it was when the request went up."""
-        name = (token, _name(request))
+    def put(self, token: str, request: rpc_pb2.RangeRequest, answer: bytes, epoch: int) -> None:
+        """Caches a response, unless it is too large or a write has ended since `epoch`, when the request was sent."""
+        name = (token, _request_key(request))
         if epoch != self.epoch or _size_of(name, answer) > ENTRY_BYTES_MAX:
             return
         self._remove(name)
@@ -73,15 +74,15 @@ class RangeCache:
             self._remove(next(iter(self._entries)))
         self._counts.cache_keys = len(self._entries)
 
-    def forget(self, key: bytes, range_end: bytes) -> None:
-        """Something in the interval is being written, or was."""
+    def invalidate(self, key: bytes, range_end: bytes) -> None:
+        """Removes the entries that overlap a written key range."""
         self.epoch += 1
         for name in [name for name, entry in self._entries.items() if entry.overlaps(key, range_end)]:
             self._remove(name)
         self._counts.cache_keys = len(self._entries)
 
     def clear(self) -> None:
-        self.forget(b"", OPEN_END)
+        self.invalidate(b"", OPEN_END)
 
     def _remove(self, name: tuple[str, bytes]) -> None:
         entry = self._entries.pop(name, None)
@@ -90,12 +91,12 @@ class RangeCache:
 
 
 def _size_of(name: tuple[str, bytes], answer: bytes) -> int:
-    """The request's keys are kept twice: in the name and in the entry."""
+    """Returns the bytes that an entry occupies. The request counts twice: the entry holds a copy of its keys."""
     return len(name[0]) + 2 * len(name[1]) + len(answer)
 
 
-def _name(request: rpc_pb2.RangeRequest) -> bytes:
-    """Serializable or not, it is the same question."""
+def _request_key(request: rpc_pb2.RangeRequest) -> bytes:
+    """Returns the request's part of the cache key. It is the same for a serializable and a linearizable read."""
     plain = rpc_pb2.RangeRequest()
     plain.CopyFrom(request)
     plain.serializable = True

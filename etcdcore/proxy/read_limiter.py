@@ -1,7 +1,7 @@
-"""Bounds the responses that the proxy holds, by how many calls it has in flight upstream.
+"""Bounds the memory of the proxy's responses by limiting the calls in flight upstream.
 
-The proxy cannot know the size of a response before it has all of it. So only a few calls that may read many pairs are
-in flight at once, and none is begun for a client that does not read or while the proxy's memory is full.
+The proxy learns a response's size only when it has received all of it. So only a few calls that may return many pairs
+run at once, and they wait while the response memory is full. Reads also wait while their client is not reading.
 """
 
 import asyncio
@@ -44,17 +44,21 @@ _COUNT_PAIRS: Final[dict[str, Callable[[bytes], int]]] = {
 
 @final
 class ReadLimiter:
-    """Small and large calls have separate queues, so small ones overtake large ones."""
+    """Limits the concurrent upstream calls that return key-value pairs.
+
+    Small and large calls have separate limits, so small ones overtake large ones.
+    """
 
     def __init__(self, memory: ResponseMemory) -> None:
         self._memory: Final = memory
         self._small: Final = asyncio.Semaphore(SMALL_CALLS_MAX)
         self._large: Final = asyncio.Semaphore(LARGE_CALLS_MAX)
-        self._lanes: Final[WeakValueDictionary[tuple[int, bool], asyncio.Lock]] = WeakValueDictionary()
-        """Only the first waiting call of each connection and size competes for a place."""
+        self._queue_locks: Final[WeakValueDictionary[tuple[int, bool], asyncio.Lock]] = WeakValueDictionary()
+        """One lock for each connection and call size, so that only the first waiting call of each competes for a slot.
+        """
 
     def limit(self, path: str, handler: UnaryHandler) -> UnaryHandler:
-        """Returns the handler behind the limit, or as it is if the method reads no pairs."""
+        """Wraps the handler in the limit. Returns it unchanged if the method never returns pairs."""
         count_pairs = _COUNT_PAIRS.get(path)
         if count_pairs is None:
             return handler
@@ -64,20 +68,20 @@ class ReadLimiter:
             if not pair_count:
                 return await handler(message, call)
             is_large = pair_count > FEW_PAIRS
-            places = await self._acquire(call, is_large)
+            slots = await self._acquire(call, is_large)
             try:
                 if is_large:
                     await wait_for_memory(self._memory)
                 return await handler(message, call)
             finally:
-                places.release()
+                slots.release()
 
         return limited
 
     async def _acquire(self, call: Call, is_large: bool) -> asyncio.Semaphore:
-        places = self._large if is_large else self._small
-        async with self._lanes.setdefault((call.connection_id(), is_large), asyncio.Lock()):
+        slots = self._large if is_large else self._small
+        async with self._queue_locks.setdefault((call.connection_id(), is_large), asyncio.Lock()):
             while call.is_backlogged():  # noqa: ASYNC110  # A connection does not report the end of its backlog.
                 await asyncio.sleep(POLL_S)
-            await places.acquire()
-        return places
+            await slots.acquire()
+        return slots

@@ -1,6 +1,6 @@
-"""The way to the cluster: one channel, what of a caller's headers goes along, and the next server when one fails.
+"""The proxy's channel to the cluster. It filters the callers' headers and fails over to the next server.
 
-Invariant: a request that a server may have seen is never sent again.
+Invariant: a request that a server may have received is never sent again.
 """
 
 import asyncio
@@ -12,9 +12,9 @@ from etcdcore.rpc.channel import Channel, Stream
 from etcdcore.rpc.status import EtcdError
 
 FORWARDED: Final = ("token", "authorization", "hasleader", "client-api-version")
-"""The headers that mean something to a server; the rest is between the client and us."""
+"""The request headers that are passed to the cluster. All others end at the proxy."""
 CONNECT_TIMEOUT_S: Final = 5.0
-"""A call that no server has seen yet is tried again for so long: one that restarts is soon back."""
+"""How long a call that has reached no server is retried. This covers a server's restart."""
 CONNECT_PAUSE_S: Final = 0.05
 
 Headers = Mapping[str, str]
@@ -26,7 +26,7 @@ def forwarded(metadata: Mapping[str, str]) -> dict[str, str]:
 
 @final
 class Upstream(Channel):
-    """A channel over one that knows several servers."""
+    """Wraps a channel to several servers, and retries a unary call on the next server if it could not be sent."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel: Final = channel

@@ -1,16 +1,16 @@
-"""The Watch service of the proxy: equal watches of any number of clients are one watch upstream.
+"""The proxy's Watch service. Equal watches of any number of clients share one upstream watch, a `Broadcast`.
 
-A watcher joins the broadcast of its interval if that has not told anything yet of what the watcher wants; else it gets
-one of its own, from the revision it wants, which merges with the other as soon as both are equally far.
-Differs from etcd's proxy: progress requests, client-chosen ids and resuming after a lost server work through it.
+A watcher joins a broadcast of its key range that has not yet passed its start revision. If there is none, it gets a new
+broadcast, which merges with another when both reach the same revision. Unlike etcd's proxy, this one supports progress
+requests and client-chosen watch IDs, and resumes watches after the loss of a server.
 
 Invariants:
-1. A watcher is created only after a read in its client's name: it may read the interval, and the revision is known.
-2. The revisions of a stream's headers never go back, though its watchers hear from several watches upstream: what was
-   told last is the least that is told next. Progress is not told at all rather than from before, since it promises that
-   nothing below it will come. Only a watcher that was compacted away has etcd's own header, with revision 0.
-3. A client that does not read leaves its broadcast and comes back, with one of its own, from where it was: it holds
-   nobody up, and costs no more memory than what its connection holds.
+1. A watcher is created only after a read with its client's credentials, which checks permission and gives the revision.
+2. Header revisions on a client's stream never decrease, even if its watchers use several broadcasts. An event's header
+   is raised to the last revision sent. An older progress notification is dropped instead, because it promises that no
+   event below its revision will follow. Only the cancellation of a compacted watcher has revision 0, as in etcd.
+3. A watcher whose client stops reading leaves its broadcast, and later resumes where it stopped. It delays no other
+   watcher, and uses no memory beyond its connection's buffer.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from etcdcore.api.kv.service import RANGE
 from etcdcore.errors import INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED
 from etcdcore.mvcc.store import OPEN_END
 from etcdcore.pb import rpc_pb2
-from etcdcore.proxy.broadcast import Audience, Broadcast, Receiver, with_revision, with_watch_id
+from etcdcore.proxy.broadcast import Broadcast, BroadcastOwner, Receiver, with_revision, with_watch_id
 from etcdcore.proxy.counts import ProxyCounts
 from etcdcore.proxy.namespace import Namespace
 from etcdcore.proxy.upstream import Upstream, forwarded
@@ -34,8 +34,8 @@ _REFUSALS: Final = (INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED)
 
 
 @final
-class ProxyWatch(Audience):
-    """All broadcasts. `serve` gives the group that they run in."""
+class ProxyWatch(BroadcastOwner):
+    """Serves the Watch method and owns all broadcasts."""
 
     def __init__(self, upstream: Upstream, namespace: Namespace, counts: ProxyCounts) -> None:
         self.upstream: Final = upstream
@@ -45,7 +45,7 @@ class ProxyWatch(Audience):
         self._tasks: asyncio.TaskGroup | None = None
 
     async def serve(self) -> None:
-        """Long-lived: cancel it to end all broadcasts."""
+        """Holds the task group in which the broadcasts run. Cancelling it ends them all."""
         async with asyncio.TaskGroup() as group:
             self._tasks = group
             try:
@@ -54,33 +54,33 @@ class ProxyWatch(Audience):
                 self._tasks = None
 
     async def serve_stream(self, call: CallStream) -> None:
-        """One client's stream."""
+        """Serves one client's watch stream."""
         stream = _ClientStream(self, call)
         try:
             while (message := await call.receive()) is not None:
                 await stream.requested(parse(rpc_pb2.WatchRequest, message))
-            await asyncio.Event().wait()  # a client that will ask for nothing more still listens
+            await asyncio.Event().wait()  # A client that has closed its sending side still receives events.
         finally:
             stream.close()
 
     def join(self, receiver: Receiver, key: bytes, range_end: bytes, metadata: Mapping[str, str]) -> None:
-        """Into a broadcast that has what it wants still ahead, or a new one."""
+        """Adds a watcher to an equal broadcast that has not passed its start revision, or else to a new one."""
         name = (key, range_end, tuple(sorted(forwarded(metadata).items())))
         group = self._groups.setdefault(name, [])
         for broadcast in group:
             if broadcast.next_revision <= receiver.start_revision:
                 broadcast.join(receiver)
                 return
-        assert self._tasks is not None, "the proxy serves"
+        assert self._tasks is not None, "serve() is running"
         broadcast = Broadcast(self, self.upstream, self.namespace, self.counts, name, receiver.start_revision)
         group.append(broadcast)
         self.counts.upstream_watches += 1
         broadcast.join(receiver)
         broadcast.task = self._tasks.create_task(broadcast.serve(), name="proxy_broadcast")
 
-    def start_waiting(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
-        """A task of the proxy's group."""
-        assert self._tasks is not None, "the proxy serves"
+    def start_task(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        """Starts a background task in the broadcasts' task group."""
+        assert self._tasks is not None, "serve() is running"
         return self._tasks.create_task(work, name="proxy_watcher_waits")
 
     def advanced(self, broadcast: Broadcast) -> None:
@@ -88,7 +88,7 @@ class ProxyWatch(Audience):
             if other is not broadcast and other.next_revision == broadcast.next_revision:
                 few, many = sorted((broadcast, other), key=lambda each: len(each.receivers))
                 for receiver in list(few.receivers):
-                    # What neither has been told of yet is ahead for both.
+                    # Both broadcasts have already delivered everything below this revision.
                     receiver.start_revision = max(receiver.start_revision, many.next_revision)
                     many.join(receiver)
                 few.receivers.clear()
@@ -108,7 +108,7 @@ class ProxyWatch(Audience):
 
 @final
 class _ClientStream:
-    """One client's watchers, and its progress requests."""
+    """The watchers and the pending progress request of one client's watch stream."""
 
     def __init__(self, watch: ProxyWatch, call: CallStream) -> None:
         self._watch: Final = watch
@@ -116,9 +116,9 @@ class _ClientStream:
         self.watchers: Final[dict[int, _Watcher]] = {}
         self._next_id = 0
         self._progress: dict[Broadcast, int] | None = None
-        """While a progress request waits: its broadcasts, and how far each had been told before."""
+        """For a pending progress request, the revision that each broadcast has confirmed, or -1 until it does."""
         self._header: Final = rpc_pb2.ResponseHeader()
-        """The last one told, with the greatest revision (I2)."""
+        """The header with the highest revision sent on this stream (I2)."""
 
     @property
     def call(self) -> CallStream:
@@ -140,7 +140,7 @@ class _ClientStream:
         key, range_end = self._watch.namespace.interval(request.key or b"\0", request.range_end)
         if self._watch.namespace.prefix and not request.key:
             key = self._watch.namespace.prefix
-        reason = await self._look(key, range_end)
+        reason = await self._check_access(key, range_end)
         header = self._header
         if range_end and range_end != OPEN_END and key >= range_end:
             reason = reason or "mvcc: watcher range is empty"
@@ -162,10 +162,12 @@ class _ClientStream:
         self._watch.counts.client_watchers += 1
         self._watch.join(watcher, key, range_end, self._call.call.metadata)
 
-    async def _look(self, key: bytes, range_end: bytes) -> str:
-        """Asks in the client's name (I1). Not serializable: another server may be behind what the client has seen.
+    async def _check_access(self, key: bytes, range_end: bytes) -> str:
+        """Reads the key range with the client's credentials and keeps the header (I1). Returns why it was refused, or
+        "".
 
-        Returns why he may not watch, and notes the header."""
+        The read is linearizable, because the proxy's server may be behind what the client has already seen.
+        """
         request = rpc_pb2.RangeRequest(key=key, range_end=range_end, limit=1, keys_only=True)
         try:
             answer = await self._watch.upstream.unary(
@@ -203,12 +205,12 @@ class _ClientStream:
             self._forget(watcher)
 
     def canceled(self, watcher: "_Watcher", compact_revision: int, reason: str) -> None:
-        """By upstream."""
+        """Removes a watcher that upstream has cancelled, and notifies the client."""
         self._forget(watcher)
         header = rpc_pb2.ResponseHeader()
         header.CopyFrom(self._header)
         if compact_revision:
-            header.revision = 0  # as etcd's; but clientv3 falls over a response without a header
+            header.revision = 0  # As in etcd. The header must stay, because clientv3 crashes without one.
         response = rpc_pb2.WatchResponse(
             header=header,
             watch_id=watcher.watch_id,
@@ -227,29 +229,29 @@ class _ClientStream:
             await broadcast.request_progress()
 
     def progressed(self, broadcast: Broadcast) -> None:
-        """Once all have said how far they are, the least of it holds for the whole stream."""
+        """Records a broadcast's progress. When all broadcasts have answered, sends the client the lowest revision."""
         waiting = self._progress
         if waiting is None or broadcast not in waiting:
             return
-        waiting[broadcast] = broadcast.told_revision
+        waiting[broadcast] = broadcast.confirmed_revision
         present = {watcher.broadcast for watcher in self.watchers.values()}
-        told = [revision for each, revision in waiting.items() if each in present]
-        if min(told, default=-1) < 0 or None in present or not present <= waiting.keys():
+        confirmed = [revision for each, revision in waiting.items() if each in present]
+        if min(confirmed, default=-1) < 0 or None in present or not present <= waiting.keys():
             return
         self._progress = None
-        revision = min(told)
+        revision = min(confirmed)
         if any(watcher.start_revision > revision + 1 for watcher in self.watchers.values()):
             return
         if revision < self._header.revision:
-            # Another of its watches has told more meanwhile: they are all asked again (I2).
-            self._watch.start_waiting(self._request_progress())
+            # A broadcast has sent a later revision meanwhile, so request progress again (I2).
+            self._watch.start_task(self._request_progress())
             return
         self._header.revision = revision
         response = rpc_pb2.WatchResponse(header=self._header, watch_id=INVALID_WATCH_ID)
         self._call.call.send(response.SerializeToString())
 
-    def told(self, body: bytes, revision: int, is_progress: bool) -> None:
-        """Sends a response whose header has this revision, or a greater one that was told before (I2)."""
+    def send(self, body: bytes, revision: int, is_progress: bool) -> None:
+        """Sends a response to the client, without letting the stream's header revision decrease (I2)."""
         if revision < self._header.revision:
             if is_progress:
                 return
@@ -279,13 +281,13 @@ class _Watcher(Receiver):
         self._waiting: asyncio.Task[None] | None = None
         self.watch_id: Final = watch_id
 
-    def tell(self, body: bytes, revision: int, is_progress: bool) -> None:
-        self._stream.told(with_watch_id(body, self.watch_id), revision, is_progress)
+    def deliver(self, body: bytes, revision: int, is_progress: bool) -> None:
+        self._stream.send(with_watch_id(body, self.watch_id), revision, is_progress)
         if not self._stream.call.call.is_writable and self.broadcast is not None:
             self.broadcast.leave(self)  # I3
-            self._waiting = self._stream.watch.start_waiting(self._come_back())
+            self._waiting = self._stream.watch.start_task(self._rejoin())
 
-    async def _come_back(self) -> None:
+    async def _rejoin(self) -> None:
         await self._stream.call.wait_writable()
         self._waiting = None
         if self._stream.watchers.get(self.watch_id) is self:

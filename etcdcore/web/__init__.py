@@ -1,6 +1,5 @@
-"""Plain HTTP on the client port: the JSON gateway, health checks, version, metrics, debug pages.
+"""Plain HTTP on etcd's client port: the JSON gateway, health checks, metrics, `/version` and `/debug/vars`.
 
-`handler` (read it first) is what the port's listener calls: access rules, then one of `gateway`, `health`, `pages`,
-`metrics`. The gateway turns JSON into message bytes (`json_read`), calls the methods that gRPC calls (`gateway_call`)
-and turns the answers back (`json_write`); `routes` is its table. Imports api, rpc, member, pb and below.
+Start with `handler`, which the port's listener calls. It applies the access rules and then routes to `gateway`,
+`health`, `metrics` or `pages`. May import api, transport, rpc, member, pb and the layers below them.
 """

@@ -1,8 +1,11 @@
-"""What the client port's listener calls for all that is not gRPC: who may come in at all, then the page or the gateway.
+"""Checks and routes every request on the client port that is not gRPC.
 
-Order of the rules, as in etcd server/embed/serve.go: `/v3beta/` becomes `/v3/`; a plain connection must name a host of
-the whitelist (DNS rebinding); a secure one whose certificate names a user may not use the gateway while authentication
-is on, since that name would not be heeded; CORS headers, and OPTIONS ends there.
+The rules run in the order of etcd's server/embed/serve.go:
+1. `/v3beta/` is rewritten to `/v3/`.
+2. Without TLS, the Host header must be in the whitelist. This stops DNS rebinding.
+3. While authentication is on, a client certificate with a common name is refused at the gateway, which would not
+   authenticate by that name.
+4. CORS headers are added. An OPTIONS request gets no more than these.
 """
 
 import asyncio
@@ -43,24 +46,27 @@ def _wrong_host_text(host: str) -> str:
 
 @final
 class WebHandler(HttpHandler):
-    """`tasks` runs what reads the bodies of streams: it must outlive every connection. Without a member, no metrics."""
+    """Serves the HTTP pages and the JSON gateway of one server.
+
+    `tasks` runs the readers of streamed request bodies and must outlive every connection. `/metrics` needs a `member`.
+    """
 
     def __init__(
         self,
         config: ServerConfig,
         table: MethodTable,
-        facts: ServerStatus,
+        status: ServerStatus,
         tasks: asyncio.TaskGroup,
         member: Member | None = None,
         peers: PeerTransport | None = None,
     ) -> None:
         self._config: Final = config
-        self._facts: Final = facts
+        self._status: Final = status
         if config.metrics == "extensive":
             table.handling_s = {}
-        self._health: Final = HealthPages(facts)
+        self._health: Final = HealthPages(status)
         self._metrics: Final = (
-            None if member is None else MetricsPage(config, member, table, facts, self._health.counts, peers)
+            None if member is None else MetricsPage(config, member, table, status, self._health.counts, peers)
         )
         self._gateway: Final = (
             Gateway(table, tasks, config.max_request_bytes + GRPC_OVERHEAD_BYTES)
@@ -91,7 +97,7 @@ class WebHandler(HttpHandler):
             and self._config.client_tls.client_cert_auth
             and self._gateway is not None
             and request.path.startswith(_GATEWAY_PREFIX)
-            and self._facts.is_auth_enabled()
+            and self._status.is_auth_enabled()
         ):
             return pages.plain_error(400, _NAMED_CERTIFICATE)
         return None
@@ -115,7 +121,7 @@ class WebHandler(HttpHandler):
         if path[1:].partition("/")[0] in CHECKS:
             return await self._health.checks(request)
         if path == "/version":
-            return pages.version(request, self._facts)
+            return pages.version(request, self._status)
         if path == "/metrics" and self._metrics is not None:
             return self._metrics.answer()
         if path == "/debug/vars":
@@ -130,18 +136,18 @@ def _as_v3(request: HttpRequest) -> HttpRequest:
 
 
 def _is_listed(value: str, allowed: tuple[str, ...]) -> bool:
-    """An empty list allows all, and so does a star in it."""
+    """Checks a value against an allow list. An empty list, or one with "*", allows every value."""
     return not allowed or "*" in allowed or value in allowed
 
 
 def _host_name(host: str) -> str:
-    """Without its port; of an IPv6 address in brackets what is inside."""
+    """Returns a Host header's host, without the port and without the brackets of an IPv6 address."""
     if host.startswith("["):
         return host[1:].partition("]")[0]
     return host.rpartition(":")[0] if host.count(":") == 1 else host
 
 
 def _clean(path: str) -> str:
-    """As Go's ServeMux: no empty, `.` or `..` element, and a slash at the end stays."""
+    """Normalizes a path as Go's ServeMux does: removes empty, `.` and `..` elements, and keeps a trailing slash."""
     cleaned = posixpath.normpath("/" + path.lstrip("/"))
     return cleaned + "/" if path.endswith("/") and cleaned != "/" else cleaned

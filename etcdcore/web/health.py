@@ -1,9 +1,10 @@
-"""`/health`, `/livez`, `/readyz`: is this server, is its cluster fit to serve.
+"""Serves the health checks `/health`, `/livez` and `/readyz`.
 
-`/health` answers JSON after alarms, leader and a read; the other two run named checks, all of them or by
-`/livez/<check>`, and answer `ok` or the list of what failed. Source: etcd server/etcdserver/api/etcdhttp/health.go.
+`/health` checks the alarms, the leader and a read, and answers in JSON. The other two run a list of named checks, or
+one of them under `/livez/<check>`. They answer `ok`, or list the results if a check failed.
+Source: etcd server/etcdserver/api/etcdhttp/health.go.
 
-Differs: etcd ends on a full disk. Here writes are refused as under the alarm NOSPACE, and `/health` says the same.
+etcd exits when its disk is full. This server refuses writes instead, and `/health` then reports the alarm NOSPACE.
 """
 
 from collections.abc import Sequence
@@ -31,7 +32,7 @@ CHECKS: Final[dict[str, tuple[str, ...]]] = {
 
 @final
 class HealthCounts:
-    """For /metrics: how probes of `/health` ended, and those of each check, with the last result."""
+    """Counts the results of health checks, for `/metrics`."""
 
     __slots__ = ("checks", "failures", "results", "successes")
 
@@ -39,20 +40,20 @@ class HealthCounts:
         self.successes = 0
         self.failures = 0
         self.checks: Final[dict[tuple[str, str, str], int]] = {}
-        """By kind (`livez`), check and `success` or `error`."""
+        """The number of runs by page (`livez` or `readyz`), check and result (`success` or `error`)."""
         self.results: Final[dict[tuple[str, str], int]] = {}
-        """1 or 0, by kind and check."""
+        """The latest result by page and check: 1 if the check passed, else 0."""
 
-    def note(self, kind: str, check: str, is_good: bool) -> None:
-        ended = (kind, check, "success" if is_good else "error")
+    def record(self, kind: str, check: str, has_passed: bool) -> None:
+        ended = (kind, check, "success" if has_passed else "error")
         self.checks[ended] = self.checks.get(ended, 0) + 1
-        self.results[kind, check] = int(is_good)
+        self.results[kind, check] = int(has_passed)
 
 
 @final
 class HealthPages:
-    def __init__(self, facts: ServerStatus) -> None:
-        self._facts: Final = facts
+    def __init__(self, status: ServerStatus) -> None:
+        self._status: Final = status
         self.counts: Final = HealthCounts()
 
     async def health(self, request: HttpRequest) -> HttpResponse:
@@ -68,18 +69,18 @@ class HealthPages:
         return plain_error(503, f'{{"health":"false","reason":{quote(reason)}}}')
 
     async def _why_unhealthy(self, excluded: Sequence[str], is_serializable: bool) -> str:
-        full_disk = (ALARM_NOSPACE,) if self._facts.is_out_of_room() else ()
-        for alarm in self._facts.alarms() + full_disk:
+        full_disk = (ALARM_NOSPACE,) if self._status.is_disk_full() else ()
+        for alarm in self._status.alarms() + full_disk:
             name = _ALARM_NAMES.get(alarm, "UNKNOWN")
             if name not in excluded:
                 return f"ALARM {name}"
-        if not is_serializable and not self._facts.has_leader():
+        if not is_serializable and not self._status.has_leader():
             return "RAFT NO LEADER"
-        error = await self._facts.check_read(is_serializable)
+        error = await self._status.check_read(is_serializable)
         return "" if error is None else f"RANGE ERROR:{error}"
 
     async def checks(self, request: HttpRequest) -> HttpResponse:
-        """`/livez` and `/readyz`, and a path below for each check."""
+        """Serves `/livez`, `/readyz` and the path of each single check below them."""
         kind, slash, only = request.path[1:].partition("/")
         names: Sequence[str] = CHECKS[kind]
         if slash:
@@ -92,23 +93,23 @@ class HealthPages:
             excluded = request.query.get("exclude", ())
             names = [name for name in names if name not in excluded]
         report = ""
-        is_good = True
+        has_passed = True
         for name in names:
             failure = await self._run(name)
-            self.counts.note(kind, name, not failure)
+            self.counts.record(kind, name, not failure)
             report += f"[-]{name} failed: {failure}\n" if failure else f"[+]{name} ok\n"
-            is_good = is_good and not failure
-        if not is_good:
+            has_passed = has_passed and not failure
+        if not has_passed:
             _log.error("health_check_failed", path=request.path, reason=report)
             return plain_error(503, report)
         headers = {"Content-Type": TEXT, "X-Content-Type-Options": "nosniff"}
         return HttpResponse(200, headers, f"{report if 'verbose' in request.query else ''}ok\n".encode())
 
     async def _run(self, check: str) -> str:
-        """Why it failed; empty when it did not."""
+        """Runs one named check. Returns the reason of its failure, or "" if it passed."""
         if check == DATA_CORRUPTION:
-            return "alarm activated: CORRUPT" if ALARM_CORRUPT in self._facts.alarms() else ""
+            return "alarm activated: CORRUPT" if ALARM_CORRUPT in self._status.alarms() else ""
         if check == NON_LEARNER:
-            return "not supported for learner" if self._facts.is_learner() else ""
-        error = await self._facts.check_read(check == SERIALIZABLE_READ)
+            return "not supported for learner" if self._status.is_learner() else ""
+        error = await self._status.check_read(check == SERIALIZABLE_READ)
         return "" if error is None else str(error)

@@ -1,4 +1,4 @@
-"""Small answers that every page shares, worded as Go's net/http words them, and the pages that are nothing else."""
+"""The pages `/version` and `/debug/vars`, and error and redirect responses in the wording of Go's net/http."""
 
 import gc
 import html
@@ -16,7 +16,7 @@ TEXT: Final = "text/plain; charset=utf-8"
 
 
 def plain_error(status: int, text: str) -> HttpResponse:
-    """As Go's http.Error."""
+    """Returns a plain-text error response like that of Go's http.Error."""
     return HttpResponse(status, {"Content-Type": TEXT, "X-Content-Type-Options": "nosniff"}, f"{text}\n".encode())
 
 
@@ -30,17 +30,17 @@ def not_found() -> HttpResponse:
 
 
 def redirect(request: HttpRequest, target: str) -> HttpResponse:
-    """As Go's http.Redirect: what was asked for by GET has a body for people."""
+    """Returns a 307 redirect like that of Go's http.Redirect, with an HTML body for GET and HEAD."""
     if request.method not in ("GET", "HEAD"):
         return HttpResponse(307, {"Location": target})
     headers = {"Location": target, "Content-Type": "text/html; charset=utf-8"}
     return HttpResponse(307, headers, f'<a href="{html.escape(target)}">Temporary Redirect</a>.\n\n'.encode())
 
 
-def version(request: HttpRequest, facts: ServerStatus) -> HttpResponse:
+def version(request: HttpRequest, status: ServerStatus) -> HttpResponse:
     if request.method != "GET":
         return method_not_allowed()
-    cluster, storage = facts.versions()
+    cluster, storage = status.versions()
     versions = {
         "etcdserver": ETCD_VERSION,
         "etcdcluster": cluster or "not_decided",
@@ -51,7 +51,7 @@ def version(request: HttpRequest, facts: ServerStatus) -> HttpResponse:
 
 
 def variables(request: HttpRequest) -> HttpResponse:
-    """`/debug/vars`: Go's `memstats` has no counterpart, so what Python knows of its memory stands there instead."""
+    """Serves `/debug/vars`. Python's memory statistics replace Go's under the key `memstats`."""
     if request.method != "GET":
         return method_not_allowed()
     usage = resource.getrusage(resource.RUSAGE_SELF)

@@ -1,4 +1,4 @@
-"""What the pages ask of the server behind them."""
+"""The server state that the health, version and metrics pages read, and its implementation over a member."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -13,51 +13,54 @@ if TYPE_CHECKING:
     from etcdcore.apply.results import Outcome
 
 READ_TIMEOUT_S: Final = 7.0
-"""A request's time: 5 s and two election timeouts."""
+"""The timeout of a health check's linearizable read. It is etcd's request timeout: 5 s plus two election timeouts."""
 _PROBE: Final = b"\0"
 ALARM_NOSPACE: Final = 1
 ALARM_CORRUPT: Final = 2
 
 
 class ServerStatus(ABC):
-    """Fakes of the tests implement it too."""
+    """The state of a server as its HTTP pages need it. Tests implement it with fakes."""
 
     @abstractmethod
     def alarms(self) -> tuple[int, ...]:
-        """The types of the alarms that are raised, of whichever member."""
+        """Returns the type of each alarm that is active on any member."""
 
     @abstractmethod
-    def is_out_of_room(self) -> bool:
-        """Whether this member refuses writes since its disk is full. That raises no alarm: the others write on."""
+    def is_disk_full(self) -> bool:
+        """Returns True while this member refuses writes because its disk is full.
+
+        A full disk raises no alarm, so the other members keep accepting writes.
+        """
 
     @abstractmethod
     def has_leader(self) -> bool:
-        """Whether a leader is known."""
+        """Returns True if this member knows a leader."""
 
     @abstractmethod
     def is_learner(self) -> bool:
-        """Whether this member is one without a vote."""
+        """Returns True if this member is a learner, which has no vote."""
 
     @abstractmethod
     def is_auth_enabled(self) -> bool:
-        """Whether callers have to say who they are."""
+        """Returns True if clients must authenticate."""
 
     @abstractmethod
     def auth_revision(self) -> int:
-        """Counts changes of users, roles and permissions; 1 while there has never been any."""
+        """Returns the revision of the users, roles and permissions. It starts at 1 and grows with each change."""
 
     @abstractmethod
     def versions(self) -> tuple[str, str]:
-        """The versions of the cluster and of the storage; empty while undecided."""
+        """Returns the cluster version and the storage version. Each is "" until the cluster has decided it."""
 
     @abstractmethod
     async def check_read(self, is_serializable: bool) -> CoreError | None:
-        """Why a key can't be read now, from here alone or with the cluster's word that it is up to date."""
+        """Tries a serializable or a linearizable read of one key. Returns its error, or None if it succeeded."""
 
 
 @final
 class _Barrier(Proposal):
-    """A read index that a task waits for."""
+    """A read index request whose outcome a task can await."""
 
     __slots__ = ("error",)
 
@@ -83,7 +86,7 @@ class MemberStatus(ServerStatus):
     def alarms(self) -> tuple[int, ...]:
         return tuple(alarm.kind for alarm in self._member.admin_state.alarms.listed())
 
-    def is_out_of_room(self) -> bool:
+    def is_disk_full(self) -> bool:
         return self._member.is_out_of_room
 
     def has_leader(self) -> bool:

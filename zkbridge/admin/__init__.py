@@ -1,6 +1,8 @@
-"""The two HTTP ports for monitoring: ZooKeeper's AdminServer and its Prometheus metrics. `http_port` is the shell.
+"""The two HTTP monitoring ports: ZooKeeper's AdminServer (`commands`) and its Prometheus metrics (`metrics_page`).
 
-May import protocol and config, and aiohttp in `http_port` alone; `server` wires it, and imports it only when a port is
-asked for. Invariants: what pages need they ask `AdminStatus`; a page of any length is made in small steps on the
-bridge's loop, so that no reader of it holds clients up; connections, heads and times are bounded.
+Start with `ports`, which opens both on `http_port`. The pages read the server only through `AdminStatus`. They are
+built in slices on the server's event loop, so a long page does not delay clients.
+
+May import config, protocol and the layers below them. Only `http_port` imports aiohttp, which costs start time and
+memory, so the server imports `ports` only if a port is configured.
 """

@@ -1,10 +1,12 @@
-"""ZooKeeper's admin commands: `/commands` lists them, `/commands/<name>` answers in JSON.
+"""The commands of ZooKeeper's AdminServer. `/commands` lists them, and `/commands/<name>` runs one and returns JSON.
 
-Every answer has `command`, the first of the command's names, and `error`, null or a text. As in ZooKeeper an unknown
-command is answered with 200 and an error. Source: ZooKeeper admin.Commands, admin.JettyAdminServer (3.9).
+Every response has `command`, the command's primary name, and `error`, which is null or a text. As in ZooKeeper, an
+unknown command gets status 200 and an error. Source: ZooKeeper admin.Commands, admin.JettyAdminServer (3.9).
 
-Differs: a command for GET that is asked by POST is refused with 405, where ZooKeeper ends in a NullPointerException;
-`snapshot` and `restore` answer as there when the configuration disables them, and say what to do instead.
+Differences from ZooKeeper:
+- A POST to a GET command gets 405, where ZooKeeper throws a NullPointerException.
+- `snapshot` and `restore` always respond as if disabled, and name the alternative. They would need a writer and a
+  reader of ZooKeeper's snapshot format, and a restore would have to bypass the log.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -29,10 +31,11 @@ from zkbridge.tree.acl import ADMIN, CREATE, DELETE, READ, WRITE, check_acl
 JSON: Final = "application/json"
 JAVA_LONG_MAX: Final = 2**63 - 1
 INSTEAD_OF_SNAPSHOTS: Final = (
-    "no snapshot in ZooKeeper's format is made here: etcdctl snapshot save, on the etcd port, saves the whole store"
+    "snapshots in ZooKeeper's format are not supported; run etcdctl snapshot save on the etcd port to save the store"
 )
 INSTEAD_OF_RESTORING: Final = (
-    "a running server is not restored: stop it, etcdcore snapshot restore into an empty directory, start it there"
+    "a running server cannot be restored; stop it, run etcdcore snapshot restore into an empty directory, "
+    "and start the server on that directory"
 )
 
 Fields = dict[str, Value]
@@ -41,7 +44,10 @@ Run = Callable[[AdminStatus, Mapping[str, list[str]]], Fields]
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """`instead` is why a command is disabled, and what to do; such a command wants all rights on the root first."""
+    """One AdminServer command, with its primary name first.
+
+    A command with `instead` is disabled. A caller with all permissions on the root gets that text as the error.
+    """
 
     names: tuple[str, ...]
     run: Run
@@ -52,10 +58,10 @@ class Command:
 
 @final
 class AdminPages(Pages):
-    """The index and the commands, below `command_url`."""
+    """Serves the AdminServer's index and commands below `command_url`."""
 
-    def __init__(self, facts: AdminStatus, command_url: str, auth_rules: AuthRules) -> None:
-        self._facts: Final = facts
+    def __init__(self, status: AdminStatus, command_url: str, auth_rules: AuthRules) -> None:
+        self._status: Final = status
         self._command_url: Final = "/" + command_url.strip("/")
         self._auth_rules: Final = auth_rules
 
@@ -72,25 +78,27 @@ class AdminPages(Pages):
         command = _BY_NAME.get(name)
         if command is None:
             return _json({"command": name, "error": f"Unknown command: {name}"})
-        if command.is_server_required and not self._facts.is_serving():
+        if command.is_server_required and not self._status.is_serving():
             return _json({"command": name, "error": NOT_SERVING})
         if command.instead:
             return self._refused(command, name, request)
         if (request.method == "POST") != command.is_for_post:
-            return _json({"command": command.names[0], "error": f"{request.method} is not for this command"}, 405)
-        fields = command.run(self._facts, request.query)
-        # As there: an error that a command sets itself stands where it was set, before the command's name.
+            return _json(
+                {"command": command.names[0], "error": f"{request.method} is not allowed for this command"}, 405
+            )
+        fields = command.run(self._status, request.query)
+        # As in ZooKeeper, an error that the command itself set comes before the command's name.
         fields["command"] = command.names[0]
         fields.setdefault("error", None)
         return _json(fields)
 
     def _index(self) -> PageAnswer:
         links = "".join(f'<a href="{self._command_url}/{name}">{name}</a>\n<br/>\n' for name in _PRIMARY_NAMES)
-        # ZooKeeper says no type, and browsers guess this one.
+        # ZooKeeper sends no Content-Type here, and browsers guess this one.
         return page(200, "text/html;charset=utf-8", links.encode())
 
     def _refused(self, command: Command, name: str, request: PageRequest) -> PageAnswer:
-        """Who asks must prove who he is first, as in ZooKeeper: `Authorization: digest user:password`."""
+        """Refuses a disabled command. As in ZooKeeper, it first checks `Authorization: digest user:password`."""
         auth_info = request.headers.get("authorization")
         if auth_info is None:
             return _json({"command": name, "error": "Auth info is missing for the command"}, 401)
@@ -98,11 +106,11 @@ class AdminPages(Pages):
         credentials = None
         if len(parts) in (1, 2):
             secret = parts[1].encode() if len(parts) == 2 else None
-            nobody = initial_credentials(request.peer_host, self._auth_rules)
-            credentials = authenticate(nobody, parts[0], secret, request.peer_host, self._auth_rules)
+            anonymous = initial_credentials(request.peer_host, self._auth_rules)
+            credentials = authenticate(anonymous, parts[0], secret, request.peer_host, self._auth_rules)
         if credentials is None:
             return _json({"command": name, "error": "Not authenticated"}, 401)
-        acl = self._facts.root_acl()
+        acl = self._status.root_acl()
         if not all(check_acl(acl, right, credentials) for right in (READ, WRITE, CREATE, DELETE, ADMIN)):
             return _json({"command": name, "error": "Not authorized"}, 403)
         return _json({"command": command.names[0], "error": command.instead}, 503)
@@ -118,8 +126,8 @@ def _json(fields: Fields, status: int = 200) -> PageAnswer:
 # The commands
 
 
-def _configuration(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    configuration = facts.configuration()
+def _configuration(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    configuration = status.configuration()
     return {
         "client_port": configuration.client_port,
         "data_dir": configuration.shown_data_dir,
@@ -158,47 +166,47 @@ def _connection(connection: ConnectionStatus, is_brief: bool) -> Value:
     return fields
 
 
-def _connection_lists(facts: AdminStatus, is_brief: bool) -> Fields:
-    found = facts.connections()
+def _connection_lists(status: AdminStatus, is_brief: bool) -> Fields:
+    found = status.connections()
     return {
         "connections": Items(_connection(one, is_brief) for one in found if not one.is_secure),
         "secure_connections": Items(_connection(one, is_brief) for one in found if one.is_secure),
     }
 
 
-def _connections(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return _connection_lists(facts, False)
+def _connections(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return _connection_lists(status, False)
 
 
-def _connection_stat_reset(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    facts.reset_connections()
+def _connection_stat_reset(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    status.reset_connections()
     return {}
 
 
-def _dirs(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    size = facts.configuration().data_dir_bytes
+def _dirs(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    size = status.configuration().data_dir_bytes
     return {"datadir_size": size, "logdir_size": size}
 
 
-def _dump(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    deadlines = facts.session_deadlines()
+def _dump(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    deadlines = status.session_deadlines()
     return {
         "expiry_time_to_session_ids": Entries((str(at_ms), Items(ids)) for at_ms, ids in deadlines),
         "session_id_to_ephemeral_paths": Entries(
-            (str(owner), Items(facts.ephemerals_of(owner))) for owner in facts.ephemeral_owners()
+            (str(owner), Items(status.ephemerals_of(owner))) for owner in status.ephemeral_owners()
         ),
     }
 
 
-def _environment(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return {"zookeeper.version": FULL_VERSION, **dict(facts.environment())}
+def _environment(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return {"zookeeper.version": FULL_VERSION, **dict(status.environment())}
 
 
-def _get_trace_mask(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return {"tracemask": facts.trace_mask()}
+def _get_trace_mask(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return {"tracemask": status.trace_mask()}
 
 
-def _set_trace_mask(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+def _set_trace_mask(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     given = query.get("traceMask")
     if not given:
         return {"error": "setTraceMask requires long traceMask argument"}
@@ -208,29 +216,29 @@ def _set_trace_mask(facts: AdminStatus, query: Mapping[str, list[str]]) -> Field
         mask = JAVA_LONG_MAX + 1
     if not -JAVA_LONG_MAX - 1 <= mask <= JAVA_LONG_MAX:
         return {"error": f"setTraceMask requires long traceMask argument, got {given[0]}"}
-    facts.set_trace_mask(mask)
+    status.set_trace_mask(mask)
     return {"tracemask": mask}
 
 
-def _hash(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return {"digests": []}  # see the four-letter word
+def _hash(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return {"digests": []}  # No digests are kept; see the four-letter word `hash`.
 
 
-def _initial_configuration(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return {"initial_configuration": facts.initial_configuration()}
+def _initial_configuration(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return {"initial_configuration": status.initial_configuration()}
 
 
-def _is_read_only(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return {"read_only": facts.is_read_only()}
+def _is_read_only(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return {"read_only": status.is_read_only()}
 
 
-def _last_snapshot(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    zxid, at_s = facts.last_snapshot()
+def _last_snapshot(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    zxid, at_s = status.last_snapshot()
     return {"zxid": f"{zxid & 0xFFFF_FFFF_FFFF_FFFF:x}", "timestamp": at_s}
 
 
-def _leader(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    quorum = facts.quorum()
+def _leader(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    quorum = status.quorum()
     if quorum is None:
         return {"error": "server is not initialized"}
     leader = quorum.line_of(quorum.leader_id)
@@ -239,16 +247,16 @@ def _leader(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"is_leader": quorum.mode == LEADER, "leader_id": leader.server_id, "leader_ip": leader.addresses[0][0]}
 
 
-def _monitor(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return dict(monitor_values(facts.summary()))
+def _monitor(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return dict(monitor_values(status.summary()))
 
 
-def _nothing(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+def _nothing(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {}
 
 
-def _observers(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    quorum = facts.quorum()
+def _observers(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    quorum = status.quorum()
     if quorum is None or quorum.mode != LEADER:
         return {"synced_observers": 0, "observers": []}
     observers: list[Value] = [
@@ -259,8 +267,8 @@ def _observers(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"synced_observers": synced, "observers": observers}
 
 
-def _server_stats(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    summary = facts.summary()
+def _server_stats(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    summary = status.summary()
     sizes: dict[str, Value] = {
         "last_buffer_size": summary.response_bytes_last,
         "min_buffer_size": summary.response_bytes_min,
@@ -272,8 +280,8 @@ def _server_stats(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
         proposals["proposal_stats"] = {"last_buffer_size": last, "min_buffer_size": lowest, "max_buffer_size": highest}
     return {
         "version": FULL_VERSION,
-        "read_only": facts.is_read_only(),
-        "server_stats": _stats(summary, sizes, facts.configuration().data_dir_bytes),
+        "read_only": status.is_read_only(),
+        "server_stats": _stats(summary, sizes, status.configuration().data_dir_bytes),
         "client_response": sizes,
         **proposals,
         "node_count": shown_znode_count(summary),
@@ -303,22 +311,22 @@ def _stats(summary: ServerSummary, sizes: Value, data_dir_bytes: int) -> dict[st
     }
 
 
-def _server_stats_with_connections(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return {**_server_stats(facts, query), **_connection_lists(facts, True)}
+def _server_stats_with_connections(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return {**_server_stats(status, query), **_connection_lists(status, True)}
 
 
-def _stat_reset(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    facts.reset_server()
+def _stat_reset(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    status.reset_server()
     return {}
 
 
-def _system_properties(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    """Java's; here the environment's names stand for those that somebody may look for."""
-    return dict(sorted(facts.environment()))
+def _system_properties(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    """Returns the environment, sorted. It replaces Java's system properties and uses their names."""
+    return dict(sorted(status.environment()))
 
 
-def _voting_view(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    quorum = facts.quorum()
+def _voting_view(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    quorum = status.quorum()
     if quorum is None:
         return {"current_config": {}}
     view: dict[str, Value] = {}
@@ -333,34 +341,34 @@ def _voting_view(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {"current_config": view}
 
 
-def _watch_summary(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    connections, paths, watches = facts.data_watch_summary()
+def _watch_summary(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    connections, paths, watches = status.data_watch_summary()
     return {"num_connections": connections, "num_paths": paths, "num_total_watches": watches}
 
 
-def _watches(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+def _watches(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
     return {
         "session_id_to_watched_paths": Entries(
-            (str(session_id), Items(paths)) for session_id, paths in facts.watches_by_session()
+            (str(session_id), Items(paths)) for session_id, paths in status.watches_by_session()
         )
     }
 
 
-def _watches_by_path(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    return {"path_to_session_ids": Entries(_session_lists(facts))}
+def _watches_by_path(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    return {"path_to_session_ids": Entries(_session_lists(status))}
 
 
-def _session_lists(facts: AdminStatus) -> Iterator[tuple[str, Value]]:
-    for path, session_ids in facts.watches_by_path():
+def _session_lists(status: AdminStatus) -> Iterator[tuple[str, Value]]:
+    for path, session_ids in status.watches_by_path():
         yield path, Items(session_ids)
 
 
-def _zabstate(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
-    quorum = facts.quorum()
+def _zabstate(status: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
+    quorum = status.quorum()
     if quorum is None:
         return {"voting": False, "zabstate": ""}
     own = quorum.own
-    zxid = facts.summary().zxid
+    zxid = status.summary().zxid
     return {
         "myid": own.server_id,
         "is_leader": quorum.mode == LEADER,
@@ -376,7 +384,7 @@ def _zabstate(facts: AdminStatus, query: Mapping[str, list[str]]) -> Fields:
 
 
 def _addresses(addresses: list[tuple[str, int]]) -> Value:
-    """As Jackson shows ZooKeeper's MultipleAddresses: whatever it has a getter for."""
+    """Returns the JSON that Jackson writes for ZooKeeper's MultipleAddresses: one field for each getter."""
     texts = [f"{host}:{port}" for host, port in addresses]
     return {
         "empty": False,

@@ -1,10 +1,11 @@
-"""A port for monitors: HTTP/1.1 by aiohttp's low-level server, with a bound on everything that a client may take.
+"""An HTTP/1.1 monitoring port on aiohttp's low-level server, with limits on connections, time and event-loop use.
 
 Invariants:
-1. At most CONNECTIONS_MAX connections; one more is closed at once. The tree's clients have bounds of their own.
-2. A connection on which nothing is asked, or asked to its end, within the idle time is closed; so is one that does not
-   take its answer within ANSWER_S.
-3. The pieces of all answers are made as the slicer allows, however many clients ask at once.
+1. At most CONNECTIONS_MAX connections are open, and a further one is closed at once. ZooKeeper clients have their own
+   limit.
+2. A connection is closed if no complete request arrives within the idle time, or a response is not read within
+   ANSWER_S.
+3. The pieces of all responses are built under the slicer, however many clients ask at once.
 """
 
 import asyncio
@@ -21,23 +22,23 @@ from zkbridge.admin.pages import PageAnswer, PageRequest, Pages
 _log = structlog.get_logger()
 
 CONNECTIONS_MAX: Final = 64
-"""A few monitors with a few connections each; nobody should be able to take the server's descriptors from here."""
+"""Enough for several monitoring tools, and too few to exhaust the server's file descriptors."""
 ANSWER_S: Final = 60.0
 LINGER_S: Final = 1.0
-"""For what a client still sends behind a request that was answered."""
+"""How long the unread rest of a request is still drained after its response was sent."""
 SMALL_BYTES: Final = 64 * 1024
-"""An answer up to this is sent with its length, a longer one in chunks, as by Jetty."""
+"""A response up to this size is sent with Content-Length, and a longer one in chunks, as Jetty does."""
 STOP_S: Final = 1.0
 BACKLOG: Final = 64
 
-# The library tells of every malformed request at length, and any client could fill the log.
+# aiohttp logs every malformed request at length, so any client could fill the log.
 _library_log: Final = logging.getLogger(__name__)
 _library_log.disabled = True
 
 
 @final
 class _Connection(web.RequestHandler):
-    """aiohttp's, within this port's bounds."""
+    """An aiohttp connection that enforces the port's connection limit and a timeout for the first request."""
 
     def __init__(self, port: "HttpPort", server: web.Server, idle_s: float) -> None:
         super().__init__(
@@ -50,7 +51,7 @@ class _Connection(web.RequestHandler):
         )
         self._port: Final = port
         self._idle_s: Final = idle_s
-        self.has_asked = False
+        self.has_request = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -58,14 +59,14 @@ class _Connection(web.RequestHandler):
             self._abort()
             return
         # The library has no time limit for the first request's head.
-        asyncio.get_running_loop().call_later(self._idle_s, self._end_if_silent)
+        asyncio.get_running_loop().call_later(self._idle_s, self._close_if_idle)
 
     def connection_lost(self, exc: BaseException | None) -> None:
         self._port.forget(self)
         super().connection_lost(exc)
 
-    def _end_if_silent(self) -> None:
-        if not self.has_asked:
+    def _close_if_idle(self) -> None:
+        if not self.has_request:
             self._abort()
 
     def _abort(self) -> None:
@@ -75,7 +76,7 @@ class _Connection(web.RequestHandler):
 
 @final
 class HttpPort:
-    """One listening port and what it serves. `name` is for the log."""
+    """A listening HTTP port that serves `pages`. `name` identifies it in logs and errors."""
 
     def __init__(self, name: str, pages: Pages, idle_s: float, answer_s: float = ANSWER_S) -> None:
         self._name: Final = name
@@ -87,7 +88,7 @@ class HttpPort:
         self._server: asyncio.Server | None = None
 
     async def open(self, host: str, port: int) -> tuple[str, int]:
-        """The address in use. Raises OSError, with the port's name in its text, if it can't be had."""
+        """Starts listening and returns the bound host and port. Raises an OSError that names this port."""
         loop = asyncio.get_running_loop()
         try:
             self._server = await loop.create_server(self._new_connection, host or None, port, backlog=BACKLOG)
@@ -99,7 +100,7 @@ class HttpPort:
         return str(address[0]), int(address[1])
 
     async def close(self) -> None:
-        """Requests in progress have a moment."""
+        """Stops listening and gives running requests STOP_S to finish."""
         if self._server is not None:
             self._server.close()
         self._web.pre_shutdown()
@@ -109,7 +110,7 @@ class HttpPort:
         return _Connection(self, self._web, self._idle_s)
 
     def admit(self, connection: _Connection) -> bool:
-        """False past the bound (I1)."""
+        """Registers a new connection. Returns False if the port already has CONNECTIONS_MAX (I1)."""
         if len(self._connections) >= CONNECTIONS_MAX:
             _log.warning("monitoring_connection_refused", port_name=self._name, limit=CONNECTIONS_MAX)
             return False
@@ -122,7 +123,7 @@ class HttpPort:
     async def _serve(self, request: web.BaseRequest) -> web.StreamResponse:
         connection = request.protocol
         assert isinstance(connection, _Connection)
-        connection.has_asked = True
+        connection.has_request = True
         try:
             answer = self._pages.answer(_request_of(request))
             async with asyncio.timeout(self._answer_s):
@@ -141,14 +142,14 @@ class HttpPort:
         headers = {"Server": f"zkbridge/{__version__}", **answer.headers}
         first: list[bytes] = []
         size = 0
-        is_whole = False
-        while size <= SMALL_BYTES and not is_whole:
+        is_complete = False
+        while size <= SMALL_BYTES and not is_complete:
             piece = await self._next_piece(answer)
-            is_whole = piece is None
+            is_complete = piece is None
             first.append(piece or b"")
             size += len(first[-1])
         response: web.StreamResponse
-        if is_whole:
+        if is_complete:
             response = web.Response(status=answer.status, headers=headers, body=b"".join(first))
             await response.prepare(request)
         else:

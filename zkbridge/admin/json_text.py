@@ -1,4 +1,4 @@
-"""JSON as Jackson's pretty printer writes it, in pieces, from values that may come one by one.
+"""Writes JSON in the layout of Jackson's pretty printer, in pieces. Arrays and objects may be produced lazily.
 
 For example:
 
@@ -18,30 +18,30 @@ from typing import Final, TypeAlias, Union
 Value: TypeAlias = Union[bool, int, float, str, "Sequence[Value]", "Mapping[str, Value]", "Items", "Entries", None]
 
 PIECE_CHARACTERS: Final = 16 * 1024
-"""How much is made in one go: some tenths of a millisecond."""
+"""The size of one piece of output. Building it takes some tenths of a millisecond."""
 
 
 @dataclass(frozen=True, slots=True)
 class Items:
-    """An array whose elements come one by one."""
+    """A JSON array whose elements are produced lazily."""
 
     values: Iterable[Value]
 
 
 @dataclass(frozen=True, slots=True)
 class Entries:
-    """An object whose fields come one by one."""
+    """A JSON object whose fields are produced lazily."""
 
     fields: Iterable[tuple[str, Value]]
 
 
 _SCALARS: Final = frozenset({bool, int, float, str})
-"""Written where they stand: a million paths are not worth a generator each."""
+"""Values of these types are written inline, which saves a generator for each of up to a million paths."""
 _encode: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
 def json_pieces(fields: Mapping[str, Value]) -> Iterator[bytes]:
-    """The whole text; each piece is worth a write to a socket."""
+    """Yields a JSON object as UTF-8, in pieces of about PIECE_CHARACTERS."""
     tokens: list[str] = []
     size = 0
     for token in _tokens(Entries(fields.items()), 0):
@@ -55,7 +55,7 @@ def json_pieces(fields: Mapping[str, Value]) -> Iterator[bytes]:
 
 
 def _tokens(value: Value, level: int) -> Iterator[str]:
-    """Objects go a level deeper, arrays don't."""
+    """Yields the JSON text of a value. As in Jackson, objects add a level of indentation and arrays do not."""
     if isinstance(value, Mapping):
         value = Entries(value.items())
     elif isinstance(value, Sequence) and not isinstance(value, str):
@@ -67,7 +67,7 @@ def _tokens(value: Value, level: int) -> Iterator[str]:
             before = f"{{\n{inner}" if is_empty else f",\n{inner}"
             is_empty = False
             if element is None or type(element) in _SCALARS:
-                yield f"{before}{_text(name)} : {_text(element)}"  # type: ignore[arg-type]  # told by its exact type
+                yield f"{before}{_text(name)} : {_text(element)}"  # type: ignore[arg-type]  # checked by its exact type
             else:
                 yield f"{before}{_text(name)} : "
                 yield from _tokens(element, level + 1)
@@ -78,7 +78,7 @@ def _tokens(value: Value, level: int) -> Iterator[str]:
             before = "[ " if is_empty else ", "
             is_empty = False
             if element is None or type(element) in _SCALARS:
-                yield before + _text(element)  # type: ignore[arg-type]  # told by its exact type
+                yield before + _text(element)  # type: ignore[arg-type]  # checked by its exact type
             else:
                 yield before
                 yield from _tokens(element, level)

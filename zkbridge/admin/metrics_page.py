@@ -1,6 +1,7 @@
-"""`/metrics`: Prometheus' text format under the names of ZooKeeper's PrometheusMetricsProvider, and our own.
+"""Serves `/metrics`, with the metric names of ZooKeeper's PrometheusMetricsProvider and some of our own.
 
-Differs: whole numbers are written without a point; HELP explains the name instead of repeating it.
+Unlike ZooKeeper, it writes whole numbers without a decimal point, and HELP explains a metric instead of repeating its
+name.
 """
 
 from collections.abc import Iterator
@@ -18,10 +19,10 @@ METRICS_PER_PIECE: Final = 20
 
 @final
 class MetricsPages(Pages):
-    """The metrics of one server; `with_process`: metricsProvider.exportJvmInfo."""
+    """Serves one server's `/metrics`. `with_process` (metricsProvider.exportJvmInfo) adds the process metrics."""
 
-    def __init__(self, facts: AdminStatus, with_process: bool) -> None:
-        self._facts: Final = facts
+    def __init__(self, status: AdminStatus, with_process: bool) -> None:
+        self._status: Final = status
         self._with_process: Final = with_process
 
     def answer(self, request: PageRequest) -> PageAnswer:
@@ -34,8 +35,8 @@ class MetricsPages(Pages):
         return PageAnswer(200, {"Content-Type": CONTENT_TYPE}, self._pieces(names))
 
     def _pieces(self, names: frozenset[str]) -> Iterator[bytes]:
-        summary = self._facts.summary()
+        summary = self._status.summary()
         metrics: list[Metric] = [*gauges_of(summary), *summary.metrics]
         for first in range(0, len(metrics), METRICS_PER_PIECE):
             yield render([metric.family() for metric in metrics[first : first + METRICS_PER_PIECE]], names).encode()
-        yield render(self._facts.own_metrics(self._with_process), names).encode()
+        yield render(self._status.own_metrics(self._with_process), names).encode()

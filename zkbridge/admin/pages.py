@@ -1,4 +1,4 @@
-"""What an HTTP port asks for its pages, and gets."""
+"""The request, response and handler types of the monitoring ports, and the error responses that they share."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from typing import Final
 
 METHODS: Final = "GET, HEAD, POST, TRACE, OPTIONS"
-"""What a servlet of ZooKeeper's says that it allows; TRACE is refused there all the same."""
+"""The Allow header of ZooKeeper's servlets. It lists TRACE, although ZooKeeper refuses that method."""
 
 
 @dataclass(frozen=True, slots=True)
 class PageRequest:
-    """`path` without the query and percent-decoded; header names in lower case. No page reads a body."""
+    """An HTTP request without its body. `path` is percent-decoded and has no query. Header names are in lower case."""
 
     method: str
     path: str
@@ -22,7 +22,7 @@ class PageRequest:
 
 @dataclass(frozen=True, slots=True)
 class PageAnswer:
-    """`pieces` come one at a time: each costs the bridge's loop a moment, and clients have their turn in between."""
+    """An HTTP response. Its body is built one piece at a time, so the event loop serves clients in between."""
 
     status: int
     headers: Mapping[str, str]
@@ -30,21 +30,21 @@ class PageAnswer:
 
 
 class Pages(ABC):
-    """What is served on one port."""
+    """The request handler of one monitoring port."""
 
     @abstractmethod
     def answer(self, request: PageRequest) -> PageAnswer:
-        """Raises nothing for what a client may send."""
+        """Returns the response to a request. Invalid requests get an error response and never raise."""
 
 
 def page(status: int, content_type: str = "", body: bytes = b"", **headers: str) -> PageAnswer:
-    """One that is there at once."""
+    """Returns a response with a body of one piece."""
     shown = {"Content-Type": content_type} if content_type else {}
     return PageAnswer(status, {**shown, **headers}, iter((body,)))
 
 
 def not_found() -> PageAnswer:
-    """As Jetty answers, which says more than anybody asked for."""
+    """Returns a 404 response in the style of Jetty, ZooKeeper's HTTP server."""
     headers = {"Content-Type": "text/html;charset=iso-8859-1", "Cache-Control": "must-revalidate,no-cache,no-store"}
     return PageAnswer(404, headers, iter((_NOT_FOUND,)))
 
@@ -57,7 +57,7 @@ _NOT_FOUND: Final = b"""<html>
 
 
 def unserved_method(method: str) -> PageAnswer | None:
-    """The answer to a method that no page serves, as ZooKeeper's servlets give it."""
+    """Returns None for GET, HEAD and POST. For any other method, returns the response of ZooKeeper's servlets."""
     if method in ("GET", "HEAD", "POST"):
         return None
     if method == "OPTIONS":

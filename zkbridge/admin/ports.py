@@ -1,4 +1,4 @@
-"""The two ports, opened as the configuration says."""
+"""Opens the metrics port and the AdminServer according to the configuration."""
 
 from typing import Final
 
@@ -12,22 +12,22 @@ from zkbridge.config.load import AdminSettings, MetricsSettings
 from zkbridge.sessions.credentials import AuthRules
 
 METRICS_IDLE_S: Final = 30.0
-"""As Jetty's default, which ZooKeeper's metrics port has."""
+"""The idle timeout of the metrics port. It is Jetty's default, which ZooKeeper's metrics port uses."""
 
 
 async def open_ports(
-    admin: AdminSettings | None, metrics: MetricsSettings | None, facts: AdminStatus, auth_rules: AuthRules
+    admin: AdminSettings | None, metrics: MetricsSettings | None, status: AdminStatus, auth_rules: AuthRules
 ) -> list[HttpPort]:
-    """Those that are asked for. Raises OSError, and then none is open."""
+    """Opens the configured monitoring ports. If one fails, closes the others and raises OSError."""
     ports: list[HttpPort] = []
     try:
         if metrics is not None:
-            pages: Pages = MetricsPages(facts, metrics.export_jvm_info)
-            ports.append(HttpPort("metrics port", ProbePages(facts, pages), METRICS_IDLE_S))
+            pages: Pages = MetricsPages(status, metrics.export_jvm_info)
+            ports.append(HttpPort("metrics port", ProbePages(status, pages), METRICS_IDLE_S))
             await ports[-1].open(metrics.host, metrics.port)
         if admin is not None:
-            pages = AdminPages(facts, admin.command_url, auth_rules)
-            ports.append(HttpPort("AdminServer", ProbePages(facts, pages), admin.idle_timeout_ms / 1000))
+            pages = AdminPages(status, admin.command_url, auth_rules)
+            ports.append(HttpPort("AdminServer", ProbePages(status, pages), admin.idle_timeout_ms / 1000))
             await ports[-1].open(admin.host, admin.port)
     except OSError:
         for port in ports:

@@ -1,9 +1,9 @@
-"""`/live` and `/ready` on every monitoring port, for those who start and stop containers.
+"""The liveness and readiness probes `/live` and `/ready`, on both monitoring ports.
 
 | page | 200 | 503 |
 |---|---|---|
-| `/live` | always: a process that answers need not be started again, its store being away least of all | never |
-| `/ready` | clients are served | the tree is not loaded, or the store can't be reached |
+| `/live` | always, because a restart would not bring back an unreachable store | never |
+| `/ready` | clients are served | the tree is not loaded, or the store is unreachable |
 """
 
 from typing import Final, final
@@ -17,10 +17,10 @@ READY: Final = "/ready"
 
 @final
 class ProbePages(Pages):
-    """Answers the two, and hands on the rest."""
+    """Serves `/live` and `/ready`, and passes all other requests to `others`."""
 
-    def __init__(self, facts: AdminStatus, others: Pages) -> None:
-        self._facts: Final = facts
+    def __init__(self, status: AdminStatus, others: Pages) -> None:
+        self._status: Final = status
         self._others: Final = others
 
     def answer(self, request: PageRequest) -> PageAnswer:
@@ -29,5 +29,5 @@ class ProbePages(Pages):
         refusal = unserved_method(request.method)
         if refusal is not None:
             return refusal
-        reason = "" if request.path == LIVE else self._facts.why_not_serving()
+        reason = "" if request.path == LIVE else self._status.why_not_serving()
         return page(503 if reason else 200, "text/plain; charset=utf-8", (reason or "ok").encode() + b"\n")

@@ -1,4 +1,4 @@
-"""What the monitoring ports ask of the server, beyond what the four-letter words do."""
+"""The interface through which the HTTP monitoring ports read the server's state."""
 
 from abc import abstractmethod
 
@@ -9,28 +9,30 @@ from zkbridge.tree.acl import Acl
 
 
 class AdminStatus(FourLetterStatus):
-    """Listings that may be long come step by step: the server's tables change between two steps, so a long answer is of
-    no single moment."""
+    """The server state that the AdminServer, the probes and `/metrics` need beyond that of the four-letter words.
+
+    Long listings are read in slices while the server keeps running, so they are not consistent snapshots.
+    """
 
     @abstractmethod
     def why_not_serving(self) -> str:
-        """Empty while clients are served."""
+        """Returns the reason why clients are refused, or "" while they are served."""
 
     @abstractmethod
     def own_metrics(self, with_process: bool) -> list[Family]:
-        """What ZooKeeper has no name for: of the bridge, of the store, and, if asked for, of the process."""
+        """Returns the metrics that ZooKeeper lacks: the bridge's, the store's and, optionally, the process's."""
 
     @abstractmethod
     def quorum(self) -> QuorumStatus | None:
-        """None: this server is standalone."""
+        """Returns this server's view of its ensemble, or None if it is not in one."""
 
     @abstractmethod
     def last_snapshot(self) -> tuple[int, int]:
-        """(zxid, Unix time in seconds) of the store's last checkpoint; -1 for both before there is one."""
+        """Returns the zxid and the Unix time, in seconds, of the store's last checkpoint, or (-1, -1)."""
 
     @abstractmethod
     def initial_configuration(self) -> str:
-        """What the server was started with, in the form of a zoo.cfg."""
+        """Returns the settings that the server started with, as the text of a zoo.cfg."""
 
     @abstractmethod
     def root_acl(self) -> Acl: ...

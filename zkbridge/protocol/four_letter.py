@@ -29,26 +29,29 @@ from zkbridge.protocol.quorum import (
 from zkbridge.types import hex_of
 
 PIECE_LINES: Final = 1000
-"""Lines of a listing that are made in one step."""
+"""The number of lines of a long listing that are built in one slice."""
 
 ZOOKEEPER_VERSION: Final = "3.9.4"
-"""The release whose behaviour clients may count on; they look for three numbers and a dash."""
+"""The ZooKeeper release that this server is compatible with. Clients parse three numbers followed by a dash."""
 
 FULL_VERSION: Final = f"{ZOOKEEPER_VERSION}-zkbridge-{__version__}, built on 2026-11-22 00:00 UTC"
-"""Differs from ZooKeeper in the commit; the date is there because parsers expect one."""
+"""The version in ZooKeeper's format. Our version replaces the commit hash, and parsers require the date."""
 
 TRACE_MASK: Final = 306
 NOT_SERVING: Final = "This ZooKeeper instance is not currently serving requests"
 
 _MASK_BYTES: Final = 8
-# These answer even while nothing is served.
+# These words are answered even while the server refuses clients.
 _ALWAYS_ANSWERED: Final = frozenset({"ruok", "envi", "gtmk", "stmk", "isro"})
 
 
 @dataclass(frozen=True, slots=True)
 class ServerSummary:
-    """The server in numbers. `znode_count` is the true one, root included once. Client response sizes are -1 before
-    the first one; `metrics` are what mntr shows beside what this class says."""
+    """The server's statistics for `srvr`, `mntr` and `/metrics`.
+
+    `znode_count` counts the root once. The response sizes are -1 before the first response. `metrics` holds all further
+    metrics.
+    """
 
     zxid: int
     znode_count: int
@@ -68,7 +71,8 @@ class ServerSummary:
     open_file_max: int = 0
     auth_failed_count: int = 0
     plain_remote_count: int = 0
-    """Who came without TLS though it is spoken here; from this machine: `plain_local_count`."""
+    """Plaintext connections from other hosts to a port that also accepts TLS. `plain_local_count` has the local ones.
+    """
     plain_local_count: int = 0
     handshakes_waiting_count: int = 0
     response_bytes_last: int = -1
@@ -77,12 +81,12 @@ class ServerSummary:
     slow_sync_count: int = 0
     metrics: Sequence[Metric] = ()
     quorum: QuorumStatus | None = None
-    """None: a standalone server."""
+    """None unless the server is in an ensemble."""
     is_read_only: bool = False
 
     @property
     def mode(self) -> str:
-        """ZooKeeper's word for what this server is."""
+        """The server's state as `srvr` prints it: standalone, leader, follower, observer or read-only."""
         if self.is_read_only:
             return READ_ONLY
         return STANDALONE if self.quorum is None else self.quorum.mode
@@ -90,9 +94,11 @@ class ServerSummary:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionStatus:
-    """One connection. `address` is host:port; `session_id` 0 for none; `is_reading` is false for a throttled one.
+    """The statistics of one client connection, for `cons`, `stat` and `dump`.
 
-    `expires_ms`, by the wall clock, is when it ends if its client stays silent.
+    `address` is host:port. `session_id` is 0 without a session. `is_reading` is False while the connection is
+    throttled.
+    `expires_ms` is the wall-clock time at which it is closed if its client stays silent.
     """
 
     address: str
@@ -112,16 +118,16 @@ class ConnectionStatus:
     latency_max_ms: int = 0
     is_reading: bool = True
     is_secure: bool = False
-    """It came in where TLS alone is spoken."""
+    """True for a connection to the TLS-only port, secureClientPort."""
     expires_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class ConfigurationStatus:
-    """What `conf` prints."""
+    """The settings that the four-letter word `conf` prints."""
 
     client_port: int
-    """-1 for none, as `secure_client_port`."""
+    """-1 if the port is not open. The same holds for `secure_client_port`."""
     data_dir: str
     data_dir_bytes: int
     tick_time_ms: int
@@ -132,27 +138,27 @@ class ConfigurationStatus:
     server_id: int
     secure_client_port: int = -1
     peer: tuple[tuple[str, int], ...] = ()
-    """What a member of an ensemble has beside these; empty in standalone mode."""
+    """The further keys and values that a server prints in an ensemble. Empty otherwise."""
     membership: str = ""
-    """The data of /zookeeper/config of such a member."""
+    """The data of /zookeeper/config, in an ensemble."""
 
     @property
     def shown_data_dir(self) -> str:
-        """ZooKeeper keeps its files one folder deeper, and names that one."""
+        """The data directory with `/version-2` appended, as ZooKeeper reports it."""
         return f"{self.data_dir}/version-2"
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class FourLetterStatus(ABC):
-    """Where the words get their facts. Times of deadlines are wall clock milliseconds."""
+    """The interface through which the four-letter words read the server's state. Deadlines are wall-clock ms."""
 
     @abstractmethod
     def is_serving(self) -> bool:
-        """Whether anybody is; a read-only server serves as well."""
+        """Returns True if the server accepts clients, even if only in read-only mode."""
 
     @abstractmethod
     def is_read_only(self) -> bool:
-        """Whether only those are served who asked for no more than reading."""
+        """Returns True if the server accepts only clients that allow read-only mode."""
 
     @abstractmethod
     def summary(self) -> ServerSummary: ...
@@ -165,78 +171,78 @@ class FourLetterStatus(ABC):
 
     @abstractmethod
     def environment(self) -> Sequence[tuple[str, str]]:
-        """What `envi` prints behind the version."""
+        """Returns the keys and values that `envi` prints after the version."""
 
     @abstractmethod
     def session_deadlines(self) -> Sequence[tuple[int, Sequence[int]]]:
-        """(deadline, session ids), ascending."""
+        """Returns each expiry deadline with the IDs of its sessions, earliest first."""
 
     @abstractmethod
     def ephemeral_owners(self) -> Sequence[int]:
-        """The ids of the sessions that have or had ephemerals."""
+        """Returns the IDs of the sessions that have or had ephemeral znodes."""
 
     @abstractmethod
     def ephemerals_of(self, session_id: int) -> Sequence[str]:
-        """The paths of a session's ephemerals; none if the session has ended."""
+        """Returns the paths of a session's ephemeral znodes. There are none if the session has ended."""
 
     @abstractmethod
     def data_watch_summary(self) -> tuple[int, int, int]:
-        """(connections, paths, watches) of the data table."""
+        """Returns the numbers of connections with data watches, of watched paths and of data watches."""
 
     @abstractmethod
     def watches_by_session(self) -> Iterator[tuple[int, Iterator[str]]]:
-        """(session id, paths) of the data table."""
+        """Yields each session's ID with the paths of its data watches."""
 
     @abstractmethod
     def watches_by_path(self) -> Iterator[tuple[str, list[int]]]:
-        """(path, session ids) of the data table."""
+        """Yields each path that has data watches with the IDs of the watching sessions."""
 
     @abstractmethod
     def trace_mask(self) -> int: ...
 
     @abstractmethod
     def set_trace_mask(self, mask: int) -> None:
-        """Kept for whoever asks for it: there is nothing here that it traces."""
+        """Stores the trace mask so that `gtmk` can return it. It has no other effect."""
 
     @abstractmethod
     def reset_connections(self) -> None:
-        """`crst`."""
+        """Resets the statistics of every connection, for `crst`."""
 
     @abstractmethod
     def reset_server(self) -> None:
-        """`srst`."""
+        """Resets the server's statistics, for `srst`."""
 
 
 def answer_four_letter_word(
-    word: str, mask: bytes, facts: FourLetterStatus, whitelist: frozenset[str], is_secure: bool = False
+    word: str, mask: bytes, status: FourLetterStatus, whitelist: frozenset[str], is_secure: bool = False
 ) -> bytes | Iterator[bytes]:
-    """All that is sent before the connection is closed. `word` is a known one; `mask` is what follows `stmk`.
+    """Returns the reply to a known four-letter word. The caller sends it and closes the connection.
 
-    A listing is returned as an iterator that makes each piece on demand, so a long one shows no single moment.
-
-    `is_secure`: asked where TLS alone is spoken. `stat` and `cons` list the connections of the port that they come to.
+    A listing is returned as an iterator that builds each piece on demand, so a long one is not a consistent snapshot.
+    `mask` holds the bytes that follow `stmk`. `is_secure` is True on the TLS-only port: `stat` and `cons` list only the
+    connections of the port on which they arrive.
     """
     if word not in whitelist:
         return f"{word} is not executed because it is not in the whitelist.\n".encode()
-    if word not in _ALWAYS_ANSWERED and not facts.is_serving():
+    if word not in _ALWAYS_ANSWERED and not status.is_serving():
         return f"{NOT_SERVING}\n".encode()
-    lines = _listing_of(word, facts, is_secure)
-    return _text_of(word, mask, facts).encode() if lines is None else _in_pieces(lines)
+    lines = _listing_of(word, status, is_secure)
+    return _text_of(word, mask, status).encode() if lines is None else _in_pieces(lines)
 
 
-def _listing_of(word: str, facts: FourLetterStatus, is_secure: bool) -> Iterator[str] | None:
-    """The lines of a word whose reply grows with the number of connections, ephemerals or watches."""
+def _listing_of(word: str, status: FourLetterStatus, is_secure: bool) -> Iterator[str] | None:
+    """Returns the lines of a reply that grows with connections, ephemerals or watches, or None for other words."""
     match word:
         case "stat":
-            return _status_lines(facts, is_secure)
+            return _status_lines(status, is_secure)
         case "cons":
-            return _connection_lines(facts, False, is_secure)
+            return _connection_lines(status, False, is_secure)
         case "dump":
-            return _dump_lines(facts)
+            return _dump_lines(status)
         case "wchc":
-            return _watches_by_session(facts)
+            return _watches_by_session(status)
         case "wchp":
-            return _watches_by_path(facts)
+            return _watches_by_path(status)
     return None
 
 
@@ -245,47 +251,47 @@ def _in_pieces(lines: Iterator[str]) -> Iterator[bytes]:
         yield piece.encode()
 
 
-def _text_of(word: str, mask: bytes, facts: FourLetterStatus) -> str:
+def _text_of(word: str, mask: bytes, status: FourLetterStatus) -> str:
     match word:
         case "ruok":
             return "imok"
         case "isro":
-            return "ro" if facts.is_read_only() else "rw" if facts.is_serving() else "null"
+            return "ro" if status.is_read_only() else "rw" if status.is_serving() else "null"
         case "srvr":
-            return _version_line(facts) + _summary_lines(facts.summary())
+            return _version_line(status) + _summary_lines(status.summary())
         case "conf":
-            return _configuration_lines(facts.configuration())
+            return _configuration_lines(status.configuration())
         case "envi":
-            lines = "".join(f"{key}={value}\n" for key, value in facts.environment())
+            lines = "".join(f"{key}={value}\n" for key, value in status.environment())
             return f"Environment:\nzookeeper.version={FULL_VERSION}\n{lines}"
         case "dirs":
-            size = facts.configuration().data_dir_bytes
+            size = status.configuration().data_dir_bytes
             return f"datadir_size: {size}\nlogdir_size: {size}\n"
         case "wchs":
-            connections, paths, watches = facts.data_watch_summary()
+            connections, paths, watches = status.data_watch_summary()
             return f"{connections} connections watching {paths} paths\nTotal watches:{watches}\n"
         case "mntr":
-            return _monitor_lines(facts.summary())
+            return _monitor_lines(status.summary())
         case "crst":
-            facts.reset_connections()
+            status.reset_connections()
             return "Connection stats reset.\n"
         case "srst":
-            facts.reset_server()
+            status.reset_server()
             return "Server stats reset.\n"
         case "gtmk":
-            return str(facts.trace_mask())
+            return str(status.trace_mask())
         case "stmk":
-            facts.set_trace_mask(int.from_bytes(mask[:_MASK_BYTES], "big", signed=True))
-            return str(facts.trace_mask())
+            status.set_trace_mask(int.from_bytes(mask[:_MASK_BYTES], "big", signed=True))
+            return str(status.trace_mask())
         case "hash":
-            # The digest of the whole tree each 128 transactions. Kept up to date it would cost two checksums of every
-            # value written; made when asked, it would hold up a large tree. An empty list is what a young server shows.
+            # ZooKeeper lists a digest of the tree for every 128th transaction. Maintaining it would cost two checksums
+            # for each write, and computing it on demand would block the loop. A new ZooKeeper also has an empty list.
             return ""
     raise AssertionError(f"four-letter word {word!r}")
 
 
-def _version_line(facts: FourLetterStatus) -> str:
-    read_only = "READ-ONLY mode; serving only read-only clients\n" if facts.is_read_only() else ""
+def _version_line(status: FourLetterStatus) -> str:
+    read_only = "READ-ONLY mode; serving only read-only clients\n" if status.is_read_only() else ""
     return f"Zookeeper version: {FULL_VERSION}\n{read_only}"
 
 
@@ -305,18 +311,18 @@ def _summary_lines(summary: ServerSummary) -> str:
 
 
 def shown_znode_count(summary: ServerSummary) -> int:
-    """ZooKeeper has its root under two names, and counts both."""
+    """Returns the znode count as ZooKeeper reports it, which counts the root twice ("" and "/")."""
     return summary.znode_count + 1
 
 
-def _status_lines(facts: FourLetterStatus, is_secure: bool) -> Iterator[str]:
-    yield f"{_version_line(facts)}Clients:\n"
-    yield from _connection_lines(facts, True, is_secure)
-    yield _summary_lines(facts.summary())
+def _status_lines(status: FourLetterStatus, is_secure: bool) -> Iterator[str]:
+    yield f"{_version_line(status)}Clients:\n"
+    yield from _connection_lines(status, True, is_secure)
+    yield _summary_lines(status.summary())
 
 
-def _connection_lines(facts: FourLetterStatus, is_brief: bool, is_secure: bool) -> Iterator[str]:
-    for connection in facts.connections():
+def _connection_lines(status: FourLetterStatus, is_brief: bool, is_secure: bool) -> Iterator[str]:
+    for connection in status.connections():
         if connection.is_secure == is_secure:
             yield f"{_connection_line(connection, is_brief)}\n"
     yield "\n"
@@ -361,18 +367,18 @@ def _configuration_lines(configuration: ConfigurationStatus) -> str:
     return f"{text}membership: \n{configuration.membership}" if configuration.peer else text
 
 
-def _dump_lines(facts: FourLetterStatus) -> Iterator[str]:
-    deadlines = facts.session_deadlines()
+def _dump_lines(status: FourLetterStatus) -> Iterator[str]:
+    deadlines = status.session_deadlines()
     session_count = sum(len(session_ids) for _, session_ids in deadlines)
     yield f"SessionTracker dump:\nSession Sets ({len(deadlines)})/({session_count}):\n"
     for deadline_ms, session_ids in deadlines:
         title = f"{len(session_ids)} expire at {_java_date(deadline_ms)}:"
         yield from _indented(title, [hex_of(session_id) for session_id in session_ids])
-    owners = facts.ephemeral_owners()
+    owners = status.ephemeral_owners()
     yield f"ephemeral nodes dump:\nSessions with Ephemerals ({len(owners)}):\n"
     for session_id in owners:
-        yield from _indented(f"{hex_of(session_id)}:", facts.ephemerals_of(session_id))
-    connections = facts.connections()
+        yield from _indented(f"{hex_of(session_id)}:", status.ephemerals_of(session_id))
+    connections = status.connections()
     by_end: dict[int, list[str]] = {}
     for connection in connections:
         line = f"ip: /{connection.address} sessionId: {hex_of(connection.session_id)}"
@@ -382,45 +388,57 @@ def _dump_lines(facts: FourLetterStatus) -> Iterator[str]:
         yield from _indented(f"{len(by_end[end_ms])} expire at {_java_date(end_ms)}:", by_end[end_ms])
 
 
-def _watches_by_session(facts: FourLetterStatus) -> Iterator[str]:
-    for session_id, paths in facts.watches_by_session():
+def _watches_by_session(status: FourLetterStatus) -> Iterator[str]:
+    for session_id, paths in status.watches_by_session():
         yield from _indented(hex_of(session_id), paths)
     yield "\n"
 
 
-def _watches_by_path(facts: FourLetterStatus) -> Iterator[str]:
-    for path, session_ids in facts.watches_by_path():
+def _watches_by_path(status: FourLetterStatus) -> Iterator[str]:
+    for path, session_ids in status.watches_by_path():
         yield from _indented(path, [hex_of(session_id) for session_id in session_ids])
     yield "\n"
 
 
 def gauges_of(summary: ServerSummary) -> list[Metric]:
-    """ZooKeeper's own, in its order; the rest of what is measured is in `summary.metrics`."""
+    """Returns the gauges of ZooKeeper's server, in its order. The other metrics are in `summary.metrics`."""
     gauges: list[Metric] = [
         gauge("ephemerals_count", summary.ephemeral_count, "Ephemeral znodes."),
         gauge("num_alive_connections", summary.connection_count, "Open connections."),
-        gauge("avg_latency", summary.latency_average_ms, "Milliseconds of a request in the mean, since srst."),
+        gauge("avg_latency", summary.latency_average_ms, "Mean request latency in milliseconds, since srst."),
         gauge("outstanding_requests", summary.outstanding_count, "Requests not answered yet."),
         gauge("znode_count", shown_znode_count(summary), "Znodes, the root counted twice as ZooKeeper does."),
-        gauge("global_sessions", summary.session_count, "Sessions."),
+        gauge("global_sessions", summary.session_count, "Open sessions."),
         gauge("local_sessions", 0, "Always 0: there are no local sessions."),
-        gauge("non_mtls_remote_conn_count", summary.plain_remote_count, "Plain connections beside TLS, from afar."),
-        gauge("non_mtls_local_conn_count", summary.plain_local_count, "Plain connections beside TLS, from here."),
+        gauge(
+            "non_mtls_remote_conn_count",
+            summary.plain_remote_count,
+            "Remote plaintext connections to a port that also accepts TLS.",
+        ),
+        gauge(
+            "non_mtls_local_conn_count",
+            summary.plain_local_count,
+            "Local plaintext connections to a port that also accepts TLS.",
+        ),
         gauge("last_client_response_size", summary.response_bytes_last, "Bytes of the last reply or event."),
-        gauge("max_client_response_size", summary.response_bytes_max, "Bytes of the longest, since srst."),
-        gauge("min_client_response_size", summary.response_bytes_min, "Bytes of the shortest, since srst."),
+        gauge(
+            "max_client_response_size", summary.response_bytes_max, "Bytes of the largest reply or event, since srst."
+        ),
+        gauge(
+            "min_client_response_size", summary.response_bytes_min, "Bytes of the smallest reply or event, since srst."
+        ),
         gauge("packets_sent", summary.sent_count, "Packets sent since srst."),
         gauge("packets_received", summary.received_count, "Packets received since srst."),
-        gauge("connection_drop_probability", 0.0, "Always 0: no connection is dropped by chance."),
-        gauge("watch_count", summary.watch_count, "Watches, of both of ZooKeeper's tables."),
-        gauge("auth_failed_count", summary.auth_failed_count, "TLS clients refused by their certificate."),
+        gauge("connection_drop_probability", 0.0, "Always 0: connections are never dropped at random."),
+        gauge("watch_count", summary.watch_count, "Data watches and child watches."),
+        gauge("auth_failed_count", summary.auth_failed_count, "TLS handshakes that failed."),
         gauge("min_latency", summary.latency_min_ms, "Milliseconds of the fastest request, since srst."),
         gauge("max_latency", summary.latency_max_ms, "Milliseconds of the slowest request, since srst."),
-        gauge("max_file_descriptor_count", summary.open_file_max, "The limit of open files."),
+        gauge("max_file_descriptor_count", summary.open_file_max, "Limit on open files."),
         gauge("open_file_descriptor_count", summary.open_file_count, "Open files."),
         gauge("approximate_data_size", summary.data_bytes, "Bytes of all paths and data."),
         gauge("uptime", summary.uptime_ms, "Milliseconds since the start."),
-        gauge("outstanding_tls_handshake", summary.handshakes_waiting_count, "TLS handshakes that are not done."),
+        gauge("outstanding_tls_handshake", summary.handshakes_waiting_count, "TLS handshakes in progress."),
     ]
     if summary.quorum is not None:
         gauges += quorum_gauges(summary.quorum)
@@ -428,7 +446,7 @@ def gauges_of(summary: ServerSummary) -> list[Metric]:
 
 
 def monitor_values(summary: ServerSummary) -> list[tuple[str, Value | str]]:
-    """What mntr prints, without `zk_`, each value with its type: integers are integers."""
+    """Returns the keys and values that `mntr` prints, without the prefix `zk_`. Integers keep their type."""
     values: list[tuple[str, Value | str]] = [("version", FULL_VERSION), ("server_state", summary.mode)]
     if summary.quorum is not None:
         values.append(("peer_state", PEER_STATES[summary.mode]))
@@ -452,10 +470,10 @@ def _indented(title: str, lines: Iterable[str]) -> Iterator[str]:
 
 
 def _java_double(number: float) -> str:
-    """At most four decimals, at least one."""
+    """Formats a number as ZooKeeper prints a double, with one to four decimals."""
     return str(round(float(number), 4))
 
 
 def _java_date(wall_ms: int) -> str:
-    """As java.util.Date prints it in UTC."""
+    """Formats a wall-clock time as java.util.Date prints it in UTC."""
     return datetime.fromtimestamp(wall_ms // 1000, UTC).strftime("%a %b %d %H:%M:%S UTC %Y")

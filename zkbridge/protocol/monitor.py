@@ -1,7 +1,7 @@
-"""What a server measures, ready to be since_reset: as lines of `mntr` or as a page for Prometheus.
+"""ZooKeeper's kinds of metrics, each with its form in `mntr` and its form for Prometheus.
 
-Names and kinds are ZooKeeper's (ServerMetrics). A counter has two values: mntr and the AdminServer show what came
-since the last `srst`, Prometheus what came since the start, since a counter that goes back is one that began anew.
+Names and kinds follow ZooKeeper's ServerMetrics. A counter has two values. `mntr` and the AdminServer show the count
+since the last `srst`. Prometheus gets the count since the start, because it would read a decrease as a restart.
 
     kind          mntr, for a name x                              Prometheus
     gauge         x                                               x
@@ -33,7 +33,7 @@ _MEDIAN: Final[list[float]] = [0.5]
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Metric(ABC):
-    """One name that is measured. `help_text` is the line that explains it to Prometheus."""
+    """A metric that both `mntr` and `/metrics` report. `help_text` is its HELP line for Prometheus."""
 
     def __init__(self, name: str, help_text: str) -> None:
         self.name: Final = name
@@ -41,16 +41,16 @@ class Metric(ABC):
 
     @abstractmethod
     def monitor_values(self) -> list[tuple[str, Value]]:
-        """What mntr prints, without `zk_`."""
+        """Returns the keys and values that `mntr` prints for this metric, without the prefix `zk_`."""
 
     @abstractmethod
     def family(self) -> Family:
-        """Returns the metric as Prometheus gets it."""
+        """Returns the metric's samples for Prometheus."""
 
 
 @final
 class Number(Metric):
-    """A gauge or a counter; `since_reset` is the value since `srst`, `lifetime` the one since the start."""
+    """A gauge or a counter. `mntr` shows `since_reset`, the value since `srst`, and Prometheus gets `lifetime`."""
 
     def __init__(self, name: str, kind: str, since_reset: Value, lifetime: Value, help_text: str) -> None:
         super().__init__(name, help_text)
@@ -73,7 +73,7 @@ def gauge(name: str, value: Value, help_text: str) -> Number:
 
 @final
 class NumberSet(Metric):
-    """A gauge or counter for each key, which is a label for Prometheus and part of the name in mntr."""
+    """One gauge or counter for each key. The key is a label for Prometheus and a part of the name in `mntr`."""
 
     def __init__(
         self, name: str, kind: str, since_reset: dict[str, int], lifetime: dict[str, int], help_text: str
@@ -95,7 +95,7 @@ class NumberSet(Metric):
 
 @final
 class SummaryMetric(Metric):
-    """A quantity; mntr shows percentiles of one that `is_detailed`."""
+    """A `Summary` as a metric. If `is_detailed`, `mntr` adds percentiles and Prometheus gets more than the median."""
 
     def __init__(self, name: str, summary: Summary, is_detailed: bool, help_text: str) -> None:
         super().__init__(name, help_text)
@@ -118,7 +118,7 @@ class SummaryMetric(Metric):
 
 @final
 class SummarySet(Metric):
-    """One quantity for each key, which is a label for Prometheus and part of the name in mntr."""
+    """One summary for each key. The key is a label for Prometheus and a part of the name in `mntr`."""
 
     def __init__(self, name: str, summaries: dict[str, Summary], help_text: str) -> None:
         super().__init__(name, help_text)
@@ -138,7 +138,7 @@ class SummarySet(Metric):
 
 
 def _monitor_values(name: str, summary: Summary) -> list[tuple[str, Value]]:
-    # Value by value: compiled code makes a tuple of integers and one float a tuple of floats, which clients tell apart.
+    # Appended one by one: in a single list literal, mypyc would convert the integers to floats, and clients notice.
     values: list[tuple[str, Value]] = [(f"avg_{name}", summary.average)]
     values.append((f"min_{name}", summary.lowest))
     values.append((f"max_{name}", summary.highest))

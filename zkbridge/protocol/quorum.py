@@ -1,4 +1,4 @@
-"""What a member of an ensemble tells of it, under ZooKeeper's names (Leader, Follower and Observer register them)."""
+"""A server's view of its ensemble, and the metrics that ZooKeeper's Leader, Follower and Observer report of it."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -21,12 +21,13 @@ PEER_STATES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class QuorumStatus:
-    """`leader_id` is a server's number, -1 if no leader is known. What only a leader knows is 0 elsewhere.
+    """The state of the ensemble as one server sees it. All IDs are ZooKeeper server IDs, or -1 if unknown.
 
-    `learner_ids`: the others that the leader hears of, observers included. `proposal_bytes`: last, least, greatest; -1
-    before there was one. `writer_id`: the server that plans all writes; `forwards` are those that this one has asked it
-    for and that are not decided, the oldest for `forward_lag_ms`. `forwards_waiting`: those that others have asked this
-    one for and that can't be planned yet.
+    Only the leader sets `learner_ids` (the other members that answered recently, observers included), `synced_ids`,
+    `led_ms` and `pending_sync_count`. `proposal_bytes` holds the last, smallest and largest size of a log write, or -1.
+
+    `forwards` counts the undecided requests that this server sent to the writer, and `forward_lag_ms` is the age of the
+    oldest. `forwards_waiting` counts the requests that other servers sent to this one and that it cannot plan yet.
     """
 
     own: ServerLine
@@ -46,16 +47,16 @@ class QuorumStatus:
 
     @property
     def voters(self) -> tuple[ServerLine, ...]:
-        """Those whose majority decides."""
+        """The server lines of the voting members."""
         return tuple([line for line in self.lines if not line.is_observer])
 
     @property
     def observers(self) -> tuple[ServerLine, ...]:
-        """Those without a vote that the leader hears of."""
+        """The server lines of the observers that answered the leader recently."""
         return tuple([line for line in self.lines if line.is_observer and line.server_id in self.learner_ids])
 
     def line_of(self, server_id: int) -> ServerLine | None:
-        """None for a number that no member has."""
+        """Returns the server line with this ID, or None if there is none."""
         for line in self.lines:
             if line.server_id == server_id:
                 return line
@@ -63,35 +64,37 @@ class QuorumStatus:
 
 
 def quorum_gauges(quorum: QuorumStatus) -> list[Metric]:
-    """What mntr has beside a standalone server's figures."""
+    """Returns the metrics that a server has only in an ensemble (docs/ensemble-monitoring.md)."""
     gauges: list[Metric] = [
-        gauge("quorum_size", len(quorum.voters), "Members that vote."),
-        gauge("zkbridge_writer_id", quorum.writer_id, "The server that plans all writes; -1 if none is known."),
-        gauge("zkbridge_forwards", quorum.forwards, "Requests to the writer that are not decided yet."),
-        gauge("zkbridge_forward_lag_ms", quorum.forward_lag_ms, "For how long the oldest of them has waited."),
-        gauge("zkbridge_forwards_waiting", quorum.forwards_waiting, "Others' requests that can't be planned yet."),
+        gauge("quorum_size", len(quorum.voters), "Voting members of the ensemble."),
+        gauge("zkbridge_writer_id", quorum.writer_id, "ID of the server that plans all writes; -1 if unknown."),
+        gauge("zkbridge_forwards", quorum.forwards, "Requests forwarded to the writer and not yet decided."),
+        gauge("zkbridge_forward_lag_ms", quorum.forward_lag_ms, "Age of the oldest undecided forwarded request."),
+        gauge(
+            "zkbridge_forwards_waiting", quorum.forwards_waiting, "Requests from other servers that wait to be planned."
+        ),
     ]
     if quorum.mode == OBSERVER:
-        gauges.append(gauge("observer_master_id", quorum.leader_id, "The server that this one learns from."))
+        gauges.append(gauge("observer_master_id", quorum.leader_id, "ID of the leader that this observer replicates."))
     if quorum.mode != LEADER:
         return gauges
     synced = [line.is_observer for line in quorum.lines if line.server_id in quorum.synced_ids]
     last, lowest, highest = quorum.proposal_bytes
     gauges += [
-        gauge("leader_uptime", quorum.led_ms, "Milliseconds since it leads."),
-        gauge("learners", len(quorum.learner_ids), "Other members that it hears of."),
-        gauge("synced_followers", synced.count(False), "Voters beside it that keep up."),
-        gauge("synced_non_voting_followers", 0, "Always 0: who has no vote is an observer."),
-        gauge("synced_observers", synced.count(True), "Observers that keep up."),
-        gauge("pending_syncs", quorum.pending_sync_count, "Syncs of its clients that are not answered yet."),
-        gauge("last_proposal_size", last, "Bytes of the last write to the log; -1 before there is one."),
-        gauge("max_proposal_size", highest, "Bytes of the longest."),
-        gauge("min_proposal_size", lowest, "Bytes of the shortest."),
+        gauge("leader_uptime", quorum.led_ms, "Milliseconds for which this server has been the leader."),
+        gauge("learners", len(quorum.learner_ids), "Followers and observers that answered this leader recently."),
+        gauge("synced_followers", synced.count(False), "Followers that keep up with this leader's log."),
+        gauge("synced_non_voting_followers", 0, "Always 0: every non-voting member is an observer."),
+        gauge("synced_observers", synced.count(True), "Observers that keep up with this leader's log."),
+        gauge("pending_syncs", quorum.pending_sync_count, "Unanswered sync requests of this server's clients."),
+        gauge("last_proposal_size", last, "Bytes of the last write to the log; -1 before the first."),
+        gauge("max_proposal_size", highest, "Bytes of the largest write to the log."),
+        gauge("min_proposal_size", lowest, "Bytes of the smallest write to the log."),
     ]
     return gauges
 
 
 def proposal_line(quorum: QuorumStatus) -> str:
-    """What srvr says on a leader."""
+    """Returns the line on proposal sizes that `srvr` and `stat` print on a leader."""
     last, lowest, highest = quorum.proposal_bytes
     return f"Proposal sizes last/min/max: {last}/{lowest}/{highest}\n"

@@ -1,10 +1,10 @@
-"""A call that the gateway carries: what the service answers waits here for the task of the HTTP request.
+"""A gRPC call made by the JSON gateway. It queues the service's responses for the task of the HTTP request.
 
-Counted in the method table as gRPC calls are, because etcd's gateway is a gRPC client of the server beside it.
+The method table counts it like any gRPC call, because etcd's gateway is a gRPC client of its own server.
 
 Invariants:
-1. Messages leave in the order in which they were sent, all of them before the status.
-2. A client that does not read is held up to `QUEUED_BYTES_HIGH`, then its service is told (`is_writable`).
+1. The request's task receives all messages in order, and then the status.
+2. When `QUEUED_BYTES_HIGH` bytes are queued, `is_writable` becomes False, so a slow client slows its service.
 """
 
 import asyncio
@@ -20,9 +20,22 @@ QUEUED_BYTES_HIGH: Final = 64 * 1024
 
 @final
 class GatewayCall(Call):
-    """`next_message` until it returns None, then `code` and `text` are there; `cancel` when the client has gone."""
+    """The queue between a service and the HTTP request that called it.
 
-    __slots__ = ("_messages", "_path", "_queued_bytes", "_room", "_something", "_started_s", "_table", "code", "text")
+    Call `next_message` until it returns None. `code` and `text` then hold the status.
+    """
+
+    __slots__ = (
+        "_messages",
+        "_path",
+        "_queued_bytes",
+        "_readable",
+        "_started_s",
+        "_table",
+        "_writable",
+        "code",
+        "text",
+    )
 
     def __init__(self, table: MethodTable, path: str, metadata: Mapping[str, str], peer: str) -> None:
         super().__init__(metadata, peer)
@@ -30,15 +43,15 @@ class GatewayCall(Call):
         self._path: Final = path
         self._messages: Final[deque[bytes]] = deque()
         self._queued_bytes = 0
-        self._something: Final = asyncio.Event()
-        self._room: Final = asyncio.Event()
-        self._room.set()
+        self._readable: Final = asyncio.Event()
+        self._writable: Final = asyncio.Event()
+        self._writable.set()
         self.code = OK
         self.text = ""
         self._started_s: Final = asyncio.get_running_loop().time()
         table.started[path] = table.started.get(path, 0) + 1
 
-    # The service's side.
+    # Called by the service.
 
     def send(self, message: bytes) -> None:
         if self.is_done:
@@ -51,8 +64,8 @@ class GatewayCall(Call):
         self._queued_bytes += len(message)
         if self._queued_bytes >= QUEUED_BYTES_HIGH:
             self.is_writable = False
-            self._room.clear()
-        self._something.set()
+            self._writable.clear()
+        self._readable.set()
 
     def reply(self, message: bytes) -> None:
         self.send(message)
@@ -72,32 +85,32 @@ class GatewayCall(Call):
         ended = (self._path, code)
         self._table.handled[ended] = self._table.handled.get(ended, 0) + 1
         self._table.note_handling(self._path, asyncio.get_running_loop().time() - self._started_s)
-        self._something.set()
-        self._room.set()
+        self._readable.set()
+        self._writable.set()
 
-    # The request's side.
+    # Called by the HTTP request's task.
 
     async def next_message(self) -> bytes | None:
         while not self._messages:
             if self.is_done:
                 return None
-            self._something.clear()
-            await self._something.wait()
+            self._readable.clear()
+            await self._readable.wait()
         message = self._messages.popleft()
         self._queued_bytes -= len(message)
         if not self.is_writable and not self.is_done and self._queued_bytes < QUEUED_BYTES_HIGH // 2:
             self.is_writable = True
-            self._room.set()
+            self._writable.set()
             if self.listener is not None:
                 self.listener.writable()
         return message
 
     async def wait_writable(self) -> None:
-        """Until the client has read enough for more requests to be taken from it, or the call is done."""
-        await self._room.wait()
+        """Waits until the client has read enough responses for its next request to be accepted, or the call is done."""
+        await self._writable.wait()
 
     def cancel(self, code: int = CANCELED, text: str = "context canceled") -> None:
-        """The client is gone, or its deadline has passed."""
+        """Ends the call and drops its queued messages, because the client disconnected or its deadline passed."""
         if self.is_done:
             return
         self._messages.clear()

@@ -1,8 +1,9 @@
-"""The JSON gateway: a POST below /v3/ becomes a call of the method table, its messages JSON.
+"""Serves the JSON gateway: converts a POST below /v3/ into a call of the gRPC method table.
 
-Unary: one JSON object in, one out. Streams: objects one after the other in, a line `{"result":{...}}` for each message
-out. Errors are `{"code":5,"message":"..."}` with grpc-gateway's HTTP status; of a stream that has begun, a last line
-`{"error":{...}}`. Input of a duplex stream that is no JSON ends its input, as in etcd, and nothing else.
+A unary call takes one JSON object and returns one. A stream takes a sequence of objects and returns one line
+`{"result":{...}}` for each message. An error is `{"code":5,"message":"..."}` with grpc-gateway's HTTP status. If a
+stream has already begun, its error is a last line `{"error":{...}}`. As in etcd, invalid JSON on a duplex stream ends
+the input but not the responses.
 
 Source: docs/etcd-api.md#gateway, grpc-gateway v2 runtime (handler, errors, context), as etcd 3.6 sets it up.
 """
@@ -63,9 +64,9 @@ _METADATA_PREFIX: Final = "grpc-metadata-"
 _TIMEOUT: Final = re.compile(r"(\d{1,18})([HMSmun])")
 _TIMEOUT_UNITS_S: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 _TIMEOUT_MIN_S: Final = 1e-6
-"""A shorter time is over before a request is read."""
+"""A shorter timeout counts as expired before the request is read."""
 _TIMEOUT_MAX_S: Final = 1e9
-"""Longer than any process lives, short enough for every clock."""
+"""Longer timeouts are clamped to this, about 30 years, so that they overflow no clock."""
 
 
 def error_response(code: int, text: str) -> HttpResponse:
@@ -85,7 +86,7 @@ def _error_body(code: int, text: str) -> str:
 
 
 class _Refused(Exception):
-    """The request ends before it reaches a service."""
+    """An error that ends a request before it reaches a service."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
@@ -95,7 +96,11 @@ class _Refused(Exception):
 
 @final
 class Gateway:
-    """`message_bytes_max`: of one protobuf message, as for gRPC. Its JSON may be longer by base64 and names."""
+    """Handles the HTTP requests below /v3/.
+
+    `message_bytes_max` bounds one protobuf message, as for gRPC. Its JSON may be twice as long, for base64 and field
+    names.
+    """
 
     def __init__(self, table: MethodTable, tasks: asyncio.TaskGroup, message_bytes_max: int) -> None:
         self._table: Final = table
@@ -117,7 +122,7 @@ class Gateway:
         except _Refused as refused:
             return error_response(refused.code, refused.text)
 
-    # One message in, one out.
+    # Unary calls.
 
     async def _unary(self, route: Route, request: HttpRequest, timeout_s: float | None) -> HttpResponse:
         message = await self._read_one(route, request)
@@ -141,9 +146,9 @@ class Gateway:
         return HttpResponse(200, _OK_HEADERS, JsonBody(route.response, answer, self._table.memory))
 
     async def _read_one(self, route: Route, request: HttpRequest) -> bytes:
-        """The only message of the request's body, encoded. Raises _Refused.
+        """Reads the single message of a request's body and returns it as protobuf bytes. Raises _Refused.
 
-        That of a stream is waited for no longer than it takes, since the body of a websocket ends with the stream only.
+        For a stream, reading stops after the first JSON object, because a websocket's body ends only with the stream.
         """
         body = bytearray()
         splitter = JsonSplitter(self._json_bytes_max)
@@ -186,7 +191,7 @@ class Gateway:
             return error_response(UNIMPLEMENTED, unknown_path_text(self._table, route.method))
         call = self._open_call(route, request)
         lines = _Lines(route, call, timeout_s, self._table.memory)
-        is_carried_on = False
+        is_streaming = False
         try:
             listener = _guard_open(method, call)
             if listener is not None:
@@ -198,20 +203,20 @@ class Gateway:
                     _guard_listener(route, call, listener, first)
                     if not call.is_done:
                         _guard_listener(route, call, listener, None)
-            # The status is known with the first message only.
+            # The HTTP status depends on whether a message or an error comes first.
             if await lines.wait_first():
-                is_carried_on = True
+                is_streaming = True
                 return HttpResponse(200, _OK_HEADERS, lines)
             if call.code == OK:
                 return HttpResponse(200)
             line = _error_line(call).encode()
             return HttpResponse(HTTP_STATUS.get(call.code, 500), {"Content-Type": _JSON}, line)
         finally:
-            if not is_carried_on:
+            if not is_streaming:
                 await lines.aclose()
 
     async def _serve_input(self, route: Route, request: HttpRequest, call: GatewayCall, listener: CallListener) -> None:
-        """A task of its own, the boundary of what reading this body meets: it ends this call's input at most."""
+        """Passes the messages of a duplex request's body to the service. An error here affects only this call."""
         splitter = JsonSplitter(self._json_bytes_max)
         try:
             async for piece in request.body:
@@ -228,7 +233,7 @@ class Gateway:
         except asyncio.CancelledError:
             call.cancel()
             raise
-        except Exception as error:  # this task's outer boundary: the group is everybody's
+        except Exception as error:  # An escaping error would cancel the server's whole task group.
             _log.info("gateway_input_failed", path=request.path, peer=request.peer, error=repr(error))
             call.cancel()
             return
@@ -238,12 +243,15 @@ class Gateway:
 
 @final
 class _Lines(AsyncIterator[bytes]):
-    """The lines of a stream. The listener closes it when the client goes, which is the end of the call."""
+    """The response body of a stream, one JSON line for each message.
+
+    The HTTP listener closes it when the client disconnects, and that cancels the call.
+    """
 
     def __init__(self, route: Route, call: GatewayCall, timeout_s: float | None, memory: ResponseMemory) -> None:
         self._memory: Final = memory
         self._holder: Holder | None = None
-        """Counts a large line until the client has taken it."""
+        """Charges a large line to the response memory until the client has read it."""
         self._route: Final = route
         self._call: Final = call
         self._deadline_s: Final = None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s
@@ -252,7 +260,7 @@ class _Lines(AsyncIterator[bytes]):
         self.reader: asyncio.Task[None] | None = None
 
     async def wait_first(self) -> bool:
-        """Until there is a message; False when the call ended without one."""
+        """Waits for the first message. Returns False if the call ended without one."""
         self._first = await self._next()
         return self._first is not None
 
@@ -270,7 +278,7 @@ class _Lines(AsyncIterator[bytes]):
         return _error_line(self._call).encode()
 
     async def _write_line(self, answer: bytes) -> bytes:
-        """A large line is written under the slicer and sent in one piece."""
+        """Converts a message to its JSON line. A large message is converted in slices but sent in one piece."""
         if is_small(answer):
             return b'{"result":%b}\n' % write_small(self._route.response, answer)
         body = JsonBody(self._route.response, answer, self._memory)
@@ -309,7 +317,7 @@ def _error_line(call: GatewayCall) -> str:
 def _guard_call(method: UnaryMethod, message: bytes, call: GatewayCall) -> None:
     try:
         method.call(message, call)
-    except Exception:  # the carrier's outer boundary (rpc.calls, I2)
+    except Exception:  # A handler's bug fails only its own call (rpc.calls, I2).
         _log.exception("call_failed", path=method.path, peer=call.peer)
         call.fail(INTERNAL, "internal error")
 
@@ -317,26 +325,26 @@ def _guard_call(method: UnaryMethod, message: bytes, call: GatewayCall) -> None:
 def _guard_open(method: StreamMethod, call: GatewayCall) -> CallListener | None:
     try:
         call.listener = method.open(call)
-    except Exception:  # the carrier's outer boundary (rpc.calls, I2)
+    except Exception:  # A handler's bug fails only its own call (rpc.calls, I2).
         _log.exception("call_failed", path=method.path, peer=call.peer)
         call.fail(INTERNAL, "internal error")
     return call.listener
 
 
 def _guard_listener(route: Route, call: GatewayCall, listener: CallListener, message: bytes | None) -> None:
-    """None: there are no more."""
+    """Passes a request message to the service, or the end of the input if `message` is None."""
     try:
         if message is None:
             listener.input_ended()
         else:
             listener.message_received(message)
-    except Exception:  # the carrier's outer boundary (rpc.calls, I2)
+    except Exception:  # A handler's bug fails only its own call (rpc.calls, I2).
         _log.exception("call_failed", path=route.method, peer=call.peer)
         call.cancel(INTERNAL, "internal error")
 
 
 def _method_of(request: HttpRequest) -> str:
-    """A form may say that it means another method, as grpc-gateway allows."""
+    """Returns the HTTP method. As in grpc-gateway, a form POST may replace it with X-HTTP-Method-Override."""
     override = request.headers.get("x-http-method-override", "")
     content_type = request.headers.get("content-type", "")
     if override and request.method == "POST" and content_type == "application/x-www-form-urlencoded":

@@ -1,4 +1,4 @@
-"""Responses of the gateway as JSON. A large one is long work, and the server's `ResponseMemory` counts it."""
+"""Converts the gateway's responses to JSON. A large one is converted in slices and charged to `ResponseMemory`."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -21,7 +21,7 @@ def write_small(kind: type[Message], response: bytes) -> bytes:
 
 
 def holder_of_task(memory: ResponseMemory) -> Holder:
-    """A holder for the current HTTP request. Cancelling the request's task disconnects its client."""
+    """Returns a memory holder for the current HTTP request. It disconnects the client by cancelling this task."""
     task = asyncio.current_task()
     assert task is not None
     holder = Holder(memory)
@@ -31,9 +31,9 @@ def holder_of_task(memory: ResponseMemory) -> Holder:
 
 @final
 class JsonBody(AsyncIterator[bytes]):
-    """One large response. Each piece is written when the client has taken the one before.
+    """The JSON of one large response, as a stream. Each piece is converted when the client has read the previous one.
 
-    It is counted until `aclose`, which every transport calls.
+    The response is charged to the response memory until `aclose`, which every transport calls.
     """
 
     def __init__(self, kind: type[Message], response: bytes, memory: ResponseMemory) -> None:
@@ -42,7 +42,7 @@ class JsonBody(AsyncIterator[bytes]):
         self._holder.hold(len(response))
 
     async def __anext__(self) -> bytes:
-        # The client has not stalled while the server keeps it waiting.
+        # Time spent waiting for the slicer does not count as a stall of the client.
         holder, loop = self._holder, asyncio.get_running_loop()
         disconnect, holder.disconnect = holder.disconnect, None
         started_s = loop.time()

@@ -1,6 +1,6 @@
-"""Writes a large protobuf message as JSON in pieces, from its bytes, so that neither form is ever parsed or held whole.
+"""Converts a large encoded protobuf message to JSON in pieces, without parsing all of it or holding all of its JSON.
 
-The pieces join to what `json_write.write_message` writes, with the fields in the order of the bytes. The elements of a
+Joined, the pieces equal the output of `json_write.write_message`, with the fields in wire order. The elements of a
 repeated field must be adjacent, as every encoder writes them.
 """
 
@@ -13,12 +13,12 @@ from etcdcore.varint import decode_varint
 from etcdcore.web.gateway.json_write import empty_message_of, write_field
 
 PIECE_BYTES: Final = 32 * 1024
-"""Of protobuf: a few milliseconds of work if the pairs are tiny."""
+"""The protobuf bytes converted in one piece. They take a few milliseconds if the key-value pairs are tiny."""
 _LENGTH_DELIMITED: Final = 2
 
 
 def write_pieces(kind: type[Message], data: bytes, start: int, end: int) -> Iterator[str]:
-    """The message of this kind that lies in `data` between the offsets."""
+    """Yields the JSON of the message of type `kind` that is encoded in `data[start:end]`."""
     yield "{"
     previous_tag = 0
     closing = ""
@@ -42,14 +42,14 @@ def write_pieces(kind: type[Message], data: bytes, start: int, end: int) -> Iter
 
 
 def _read_field(data: bytes, start: int) -> tuple[int, int, int]:
-    """The tag, the start of the body and the end. etcd's messages have no fields of a fixed width."""
+    """Returns a field's tag and the offsets of its body and its end. etcd's messages have no fixed-width fields."""
     tag, offset = decode_varint(data, start)
     number, offset = decode_varint(data, offset)
     return tag, offset, offset + number if tag & 7 == _LENGTH_DELIMITED else offset
 
 
 def _end_of_run(data: bytes, tag: int, start: int, end_max: int) -> int:
-    """The end of the fields with this tag that follow at `start` and end by `end_max`."""
+    """Skips consecutive fields with this tag from `start`, without passing `end_max`. Returns the offset reached."""
     while start < end_max:
         next_tag, _, end = _read_field(data, start)
         if next_tag != tag or end > end_max:

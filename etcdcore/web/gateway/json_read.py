@@ -1,12 +1,16 @@
-"""JSON to protobuf messages, as etcd's gateway reads it (protojson, unknown fields discarded).
+"""Parses JSON into protobuf messages as etcd's gateway does: by protojson's rules, discarding unknown fields.
 
-Field names are those of the schema or their lowerCamel form; 64-bit integers numbers or strings, also written as 1.0 or
-1e2; bytes in standard or URL base64, padded or not; enums by name or number, an unknown name is passed over; null is
-absence. A field twice, or two of a oneof, is an error. Texts are protojson's without its position.
+- A field has the schema's name or its lowerCamelCase form. null means that the field is absent.
+- An integer is a number or a string, and may be written as 1.0 or 1e2.
+- Bytes are standard or URL-safe base64, padded or not.
+- An enum is a name or a number. An unknown name is ignored.
+- A repeated name, or two fields of one oneof, is an error. Error texts are protojson's, without line and column.
+
+protobuf's own `json_format` is not used: it accepts other inputs than protojson does, and it is slower.
 
 Invariants:
-1. Whatever the bytes, the result is a message or `JsonError`.
-2. Nesting is bounded: by `DEPTH_MAX` for messages, by the interpreter's own limit for what is passed over.
+1. Any input gives a message or a `JsonError`.
+2. Nesting is bounded: by `DEPTH_MAX` for messages, and by Python's recursion limit for ignored values.
 """
 
 import re
@@ -19,10 +23,10 @@ from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
 
 DEPTH_MAX: Final = 100
-"""protobuf's own bound for parsing: a deeper message could not be read by the service."""
+"""protobuf's own limit on nesting. The service could not parse a deeper message."""
 _NUMBER: Final = re.compile(r"(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d{1,4}))?")
 _DIGITS_MAX: Final = 64
-"""No integer field holds a number that is longer than this, in whatever form."""
+"""The longest text that is parsed as an integer, in characters."""
 _SPACE: Final = re.compile(r"[ \t\r\n]*")
 _INTEGERS: Final = {
     FieldDescriptor.CPPTYPE_INT32: (-(1 << 31), (1 << 31) - 1, "int32"),
@@ -33,17 +37,17 @@ _INTEGERS: Final = {
 
 
 class JsonError(ValueError):
-    """What came is not the JSON of such a message."""
+    """The input is not valid JSON for the expected message type."""
 
 
 class _Number(str):
-    """A number as it was written."""
+    """A JSON number, kept as its source text so that it loses no precision."""
 
     __slots__ = ()
 
 
 class _Pairs(list[tuple[str, object]]):
-    """An object, its pairs in order, a name perhaps twice."""
+    """A JSON object as a list of (name, value) pairs, which keeps their order and any duplicate names."""
 
     __slots__ = ()
 
@@ -58,9 +62,9 @@ _DECODER: Final = JSONDecoder(
 
 
 def read_message(data: bytes, message: Message) -> None:
-    """Fills an empty message from the first JSON value in `data`; what follows it is not looked at, as in etcd.
+    """Fills an empty message from the first JSON value in `data`. As in etcd, the rest of `data` is ignored.
 
-    Nothing but white space leaves it empty. Raises JsonError.
+    Blank input leaves the message empty. Raises JsonError.
     """
     try:
         text = data.decode()
@@ -126,7 +130,8 @@ def _set(message: Message, field: FieldDescriptor, item: object, depth: int) -> 
         present.SetInParent()
         _fill(present, item, depth + 1)
         return
-    if not isinstance(present, int | str | bytes):  # so it is repeated: what asks a field that differs by release
+    # This detects a repeated field. The descriptor's attribute for that varies by protobuf release.
+    if not isinstance(present, int | str | bytes):
         if not isinstance(item, list) or isinstance(item, _Pairs):
             raise JsonError(f"proto: syntax error: unexpected token {_show(item)}")
         for element in item:
@@ -143,7 +148,7 @@ def _set(message: Message, field: FieldDescriptor, item: object, depth: int) -> 
 
 
 def _scalar(field: FieldDescriptor, item: object) -> int | str | bytes | None:
-    """The value of a field of a simple type; None for an enum's name that is passed over."""
+    """Converts a JSON value for a scalar field. Returns None for an unknown enum name, which is ignored."""
     kind = field.cpp_type
     integer = _INTEGERS.get(kind)
     if integer is not None:
@@ -170,13 +175,13 @@ def _scalar(field: FieldDescriptor, item: object) -> int | str | bytes | None:
 
 
 def _integer(item: object) -> int | None:
-    """An integer as a number or a string of one, however it is written; else None."""
+    """Parses an integer from a JSON number or string, in any notation. Returns None if it is not an integer."""
     if not isinstance(item, str) or len(item) > _DIGITS_MAX:
         return None
     match = _NUMBER.fullmatch(item)
     if match is None:
         return None
-    sign, whole, fraction, exponent = match.groups()
+    character, whole, fraction, exponent = match.groups()
     if len(whole) > 1 and whole[0] == "0":
         return None
     fraction = fraction or ""
@@ -192,7 +197,7 @@ def _integer(item: object) -> int | None:
             return None
         digits += "0" * shift
     number = int(digits)
-    return -number if sign else number
+    return -number if character else number
 
 
 def _enum(field: FieldDescriptor, item: object) -> int | None:
@@ -208,7 +213,7 @@ def _enum(field: FieldDescriptor, item: object) -> int | None:
 
 
 def _base64(field: FieldDescriptor, item: str) -> bytes:
-    # Go decides by the length of all of it whether padding is expected, and passes over line ends only then.
+    # Go decides from the full length whether to expect padding, and only then skips line breaks.
     is_padded = len(item) % 4 == 0
     text = item.replace("\r", "").replace("\n", "")
     if "-" in text or "_" in text:
@@ -226,7 +231,7 @@ def _base64(field: FieldDescriptor, item: str) -> bytes:
 
 
 _SHOWN_MAX: Final = 100
-"""Characters of a wrong value that its error repeats."""
+"""An error message quotes at most this many characters of an invalid value."""
 
 
 def _show(item: object) -> str:

@@ -1,7 +1,7 @@
-"""Cuts a stream of bytes into the JSON objects in it, for requests that are streams of messages.
+"""Splits a streamed request body into its JSON objects.
 
-Objects follow each other with white space between them or nothing; they arrive in pieces of any size. What is inside an
-object is not checked here but for its brackets and strings.
+The objects may be separated by white space and may arrive in pieces of any size. Only brackets and strings are
+tracked here. `json_read` validates the rest.
 """
 
 import re
@@ -16,8 +16,9 @@ _INSIDE_STRING: Final = re.compile(rb'["\\]')
 
 @final
 class JsonSplitter:
-    """`receive_bytes` returns the objects that are complete. `failure` says what behind them is no object, or too long:
-    from then on nothing is returned any more.
+    """An incremental splitter: `receive_bytes` returns the JSON objects that the new bytes complete.
+
+    If the input is not an object or an object is too long, `failure` is set and all further input is ignored.
     """
 
     __slots__ = ("_buffer", "_bytes_max", "_depth", "_in_string", "_position", "failure")
@@ -27,7 +28,7 @@ class JsonSplitter:
         self._buffer = bytearray()
         self.failure: JsonError | None = None
         self._position = 0
-        """So much of the buffer is scanned."""
+        """The offset up to which the buffer has been scanned."""
         self._depth = 0
         self._in_string = False
 
@@ -58,17 +59,17 @@ class JsonSplitter:
             if match is None:
                 self._position = len(buffer)
                 return None
-            sign = match.group()
+            character = match.group()
             self._position = match.end()
-            if sign == b'"':
+            if character == b'"':
                 self._in_string = not self._in_string
-            elif sign == b"\\":
+            elif character == b"\\":
                 if self._position == len(buffer):
-                    # What it escapes is not here yet: this sign is looked at again.
+                    # The escaped character has not arrived yet, so scan the backslash again next time.
                     self._position -= 1
                     return None
                 self._position += 1
-            elif sign in b"{[":
+            elif character in b"{[":
                 self._depth += 1
             else:
                 self._depth -= 1

@@ -1,8 +1,8 @@
-"""Protobuf messages to JSON, as etcd's gateway writes it: the schema's field names, nothing for what is not set.
+"""Converts protobuf messages to JSON as etcd's gateway does, with the schema's field names and without unset fields.
 
-64-bit integers are strings, bytes base64, enums names (a number without one stays a number). What is set but zero shows
-only where the wire tells it: in a oneof, and messages (`"downgradeInfo":{}`). What there is to know of a message's
-fields is asked once, since asking a descriptor costs more than writing the value.
+64-bit integers become strings, bytes become base64, and enums become names, or numbers if they have no name. A zero
+value is written only for a field with presence: a member of a oneof, or a message (`"downgradeInfo":{}`). The fields of
+each message type are cached, because reading a descriptor costs more than writing the value.
 """
 
 from base64 import b64encode
@@ -30,15 +30,15 @@ _KINDS: Final = {
 
 @final
 class _Field:
-    """One field of a message type. `is_told`: the wire tells whether it is set."""
+    """The cached description of one field of a message type."""
 
-    __slots__ = ("enum_names", "is_repeated", "is_told", "kind", "name", "number")
+    __slots__ = ("enum_names", "has_presence", "is_repeated", "kind", "name", "number")
 
     def __init__(self, field: FieldDescriptor, sample: object) -> None:
         self.name: Final = field.name
         self.number: Final = field.number
-        self.is_told: Final = field.has_presence
-        # A default value of none of these types is a list. The attribute that would say so differs by release.
+        self.has_presence: Final = field.has_presence
+        # A repeated field's value has none of these types. The descriptor's attribute for this varies by release.
         self.is_repeated: Final = not isinstance(sample, int | str | bytes | Message)
         kind = _KINDS.get(field.cpp_type, _NARROW)
         if field.cpp_type == FieldDescriptor.CPPTYPE_STRING:
@@ -67,7 +67,7 @@ def write_message(message: Message) -> str:
 
 
 def write_field(message: Message, number: int) -> str:
-    """The value of one field; of a repeated field, its elements without the brackets."""
+    """Returns the JSON of one field's value. For a repeated field, returns its elements without the brackets."""
     field = _field_of(message, number)
     value = getattr(message, field.name)
     parts: list[str] = []
@@ -78,7 +78,10 @@ def write_field(message: Message, number: int) -> str:
 
 
 def empty_message_of(scratch: Message, number: int) -> tuple[bool, Message | None]:
-    """Whether a field is repeated, and an empty message of its type if it holds messages. `scratch` may be changed."""
+    """Returns whether a field is repeated, and an empty message of its type, or None for a scalar field.
+
+    May modify `scratch`, a message of the type that has the field.
+    """
     field = _field_of(scratch, number)
     if field.kind != _MESSAGE:
         return field.is_repeated, None
@@ -91,7 +94,7 @@ def _field_of(message: Message, number: int) -> _Field:
 
 
 def quote(text: str) -> str:
-    """A JSON string; characters beyond ASCII stay as they are."""
+    """Returns `text` as a JSON string. Non-ASCII characters are not escaped."""
     return py_encode_basestring(text)
 
 
@@ -99,10 +102,10 @@ def _write(message: Message, fields: list[_Field], parts: list[str]) -> None:
     separator = "{"
     for field in fields:
         name = field.name
-        if field.is_told and not message.HasField(name):
+        if field.has_presence and not message.HasField(name):
             continue
         value = getattr(message, name)
-        if not field.is_told and not value:
+        if not field.has_presence and not value:
             continue
         parts.append(f'{separator}"{name}":')
         separator = ","

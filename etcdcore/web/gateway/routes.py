@@ -1,4 +1,4 @@
-"""The gateway's table: which path is which method, and the classes of its messages.
+"""Maps each path of the JSON gateway to its gRPC method and message types.
 
 Source: docs/etcd-api.md#gateway, etcd api/etcdserverpb/rpc.proto (the http annotations).
 """
@@ -13,7 +13,7 @@ from etcdcore.pb import rpc_pb2, v3election_pb2, v3lock_pb2
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """`method` is the gRPC path. Of streams `is_duplex` tells those whose client sends any number of messages."""
+    """The gRPC method behind one gateway path. `is_stream`: the server streams. `is_duplex`: the client streams too."""
 
     method: str
     request: type[Message]
@@ -23,7 +23,9 @@ class Route:
 
 
 def _unary(service: str, package: object, paths: dict[str, str], prefix: str = "") -> dict[str, Route]:
-    """Routes of one service by path; the messages are called as their method, `prefix` before it."""
+    """Returns the routes of one service's unary methods. Their messages are named `<prefix><Method>Request` and
+    `...Response`.
+    """
     return {
         path: Route(
             f"/{service}/{method}",

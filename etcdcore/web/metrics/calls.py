@@ -1,7 +1,7 @@
-"""How calls began and ended, method by method, under the names of etcd's gRPC middleware.
+"""Metrics of gRPC calls by method, under the names of etcd's gRPC middleware.
 
-Messages of unary calls are not counted one by one: each call that began brought one, each that ended was answered by
-one, with a refusal too, as that middleware counts.
+The messages of unary calls are derived from the call counts, as in that middleware. A started call counts as one
+received message, and a finished call as one sent message, even if it failed.
 """
 
 from collections.abc import Iterator
@@ -75,12 +75,12 @@ def grpc_families(table: MethodTable) -> Iterator[Family]:
 
 
 def is_stream(path: str) -> bool:
-    """Whether calls of the method are streams; one that nobody knows is not."""
+    """Returns True if the gRPC method streams in either direction. An unknown method counts as unary."""
     return _KINDS.get(path, "unary") != "unary"
 
 
 def _handled(table: MethodTable, paths: list[str]) -> list[tuple[Labels, Value]]:
-    """Every method with every code, from the start: a rate over what never happened is 0, not absent."""
+    """Returns a sample for every method and status code, zeros included, so that a rate is 0 instead of absent."""
     samples: list[tuple[Labels, Value]] = []
     known = frozenset(range(len(CODE_NAMES)))
     for path in paths:

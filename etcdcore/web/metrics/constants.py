@@ -1,8 +1,7 @@
-"""Families of etcd that stay as they are here, because what they count does not exist: they are shown for dashboards.
+"""etcd metrics that are always zero here, because what they measure does not exist. Dashboards expect them.
 
-Each is truly zero. There is no v2 store; pages of LMDB are neither rebalanced nor spilled at a commit; a compaction
-holds nothing back for the index alone; a snapshot from another member is no file beside the store; and a server is no
-proxy.
+There is no v2 store. An LMDB commit neither rebalances nor spills pages. Compaction has no separate pause for the
+index. A snapshot from another member is not saved as a file beside the store. A server is not a proxy.
 """
 
 from collections.abc import Iterator

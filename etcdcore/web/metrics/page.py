@@ -1,8 +1,12 @@
-"""`/metrics`: what is counted everywhere else, under etcd's names, collected when somebody asks.
+"""Builds `/metrics` from the server's counters at each scrape, under etcd's metric names.
 
-Differs from etcd: `apply_duration_seconds` has one observation for each log entry (`op="Batch"`), which holds all
-commands of one turn of the loop; of ranges one in 16 is timed; requests are not counted by the version of their client;
-the write of the log and its sync are one system call, so both histograms show it.
+The page has all of etcd 3.6's families except those of Go's runtime. These values differ from etcd's:
+- `apply_duration_seconds` has one observation for each log entry (`op="Batch"`). An entry holds all commands of one
+  event-loop iteration.
+- One range request in 16 is timed.
+- Requests are not counted by client version.
+- The log's write and sync are one system call, so the write and fsync histograms are equal.
+
 Source: docs/etcd-api.md#health.
 """
 
@@ -35,14 +39,14 @@ class MetricsPage:
         config: ServerConfig,
         member: Member,
         table: MethodTable,
-        facts: ServerStatus,
+        status: ServerStatus,
         health: HealthCounts,
         peers: PeerTransport | None,
     ) -> None:
         self._config: Final = config
         self._member: Final = member
         self._table: Final = table
-        self._facts: Final = facts
+        self._status: Final = status
         self._health: Final = health
         self._peers: Final = peers
         self._scrape_count = 0
@@ -67,8 +71,8 @@ class MetricsPage:
         yield from etcd_process_families()
 
     def _server_families(self) -> Iterator[Family]:
-        member, facts = self._member, self._facts
-        cluster, _ = facts.versions()
+        member, status = self._member, self._status
+        cluster, _ = status.versions()
         yield labelled(
             "etcd_cluster_version",
             "gauge",
@@ -90,7 +94,7 @@ class MetricsPage:
         yield gauge(
             "etcd_server_has_leader",
             "1 while this member knows a leader, else 0.",
-            int(facts.has_leader()),
+            int(status.has_leader()),
         )
         yield gauge(
             "etcd_server_is_leader",
@@ -100,7 +104,7 @@ class MetricsPage:
         yield gauge(
             "etcd_server_is_learner",
             "1 while this member replicates the log without a vote, else 0.",
-            int(facts.is_learner()),
+            int(status.is_learner()),
         )
         yield counter(
             "etcd_server_leader_changes_seen_total",
@@ -129,7 +133,7 @@ class MetricsPage:
             "1 for each type of alarm that is active anywhere in the cluster; server_id is the reporting member.",
             [
                 ({"server_id": member_id, "alarm_type": _ALARM_NAMES.get(alarm, "UNKNOWN")}, 1)
-                for alarm in facts.alarms()
+                for alarm in status.alarms()
             ],
         )
         yield labelled(
@@ -179,14 +183,15 @@ class MetricsPage:
             "Log entries that took longer to apply than --warning-apply-duration.",
             counts.slow_apply_count,
         )
+        # Unlike the metrics in `constants`, these two count events that can happen here. Nothing measures them.
         yield counter(
             "etcd_server_heartbeat_send_failures_total",
-            "Always 0: late heartbeats are not counted.",
+            "Always 0: this server does not measure late heartbeats.",
             0,
         )
         yield gauge(
             "etcd_server_snapshot_apply_in_progress_total",
-            "Always 0: installing a snapshot is not reported here.",
+            "Always 0: this server does not report the installation of a snapshot.",
             0,
         )
         yield histogram(
@@ -211,7 +216,9 @@ class MetricsPage:
             [({"success": "true"}, self._member.counts.range_s)],
         )
         yield gauge(
-            "etcd_debugging_auth_revision", "Revision of the users, roles and permissions.", self._facts.auth_revision()
+            "etcd_debugging_auth_revision",
+            "Revision of the users, roles and permissions.",
+            self._status.auth_revision(),
         )
 
     def _health_families(self) -> Iterator[Family]:
@@ -233,8 +240,8 @@ class MetricsPage:
             "counter",
             "Runs of each /livez and /readyz check, by outcome.",
             [
-                ({"name": check, "status": status, "type": kind}, count)
-                for (kind, check, status), count in health.checks.items()
+                ({"name": check, "status": result, "type": kind}, count)
+                for (kind, check, result), count in health.checks.items()
             ],
         )
 
@@ -395,7 +402,7 @@ class MetricsPage:
         )
 
     def _scrape_families(self) -> Iterator[Family]:
-        """As Prometheus' own handler tells them: this scrape is in flight, and counted once it is answered."""
+        """Yields the metrics of Go's promhttp handler. The current scrape is in flight and is not yet counted."""
         yield gauge(
             "promhttp_metric_handler_requests_in_flight",
             "Always 1: this page is rendered for one request at a time.",

@@ -1,6 +1,6 @@
-"""What `/metrics` says of the other members, under etcd's names and labels.
+"""Metrics of the connections to the other members, under etcd's names and labels.
 
-Source: etcd server/etcdserver/api/rafthttp/metrics.go. Bytes are those of our own protocol between members.
+Source: etcd server/etcdserver/api/rafthttp/metrics.go. The byte counts are those of etcdcore's own peer protocol.
 """
 
 from collections.abc import Iterator
@@ -35,12 +35,12 @@ _COUNTERS: Final = (
         "snapshot_receive_failures",
     ),
 )
-_SHOWN_AT_ONCE: Final = ("sent_bytes", "received_bytes")
-"""A peer has a line for each other figure once there is something to count, as in etcd."""
+_ALWAYS_PRESENT: Final = ("sent_bytes", "received_bytes")
+"""These counters have a sample for each peer from the start. As in etcd, the others get one when they exceed 0."""
 
 
 def peer_families(member: Member, transport: PeerTransport | None) -> Iterator[Family]:
-    """Without a transport the families are named and have no samples."""
+    """Yields the `etcd_network_*` metrics of the peers. Without a transport, only `known_peers` has samples."""
     own_id = f"{member.member_id:x}"
     members = member.admin_state.members
     known = dict.fromkeys(sorted(members.members), 1) | dict.fromkeys(sorted(members.removed), 0)
@@ -53,7 +53,7 @@ def peer_families(member: Member, transport: PeerTransport | None) -> Iterator[F
     counts = {} if transport is None else transport.counts()
     for name, label, help_text, field in _COUNTERS:
         values = [(f"{member_id:x}", int(getattr(counted, field))) for member_id, counted in counts.items()]
-        samples = [({label: shown}, value) for shown, value in values if value or field in _SHOWN_AT_ONCE]
+        samples = [({label: shown}, value) for shown, value in values if value or field in _ALWAYS_PRESENT]
         yield labelled(f"etcd_network_{name}", "counter", help_text, samples)
     times = [({"To": f"{member_id:x}"}, counted.round_trip_s) for member_id, counted in counts.items()]
     yield histogram(

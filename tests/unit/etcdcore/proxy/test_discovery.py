@@ -1,4 +1,4 @@
-"""Endpoints from SRV records, asked of a name server that is really there."""
+"""Discovery of endpoints from SRV records, against a DNS server on loopback."""
 
 import asyncio
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ SECURE = "_etcd-client-ssl._tcp.example.org."
 
 
 class NameServer(asyncio.DatagramProtocol):
-    """Answers with these SRV records, and that there is no such name to all else."""
+    """A DNS server that has the given SRV records and answers NXDOMAIN for all other names."""
 
     def __init__(self, records: Mapping[str, tuple[str, ...]]) -> None:
         self._records: Final = records
@@ -40,7 +40,7 @@ class NameServer(asyncio.DatagramProtocol):
 
 
 def find(records: Mapping[str, tuple[str, ...]], name: str = "", *, insecure: bool = True) -> list[tuple[object, ...]]:
-    """What `discover` finds, as (address, priority, weight, is_secure)."""
+    """Runs `discover` and returns each endpoint as (address, priority, weight, is_secure)."""
 
     async def run() -> list[tuple[object, ...]]:
         transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(
@@ -61,11 +61,11 @@ def find(records: Mapping[str, tuple[str, ...]], name: str = "", *, insecure: bo
 BOTH = {PLAIN: ("5 7 2379 a.example.org.",), SECURE: ("1 2 2380 b.example.org.",)}
 
 
-def test_those_with_tls_come_first_with_their_priority_and_weight() -> None:
+def test_tls_endpoints_come_first_with_their_priority_and_weight() -> None:
     assert find(BOTH) == [("b.example.org:2380", 1, 2, True), ("a.example.org:2379", 5, 7, False)]
 
 
-def test_those_without_tls_count_only_where_that_is_wished() -> None:
+def test_endpoints_without_tls_need_insecure_discovery() -> None:
     assert find(BOTH, insecure=False) == [("b.example.org:2380", 1, 2, True)]
     with pytest.raises(DiscoveryError, match=r"_etcd-client-ssl\._tcp\.example\.org has no SRV record"):
         find({PLAIN: BOTH[PLAIN]}, insecure=False)
@@ -76,6 +76,6 @@ def test_the_names_suffix_is_part_of_the_service() -> None:
     assert find(records, "blue") == [("c.example.org:1", 0, 0, False)]
 
 
-def test_where_nothing_is_found_the_error_names_every_place() -> None:
+def test_a_failed_discovery_lists_every_queried_name() -> None:
     with pytest.raises(DiscoveryError, match=r"_etcd-client-ssl\._tcp\.example\.org .*; _etcd-client\._tcp\."):
         find({})

@@ -1,4 +1,4 @@
-"""Which servers a proxy goes to once it has asked the cluster."""
+"""The endpoints that a proxy derives from the cluster's member list."""
 
 from etcdcore.pb import rpc_pb2
 from etcdcore.proxy.endpoints import endpoints_of

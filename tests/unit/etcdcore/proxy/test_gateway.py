@@ -13,7 +13,7 @@ def _picked(servers: Servers, count: int) -> Counter[int]:
     return Counter(server.endpoint.port for server in found if server is not None)
 
 
-def test_servers_without_weights_take_turns() -> None:
+def test_servers_without_weights_are_picked_round_robin() -> None:
     servers = Servers([_endpoint(1), _endpoint(2), _endpoint(3)])
     assert _picked(servers, 9) == {1: 3, 2: 3, 3: 3}
 

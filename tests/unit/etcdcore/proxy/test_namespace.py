@@ -16,7 +16,7 @@ def test_an_empty_key_stays_empty_for_the_server_to_refuse() -> None:
     assert request.key == b""
 
 
-def test_transactions_are_changed_to_their_depth_and_back() -> None:
+def test_the_prefix_is_added_and_removed_in_nested_transactions() -> None:
     namespace = Namespace(b"n/")
     inner = rpc_pb2.TxnRequest(success=[rpc_pb2.RequestOp(request_put=rpc_pb2.PutRequest(key=b"deep"))])
     request = rpc_pb2.TxnRequest(
@@ -38,7 +38,7 @@ def test_transactions_are_changed_to_their_depth_and_back() -> None:
     assert response.responses[0].response_txn.responses[0].response_range.kvs[0].key == b"deep"
 
 
-def test_keys_of_others_on_a_lease_are_not_shown() -> None:
+def test_a_leases_keys_outside_the_namespace_are_hidden() -> None:
     response = rpc_pb2.LeaseTimeToLiveResponse(keys=[b"n/mine", b"other"])
     Namespace(b"n/").lease_down(response)
     assert list(response.keys) == [b"mine"]

@@ -11,20 +11,20 @@ def _cache() -> RangeCache:
     return RangeCache(ProxyCounts())
 
 
-def test_the_same_question_has_the_same_answer_serializable_or_not() -> None:
+def test_serializable_and_linearizable_reads_share_an_entry() -> None:
     cache = _cache()
-    cache.keep("", _request(b"k"), b"answer", cache.epoch)
+    cache.put("", _request(b"k"), b"answer", cache.epoch)
     assert cache.get("", rpc_pb2.RangeRequest(key=b"k", serializable=True)) == b"answer"
     assert cache.get("", _request(b"k", limit=1)) is None
 
 
-def test_answers_of_one_user_are_not_for_another() -> None:
+def test_users_do_not_share_entries() -> None:
     cache = _cache()
-    cache.keep("alice", _request(b"k"), b"answer", cache.epoch)
+    cache.put("alice", _request(b"k"), b"answer", cache.epoch)
     assert cache.get("bob", _request(b"k")) is None
 
 
-def test_a_write_forgets_what_it_touches_and_nothing_else() -> None:
+def test_a_write_invalidates_only_the_entries_that_it_overlaps() -> None:
     for key, range_end, is_touched in (
         (b"b", b"", True),
         (b"a", b"", False),
@@ -36,33 +36,33 @@ def test_a_write_forgets_what_it_touches_and_nothing_else() -> None:
         (b"\0", b"\0", True),
     ):
         cache = _cache()
-        cache.keep("", _request(b"b", b"d"), b"answer", cache.epoch)
-        cache.forget(key, range_end)
+        cache.put("", _request(b"b", b"d"), b"answer", cache.epoch)
+        cache.invalidate(key, range_end)
         assert (cache.get("", _request(b"b", b"d")) is None) == is_touched, (key, range_end)
 
 
-def test_an_answer_asked_for_before_a_write_is_not_kept_after_it() -> None:
+def test_a_response_requested_before_a_write_is_not_cached() -> None:
     cache = _cache()
     epoch = cache.epoch
-    cache.forget(b"k", b"")
-    cache.keep("", _request(b"k"), b"old", epoch)
+    cache.invalidate(b"k", b"")
+    cache.put("", _request(b"k"), b"old", epoch)
     assert cache.get("", _request(b"k")) is None
 
 
-def test_the_answer_read_longest_ago_goes_first_and_huge_ones_are_not_kept() -> None:
+def test_the_least_recently_used_entry_is_evicted_and_huge_ones_are_not_cached() -> None:
     cache = _cache()
     for number in range(ENTRIES_MAX):
-        cache.keep("", _request(b"%d" % number), b"answer", cache.epoch)
+        cache.put("", _request(b"%d" % number), b"answer", cache.epoch)
     assert cache.get("", _request(b"0")) == b"answer"
-    cache.keep("", _request(b"one more"), b"answer", cache.epoch)
+    cache.put("", _request(b"one more"), b"answer", cache.epoch)
     assert cache.get("", _request(b"1")) is None
     assert cache.get("", _request(b"0")) == b"answer"
-    cache.keep("", _request(b"huge"), b"v" * (ENTRY_BYTES_MAX + 1), cache.epoch)
+    cache.put("", _request(b"huge"), b"v" * (ENTRY_BYTES_MAX + 1), cache.epoch)
     assert cache.get("", _request(b"huge")) is None
 
 
 def test_a_large_request_counts_against_the_size_of_an_entry() -> None:
     cache = _cache()
     request = _request(bytes(ENTRY_BYTES_MAX))
-    cache.keep("", request, b"answer", cache.epoch)
+    cache.put("", request, b"answer", cache.epoch)
     assert cache.get("", request) is None

@@ -1,4 +1,4 @@
-"""A table of small services, facts that can be set, and requests without a connection."""
+"""Fakes for the HTTP handler's tests: gRPC methods, a server status and requests."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
@@ -13,7 +13,7 @@ from etcdcore.web.handler import WebHandler
 from etcdcore.web.status import ServerStatus
 
 
-class SettableFacts(ServerStatus):
+class SettableStatus(ServerStatus):
     def __init__(self) -> None:
         self.raised: tuple[int, ...] = ()
         self.leader = True
@@ -25,7 +25,7 @@ class SettableFacts(ServerStatus):
     def alarms(self) -> tuple[int, ...]:
         return self.raised
 
-    def is_out_of_room(self) -> bool:
+    def is_disk_full(self) -> bool:
         return False
 
     def has_leader(self) -> bool:
@@ -47,8 +47,8 @@ class SettableFacts(ServerStatus):
         return self.read_errors.get(is_serializable)
 
 
-class Answering(UnaryMethod):
-    """Keeps its calls; `answer` says what to do with each."""
+class FakeUnaryMethod(UnaryMethod):
+    """A unary method that records its calls and passes each to `answer`."""
 
     def __init__(self, path: str, answer: Callable[[bytes, Call], None]) -> None:
         super().__init__(path)
@@ -64,27 +64,27 @@ class Conversation(CallListener):
     def __init__(self, call: Call, react: "Callable[[Conversation, bytes], None]") -> None:
         self.call = call
         self.react = react
-        self.heard: list[str] = []
+        self.events: list[str] = []
         self.input_is_over = asyncio.Event()
 
     def message_received(self, message: bytes) -> None:
-        self.heard.append("message")
+        self.events.append("message")
         self.react(self, message)
 
     def input_ended(self) -> None:
-        self.heard.append("ended")
+        self.events.append("ended")
         self.input_is_over.set()
         self.react(self, b"")
 
     def call_cancelled(self) -> None:
-        self.heard.append("cancelled")
+        self.events.append("cancelled")
 
     def writable(self) -> None:
-        self.heard.append("writable")
+        self.events.append("writable")
 
 
-class Conversing(StreamMethod):
-    """`react` gets each message, and nothing at the end of the input."""
+class FakeStreamMethod(StreamMethod):
+    """A stream method that calls `react` with each message, and with empty bytes at the end of the input."""
 
     def __init__(self, path: str, react: Callable[[Conversation, bytes], None]) -> None:
         super().__init__(path)
@@ -134,14 +134,14 @@ async def body_of(response: HttpResponse) -> bytes:
 def with_handler(
     table: MethodTable,
     script: Callable[[WebHandler], Coroutine[Any, Any, None]],
-    facts: ServerStatus | None = None,
+    server_status: ServerStatus | None = None,
     config: ServerConfig | None = None,
 ) -> None:
     """Runs the script with a handler; whatever the script leaves running is cancelled."""
 
     async def run() -> None:
         async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
-            await script(WebHandler(config or ServerConfig(), table, facts or SettableFacts(), tasks))
+            await script(WebHandler(config or ServerConfig(), table, server_status or SettableStatus(), tasks))
             for task in asyncio.all_tasks() - {asyncio.current_task()}:
                 task.cancel()
 

@@ -1,4 +1,4 @@
-"""Who may come in, and to which page. Source: etcd server/embed/serve.go, docs/etcd-api.md#gateway."""
+"""Access rules and routing of HTTP requests. Source: etcd server/embed/serve.go, docs/etcd-api.md#gateway."""
 
 import asyncio
 import json
@@ -8,7 +8,7 @@ import pytest
 from etcdcore.config.settings import ServerConfig, TlsConfig
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.web.handler import WebHandler
-from tests.unit.etcdcore.web.fakes import SettableFacts, body_of, make_request, with_handler
+from tests.unit.etcdcore.web.fakes import SettableStatus, body_of, make_request, with_handler
 
 
 @pytest.mark.parametrize(
@@ -31,20 +31,20 @@ def test_a_plain_connection_must_name_a_host_of_the_whitelist(host: str, status:
 
 def test_a_certificate_with_a_name_is_refused_at_the_gateway_while_authentication_is_on() -> None:
     config = ServerConfig(client_tls=TlsConfig(client_cert_auth=True))
-    facts = SettableFacts()
+    server_status = SettableStatus()
 
     async def script(handler: WebHandler) -> None:
         async def status(path: str, name: str) -> int:
             return (await handler.handle(make_request(path, is_secure=True, common_name=name))).status
 
         assert await status("/v3/kv/range", "root") == 501
-        facts.auth = True
+        server_status.auth = True
         assert await status("/v3/kv/range", "root") == 400
         assert await status("/v3beta/kv/range", "root") == 400
         assert await status("/v3/kv/range", "") == 501
         assert await status("/health", "root") == 405
 
-    with_handler(MethodTable(), script, facts=facts, config=config)
+    with_handler(MethodTable(), script, server_status=server_status, config=config)
 
 
 def test_pages_of_the_listed_origins_may_read_the_answers() -> None:
@@ -67,7 +67,7 @@ def test_a_preflight_is_answered_whatever_its_path() -> None:
     with_handler(MethodTable(), script)
 
 
-def test_without_the_gateway_its_paths_are_nowhere() -> None:
+def test_the_paths_of_a_disabled_gateway_are_not_found() -> None:
     async def script(handler: WebHandler) -> None:
         for path in ("/v3/kv/range", "/v3", "/v3beta/kv/range"):
             response = await handler.handle(make_request(path))
@@ -80,7 +80,7 @@ def test_without_the_gateway_its_paths_are_nowhere() -> None:
     ("path", "target"),
     [("/v3", "/v3/"), ("//health", "/health"), ("/a/../v3/x/", "/v3/x/"), ("/./version", "/version")],
 )
-def test_a_path_that_could_be_shorter_is_redirected(path: str, target: str) -> None:
+def test_a_path_that_is_not_normalized_is_redirected(path: str, target: str) -> None:
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request(path))
         assert (response.status, response.headers["Location"]) == (307, target)
@@ -88,21 +88,21 @@ def test_a_path_that_could_be_shorter_is_redirected(path: str, target: str) -> N
     with_handler(MethodTable(), script)
 
 
-def test_the_version_is_etcds_and_undecided_ones_are_called_so() -> None:
-    facts = SettableFacts()
+def test_the_version_page_has_etcds_version_and_marks_undecided_ones() -> None:
+    server_status = SettableStatus()
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/version", method="GET"))
         versions = json.loads(await body_of(response))
         assert versions["etcdserver"].startswith("3.6.")
         assert (versions["etcdcluster"], versions["storage"]) == ("3.6.0", "3.6.0")
-        facts.known_versions = ("", "")
+        server_status.known_versions = ("", "")
         versions = json.loads(await body_of(await handler.handle(make_request("/version", method="GET"))))
         assert (versions["etcdcluster"], versions["storage"]) == ("not_decided", "unknown")
         response = await handler.handle(make_request("/version"))
         assert (response.status, response.headers["Allow"]) == (405, "GET")
 
-    with_handler(MethodTable(), script, facts=facts)
+    with_handler(MethodTable(), script, server_status=server_status)
 
 
 def test_the_debug_variables_are_json() -> None:
@@ -115,8 +115,8 @@ def test_the_debug_variables_are_json() -> None:
     with_handler(MethodTable(), script)
 
 
-def test_the_tasks_of_a_handler_are_its_owners() -> None:
-    """Nothing is left when the group of the server ends."""
+def test_a_handlers_tasks_belong_to_the_servers_task_group() -> None:
+    """No task is left when the server's task group ends."""
 
     async def script(handler: WebHandler) -> None:
         before = asyncio.all_tasks()

@@ -1,4 +1,4 @@
-"""The port's bounds, on a loopback socket: each is what stands between a stranger and the server's descriptors."""
+"""The monitoring port's limits, which protect the server's file descriptors. Tested on a loopback socket."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
@@ -7,11 +7,11 @@ from zkbridge.admin.http_port import CONNECTIONS_MAX, SMALL_BYTES, HttpPort
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, page
 
 LONG_PIECES = 2000
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 
 
 class Examples(Pages):
-    """`/long` is 32 MB, `/broken` fails, anything else tells what was asked."""
+    """`/long` is 32 MB, `/broken` fails, and any other path echoes the request."""
 
     def __init__(self) -> None:
         self.made = 0
@@ -37,7 +37,7 @@ Open = Callable[[], Awaitable[Streams]]
 Script = Callable[[Examples, Open], Awaitable[None]]
 
 
-def run(script: Script, idle_s: float = PATIENCE_S, answer_s: float = 60.0) -> None:
+def run(script: Script, idle_s: float = TIMEOUT_S, answer_s: float = 60.0) -> None:
     async def main() -> None:
         pages = Examples()
         port = HttpPort("test port", pages, idle_s, answer_s)
@@ -47,7 +47,7 @@ def run(script: Script, idle_s: float = PATIENCE_S, answer_s: float = 60.0) -> N
             return await asyncio.open_connection(*address)
 
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 await script(pages, connect)
         finally:
             await port.close()
@@ -56,7 +56,7 @@ def run(script: Script, idle_s: float = PATIENCE_S, answer_s: float = 60.0) -> N
 
 
 async def ask(streams: Streams, text: str) -> bytes:
-    """One request and the head and body of its answer, which says how long it is."""
+    """Sends one request and returns the head and body of its response, which must have a Content-Length."""
     reader, writer = streams
     writer.write(text.encode())
     head = await reader.readuntil(b"\r\n\r\n")
@@ -64,7 +64,7 @@ async def ask(streams: Streams, text: str) -> bytes:
     return head + await reader.readexactly(int(length.split(b":")[1]))
 
 
-def test_requests_of_one_connection_are_answered_in_turn() -> None:
+def test_requests_of_one_connection_are_answered_in_order() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         streams = await connect()
         for method in ("GET", "POST"):
@@ -77,7 +77,7 @@ def test_requests_of_one_connection_are_answered_in_turn() -> None:
     run(script)
 
 
-def test_a_connection_that_never_asks_is_closed() -> None:
+def test_a_connection_without_a_request_is_closed() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         for first in (b"", b"GET / HT"):
             reader, writer = await connect()
@@ -87,7 +87,7 @@ def test_a_connection_that_never_asks_is_closed() -> None:
     run(script, idle_s=0.2)
 
 
-def test_a_connection_that_asks_no_more_is_closed() -> None:
+def test_an_idle_connection_is_closed() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         streams = await connect()
         await ask(streams, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
@@ -105,7 +105,7 @@ def test_connections_past_the_bound_are_closed_at_once_and_the_others_are_served
             assert await closed(reader)
         assert (await ask(crowd[0], "GET /x HTTP/1.1\r\nHost: h\r\n\r\n")).endswith(b"GET /x")
         crowd[1][1].close()
-        while True:  # its place is free a moment later
+        while True:  # The server frees the slot a moment later.
             streams = await connect()
             try:
                 assert (await ask(streams, "GET /y HTTP/1.1\r\nHost: h\r\n\r\n")).endswith(b"GET /y")
@@ -116,13 +116,13 @@ def test_connections_past_the_bound_are_closed_at_once_and_the_others_are_served
     run(script)
 
 
-def test_of_a_long_answer_no_more_is_made_than_its_reader_takes() -> None:
+def test_a_long_response_is_built_only_as_fast_as_it_is_read() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         _, slow = await connect()
         slow.write(b"GET /long HTTP/1.1\r\nHost: h\r\n\r\n")
-        while pages.made * 16 * 1024 <= SMALL_BYTES:  # noqa: ASYNC110  # nobody tells when a piece is made
+        while pages.made * 16 * 1024 <= SMALL_BYTES:  # noqa: ASYNC110  # No event signals a new piece.
             await asyncio.sleep(0.01)
-        # Others are answered meanwhile, and what the sockets hold is far less than the whole.
+        # Other clients are served meanwhile, and the socket buffers hold only a small part of the response.
         for _ in range(20):
             assert (await ask(await connect(), "GET /x HTTP/1.1\r\nHost: h\r\n\r\n")).endswith(b"GET /x")
         assert pages.made < LONG_PIECES
@@ -131,11 +131,11 @@ def test_of_a_long_answer_no_more_is_made_than_its_reader_takes() -> None:
     run(script)
 
 
-def test_who_does_not_take_an_answer_in_time_is_cut() -> None:
+def test_a_client_that_does_not_read_in_time_is_disconnected() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         reader, writer = await connect()
         writer.write(b"GET /long HTTP/1.1\r\nHost: h\r\n\r\n")
-        await reader.read(1)  # The answer has begun, so its time runs.
+        await reader.read(1)  # The response has begun, so its timeout is running.
         await asyncio.sleep(1)
         received = 0
         try:
@@ -148,7 +148,7 @@ def test_who_does_not_take_an_answer_in_time_is_cut() -> None:
     run(script, answer_s=0.3)
 
 
-def test_a_long_answer_comes_whole_to_who_reads_it() -> None:
+def test_a_long_response_arrives_complete() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         reader, writer = await connect()
         writer.write(b"GET /long HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
@@ -160,7 +160,7 @@ def test_a_long_answer_comes_whole_to_who_reads_it() -> None:
     run(script)
 
 
-def test_garbage_ends_its_connection_alone() -> None:
+def test_garbage_ends_only_its_own_connection() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         many_headers = b"GET / HTTP/1.1\r\n" + b"a: b\r\n" * 10_000
         for garbage in (b"\x16\x03\x01\0\0", b"GET\r\n\r\n", b"x" * 100_000, many_headers):
@@ -175,7 +175,7 @@ def test_garbage_ends_its_connection_alone() -> None:
 
 
 async def closed(reader: asyncio.StreamReader) -> bool:
-    """Once nothing more can come."""
+    """Waits for the end of the connection."""
     try:
         while await reader.read(65536):
             pass

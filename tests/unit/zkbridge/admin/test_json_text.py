@@ -1,4 +1,4 @@
-"""As Jackson's pretty printer wrote it on a running ZooKeeper."""
+"""The AdminServer's JSON layout. The expected texts come from a running ZooKeeper."""
 
 import json
 
@@ -32,7 +32,7 @@ def test_texts_are_escaped() -> None:
     assert "/é" in text_of(dict(fields))
 
 
-def test_a_long_text_comes_in_pieces_and_values_are_asked_for_one_by_one() -> None:
+def test_a_long_text_comes_in_pieces_and_its_values_are_read_lazily() -> None:
     taken: list[int] = []
 
     def paths() -> object:
@@ -48,5 +48,5 @@ def test_a_long_text_comes_in_pieces_and_values_are_asked_for_one_by_one() -> No
     assert len(json.loads(whole)["a"]["1"]) == 10_000
 
 
-def test_what_utf8_has_no_bytes_for_does_not_end_the_answer() -> None:
+def test_a_lone_surrogate_does_not_end_the_response() -> None:
     assert json.loads(text_of({"a": "\ud800"}))["a"] == "?"

@@ -1,4 +1,4 @@
-"""What a container's probes are answered."""
+"""The liveness and readiness probes."""
 
 from typing import cast
 
@@ -12,8 +12,8 @@ class Others(Pages):
         return not_found()
 
 
-class Facts:
-    """The one fact that probes ask for."""
+class FakeStatus:
+    """The only part of `AdminStatus` that the probes read."""
 
     def __init__(self, reason: str) -> None:
         self._reason = reason
@@ -23,10 +23,10 @@ class Facts:
 
 
 def statuses(reason: str) -> list[int]:
-    pages = ProbePages(cast(AdminStatus, Facts(reason)), Others())
+    pages = ProbePages(cast(AdminStatus, FakeStatus(reason)), Others())
     return [pages.answer(PageRequest("GET", path)).status for path in ("/live", "/ready", "/metrics")]
 
 
-def test_a_server_whose_store_is_away_lives_and_is_not_ready() -> None:
+def test_a_server_with_an_unreachable_store_is_live_but_not_ready() -> None:
     assert statuses("") == [200, 200, 404]
     assert statuses("etcd is away") == [200, 503, 404]

@@ -26,7 +26,7 @@ for time_ms in (0, 0, 0, 1):
     SYNC_TIMES.observe(time_ms)
 
 
-class FixedFacts(FourLetterStatus):
+class FixedStatus(FourLetterStatus):
     """A server with two clients, one of them with an ephemeral."""
 
     def __init__(self) -> None:
@@ -113,8 +113,8 @@ class FixedFacts(FourLetterStatus):
         self.resets.append("server")
 
 
-def answer(word: str, mask: bytes = b"", facts: FixedFacts | None = None) -> str:
-    reply = answer_four_letter_word(word, mask, facts or FixedFacts(), ALL_WORDS)
+def answer(word: str, mask: bytes = b"", status: FixedStatus | None = None) -> str:
+    reply = answer_four_letter_word(word, mask, status or FixedStatus(), ALL_WORDS)
     return (reply if isinstance(reply, bytes) else b"".join(reply)).decode()
 
 
@@ -128,7 +128,7 @@ def test_srvr_is_a_version_line_and_the_summary_with_the_root_counted_twice() ->
     assert answer("srvr") == f"Zookeeper version: {FULL_VERSION}\n{SUMMARY_LINES}"
 
 
-def test_stat_puts_the_clients_between_them() -> None:
+def test_stat_lists_the_clients_between_version_and_summary() -> None:
     assert answer("stat") == (
         f"Zookeeper version: {FULL_VERSION}\nClients:\n"
         " /127.0.0.1:34052[1](queued=0,recved=5,sent=5)\n"
@@ -136,7 +136,7 @@ def test_stat_puts_the_clients_between_them() -> None:
     )
 
 
-def test_cons_tells_of_a_session_only_where_there_is_one() -> None:
+def test_cons_prints_session_fields_only_for_a_connection_with_a_session() -> None:
     assert answer("cons") == (
         " /127.0.0.1:34052[1](queued=0,recved=5,sent=5,sid=0x100001bc3d20014,lop=CREA,est=1795369030707,to=6000,"
         "lcxid=0x4,lzxid=0xc4,lresp=2114008,llat=1,minlat=0,avglat=0,maxlat=1)\n"
@@ -224,37 +224,37 @@ def test_the_short_words_are_literal(word: str, expected: str) -> None:
 
 def test_stmk_echoes_its_mask() -> None:
     assert answer("stmk", b"\0\0\0\0\0\0\0\x01") == "1"
-    facts = FixedFacts()
-    assert answer("stmk", b"\xff" * 8, facts) == "-1"
-    assert answer("gtmk", facts=facts) == "-1"
+    status = FixedStatus()
+    assert answer("stmk", b"\xff" * 8, status) == "-1"
+    assert answer("gtmk", status=status) == "-1"
 
 
-def test_resets_reset_what_they_say() -> None:
-    facts = FixedFacts()
-    assert answer("crst", facts=facts) == "Connection stats reset.\n"
-    assert facts.resets == ["connections"]
-    assert answer("srst", facts=facts) == "Server stats reset.\n"
-    assert facts.resets == ["connections", "server"]
+def test_crst_resets_the_connections_and_srst_the_server() -> None:
+    status = FixedStatus()
+    assert answer("crst", status=status) == "Connection stats reset.\n"
+    assert status.resets == ["connections"]
+    assert answer("srst", status=status) == "Server stats reset.\n"
+    assert status.resets == ["connections", "server"]
 
 
 @pytest.mark.parametrize("word", sorted(ALL_WORDS))
 def test_every_word_is_answered_but_only_if_it_is_allowed(word: str) -> None:
-    facts = FixedFacts()
-    refused = answer_four_letter_word(word, bytes(8), facts, frozenset())
+    status = FixedStatus()
+    refused = answer_four_letter_word(word, bytes(8), status, frozenset())
     assert refused == f"{word} is not executed because it is not in the whitelist.\n".encode()
-    assert facts.resets == []
-    assert answer_four_letter_word(word, bytes(8), facts, frozenset({word})) != refused
+    assert status.resets == []
+    assert answer_four_letter_word(word, bytes(8), status, frozenset({word})) != refused
 
 
 @pytest.mark.parametrize("word", sorted(ALL_WORDS))
 def test_a_server_that_does_not_serve_says_so(word: str) -> None:
-    facts = FixedFacts()
-    facts.serving = False
-    text = answer(word, bytes(8), facts)
+    status = FixedStatus()
+    status.serving = False
+    text = answer(word, bytes(8), status)
     if word in ("ruok", "envi", "gtmk", "stmk"):
         assert text == answer(word, bytes(8))
     elif word == "isro":
         assert text == "null"
     else:
         assert text == "This ZooKeeper instance is not currently serving requests\n"
-        assert facts.resets == []
+        assert status.resets == []

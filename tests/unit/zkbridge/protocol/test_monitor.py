@@ -1,4 +1,4 @@
-"""What is measured, as mntr and as Prometheus are told it. Source: ZooKeeper PrometheusMetricsProvider."""
+"""Each kind of metric in `mntr` and for Prometheus. Source: ZooKeeper PrometheusMetricsProvider."""
 
 from etcdcore.prometheus import render
 from zkbridge.protocol.monitor import COUNTER, Metric, Number, SummaryMetric, SummarySet, gauge
@@ -16,7 +16,7 @@ def sample_lines(metric: Metric) -> list[str]:
     return render([metric.family()]).splitlines()[2:]
 
 
-def test_a_counter_shows_prometheus_what_srst_does_not_touch() -> None:
+def test_srst_does_not_reset_a_counter_for_prometheus() -> None:
     counter = Number("commit_count", COUNTER, 2, 7, "Writes.")
     assert counter.monitor_values() == [("commit_count", 2)]
     assert render([counter.family()]) == ("# HELP commit_count Writes.\n# TYPE commit_count counter\ncommit_count 7\n")
@@ -51,7 +51,7 @@ def test_a_summary_for_prometheus_has_quantiles_count_and_sum() -> None:
     ]
 
 
-def test_a_quantile_of_nothing_is_not_a_number() -> None:
+def test_the_quantile_of_an_empty_summary_is_nan() -> None:
     lines = sample_lines(SummaryMetric("t", Summary(), False, ""))
     assert lines == ['t{quantile="0.5"} NaN', "t_count 0", "t_sum 0"]
 

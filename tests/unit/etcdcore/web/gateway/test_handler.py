@@ -1,4 +1,4 @@
-"""Conversations with the gateway: requests in, exact status and lines out. As etcd 3.6.16 answered them."""
+"""Requests to the JSON gateway, and the exact status and lines with which etcd 3.6.16 answers them."""
 
 import asyncio
 import json
@@ -14,9 +14,9 @@ from etcdcore.web.gateway.call import QUEUED_BYTES_HIGH
 from etcdcore.web.gateway.json_pieces import PIECE_BYTES
 from etcdcore.web.handler import WebHandler
 from tests.unit.etcdcore.web.fakes import (
-    Answering,
     Conversation,
-    Conversing,
+    FakeStreamMethod,
+    FakeUnaryMethod,
     body_of,
     make_request,
     with_handler,
@@ -27,7 +27,7 @@ WATCH = "/etcdserverpb.Watch/Watch"
 SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 
 
-def table_of(*methods: Answering | Conversing) -> MethodTable:
+def table_of(*methods: FakeUnaryMethod | FakeStreamMethod) -> MethodTable:
     table = MethodTable()
     for method in methods:
         table.add(method)
@@ -35,15 +35,15 @@ def table_of(*methods: Answering | Conversing) -> MethodTable:
 
 
 def echo_key(request: bytes, call: Call) -> None:
-    """A range that finds its own key."""
+    """Answers a range request with one pair that has the requested key."""
     wanted = rpc_pb2.RangeRequest.FromString(request)
     answer = rpc_pb2.RangeResponse(count=1)
     answer.kvs.add(key=wanted.key)
     call.reply(answer.SerializeToString())
 
 
-def test_a_unary_call_goes_to_its_method_and_comes_back_as_json() -> None:
-    table = table_of(Answering(RANGE, echo_key))
+def test_a_unary_call_reaches_its_method_and_returns_json() -> None:
+    table = table_of(FakeUnaryMethod(RANGE, echo_key))
 
     async def script(handler: WebHandler) -> None:
         for path in ("/v3/kv/range", "/v3beta/kv/range"):
@@ -59,7 +59,7 @@ def test_a_unary_call_goes_to_its_method_and_comes_back_as_json() -> None:
 
 
 def test_a_refusal_has_the_code_the_text_and_the_http_status() -> None:
-    table = table_of(Answering(RANGE, lambda _, call: call.refuse(LeaseNotFound())))
+    table = table_of(FakeUnaryMethod(RANGE, lambda _, call: call.refuse(LeaseNotFound())))
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/kv/range"))
@@ -69,8 +69,8 @@ def test_a_refusal_has_the_code_the_text_and_the_http_status() -> None:
     with_handler(table, script)
 
 
-def test_who_is_not_known_is_told_how_to_say_who_he_is() -> None:
-    table = table_of(Answering(RANGE, lambda _, call: call.refuse(InvalidAuthToken())))
+def test_an_unauthenticated_response_has_a_www_authenticate_header() -> None:
+    table = table_of(FakeUnaryMethod(RANGE, lambda _, call: call.refuse(InvalidAuthToken())))
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/kv/range"))
@@ -80,7 +80,7 @@ def test_who_is_not_known_is_told_how_to_say_who_he_is() -> None:
     with_handler(table, script)
 
 
-def test_what_the_table_does_not_have_is_not_implemented() -> None:
+def test_a_method_missing_from_the_table_is_unimplemented() -> None:
     async def script(handler: WebHandler) -> None:
         for path, body in (
             ("/v3/kv/range", b'{"code":12,"message":"unknown service etcdserverpb.KV"}'),
@@ -102,11 +102,11 @@ def test_unknown_paths_and_methods_are_answered_in_json() -> None:
         headers = {"x-http-method-override": "get", "content-type": "application/x-www-form-urlencoded"}
         assert (await handler.handle(make_request("/v3/kv/range", headers=headers))).status == 501
 
-    with_handler(table_of(Answering(RANGE, echo_key)), script)
+    with_handler(table_of(FakeUnaryMethod(RANGE, echo_key)), script)
 
 
-def test_bad_json_is_refused_before_the_service_hears_of_it() -> None:
-    method = Answering(RANGE, echo_key)
+def test_bad_json_is_refused_before_it_reaches_the_service() -> None:
+    method = FakeUnaryMethod(RANGE, echo_key)
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/kv/range", b"{"))
@@ -117,7 +117,7 @@ def test_bad_json_is_refused_before_the_service_hears_of_it() -> None:
 
 
 def test_a_body_past_the_limit_is_refused_without_being_kept() -> None:
-    method = Answering(RANGE, echo_key)
+    method = FakeUnaryMethod(RANGE, echo_key)
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/kv/range", [b" " * (1 << 20)] * 2))
@@ -132,7 +132,7 @@ def test_a_body_past_the_limit_is_refused_without_being_kept() -> None:
 
 
 def test_the_token_and_the_metadata_of_a_request_reach_the_service() -> None:
-    method = Answering(RANGE, echo_key)
+    method = FakeUnaryMethod(RANGE, echo_key)
 
     async def script(handler: WebHandler) -> None:
         headers = {"authorization": "Bearer x.1", "grpc-metadata-hasleader": "true", "host": "a", "accept": "*/*"}
@@ -146,7 +146,7 @@ def test_the_token_and_the_metadata_of_a_request_reach_the_service() -> None:
 
 
 def test_a_deadline_ends_the_call_for_both_sides() -> None:
-    method = Answering(RANGE, lambda _, call: None)
+    method = FakeUnaryMethod(RANGE, lambda _, call: None)
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/kv/range", headers={"grpc-timeout": "1m"}))
@@ -168,16 +168,16 @@ def test_a_service_that_raises_is_an_internal_error_of_one_call() -> None:
         response = await handler.handle(make_request("/v3/kv/range"))
         assert (response.status, await body_of(response)) == (500, b'{"code":13,"message":"internal error"}')
 
-    with_handler(table_of(Answering(RANGE, fail)), script)
+    with_handler(table_of(FakeUnaryMethod(RANGE, fail)), script)
 
 
 @pytest.mark.parametrize("when", ["message", "ended"])
 @pytest.mark.parametrize(("path", "method"), [("/v3/watch", WATCH), ("/v3/maintenance/snapshot", SNAPSHOT)])
 def test_a_stream_whose_service_raises_is_an_internal_error_of_one_call(path: str, method: str, when: str) -> None:
-    """The task that reads its input is one of the server's: an error that left it would end them all."""
+    """The input reader runs in the server's task group, which an escaping error would cancel."""
 
     def fail(conversation: Conversation, message: bytes) -> None:
-        if conversation.heard[-1] == when:
+        if conversation.events[-1] == when:
             raise KeyError("a bug")
 
     async def script(handler: WebHandler) -> None:
@@ -186,11 +186,11 @@ def test_a_stream_whose_service_raises_is_an_internal_error_of_one_call(path: st
             assert await body_of(response) == b'{"error":{"code":13,"message":"internal error"}}\n'
             assert response.status == 500
 
-    with_handler(table_of(Conversing(method, fail)), script)
+    with_handler(table_of(FakeStreamMethod(method, fail)), script)
 
 
-def test_a_client_that_goes_away_cancels_its_call() -> None:
-    method = Answering(RANGE, lambda _, call: None)
+def test_a_client_that_disconnects_cancels_its_call() -> None:
+    method = FakeUnaryMethod(RANGE, lambda _, call: None)
     table = table_of(method)
 
     async def script(handler: WebHandler) -> None:
@@ -217,7 +217,7 @@ def answer_each(conversation: Conversation, message: bytes) -> None:
 
 
 def test_a_stream_is_a_line_for_each_message_while_more_requests_come() -> None:
-    method = Conversing(WATCH, answer_each)
+    method = FakeStreamMethod(WATCH, answer_each)
 
     async def script(handler: WebHandler) -> None:
         held = asyncio.Event()
@@ -228,7 +228,7 @@ def test_a_stream_is_a_line_for_each_message_while_more_requests_come() -> None:
         assert await anext(response.body) == b'{"result":{"created":true}}\n'
         assert await anext(response.body) == b'{"result":{"created":true}}\n'
         conversation = method.conversations[0]
-        assert conversation.heard == ["message", "message"]
+        assert conversation.events == ["message", "message"]
         held.set()
         await conversation.input_is_over.wait()
         conversation.call.refuse(NoLeader())
@@ -247,11 +247,11 @@ def test_a_stream_that_fails_before_it_began_has_the_http_status_of_its_error() 
         assert response.status == 404
         assert await body_of(response) == b'{"error":{"code":5,"message":"etcdserver: requested lease not found"}}\n'
 
-    with_handler(table_of(Conversing(SNAPSHOT, refuse)), script)
+    with_handler(table_of(FakeStreamMethod(SNAPSHOT, refuse)), script)
 
 
 def test_a_stream_that_ends_without_a_message_is_empty() -> None:
-    """etcd on `/v3/lease/keepalive` with an empty body."""
+    """etcd does the same for `/v3/lease/keepalive` with an empty body."""
 
     def finish(conversation: Conversation, message: bytes) -> None:
         conversation.call.finish()
@@ -261,28 +261,28 @@ def test_a_stream_that_ends_without_a_message_is_empty() -> None:
         assert (response.status, await body_of(response)) == (200, b"")
         assert "Content-Type" not in response.headers
 
-    with_handler(table_of(Conversing(WATCH, finish)), script)
+    with_handler(table_of(FakeStreamMethod(WATCH, finish)), script)
 
 
 def test_a_server_stream_takes_one_message_and_then_its_input_has_ended() -> None:
     def answer(conversation: Conversation, message: bytes) -> None:
-        if conversation.heard[-1] == "ended":
+        if conversation.events[-1] == "ended":
             conversation.call.send(rpc_pb2.SnapshotResponse(remaining_bytes=7).SerializeToString())
             conversation.call.finish()
 
-    method = Conversing(SNAPSHOT, answer)
+    method = FakeStreamMethod(SNAPSHOT, answer)
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/maintenance/snapshot", b"{}{}"))
         assert await body_of(response) == b'{"result":{"remaining_bytes":"7"}}\n'
-        assert method.conversations[0].heard == ["message", "ended"]
+        assert method.conversations[0].events == ["message", "ended"]
 
     with_handler(table_of(method), script)
 
 
-def test_input_of_a_stream_that_is_no_json_ends_it_and_what_was_asked_goes_on() -> None:
-    """As etcd: a watch goes on after a message that could not be read."""
-    method = Conversing(WATCH, answer_each)
+def test_invalid_json_ends_a_streams_input_but_not_its_responses() -> None:
+    """As in etcd, a watch continues after a request that could not be parsed."""
+    method = FakeStreamMethod(WATCH, answer_each)
 
     async def script(handler: WebHandler) -> None:
         held = asyncio.Event()
@@ -297,14 +297,14 @@ def test_input_of_a_stream_that_is_no_json_ends_it_and_what_was_asked_goes_on() 
 
 
 def test_closing_a_stream_cancels_its_call_and_stops_reading() -> None:
-    method = Conversing(WATCH, answer_each)
+    method = FakeStreamMethod(WATCH, answer_each)
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/watch", b'{"create_request":{}}', held=asyncio.Event()))
         await close(response)
         conversation = method.conversations[0]
         assert conversation.call.is_done
-        assert conversation.heard[-1] == "cancelled"
+        assert conversation.events[-1] == "cancelled"
         await asyncio.sleep(0)
         await asyncio.sleep(0)
         assert not [task for task in asyncio.all_tasks() if task.get_name() == "gateway_input"]
@@ -318,42 +318,42 @@ async def close(response: HttpResponse) -> None:
     await aclose()
 
 
-def test_a_slow_reader_holds_its_service_back() -> None:
+def test_a_slow_reader_applies_backpressure_to_its_service() -> None:
     big = rpc_pb2.SnapshotResponse(blob=bytes(QUEUED_BYTES_HIGH)).SerializeToString()
 
     def flood(conversation: Conversation, message: bytes) -> None:
-        if conversation.heard == ["message"]:
+        if conversation.events == ["message"]:
             conversation.call.send(big)
             conversation.call.send(big)
 
-    method = Conversing(SNAPSHOT, flood)
+    method = FakeStreamMethod(SNAPSHOT, flood)
 
     async def script(handler: WebHandler) -> None:
         response = await handler.handle(make_request("/v3/maintenance/snapshot"))
         conversation = method.conversations[0]
         assert not isinstance(response.body, bytes)
         await anext(response.body)
-        assert conversation.heard == ["message", "ended"]
+        assert conversation.events == ["message", "ended"]
         await anext(response.body)
-        assert conversation.heard == ["message", "ended", "writable"]
+        assert conversation.events == ["message", "ended", "writable"]
 
     with_handler(table_of(method), script)
 
 
 @pytest.mark.usefixtures("one_step_per_slice")
-def test_a_large_answer_does_not_hold_up_the_loop() -> None:
+def test_a_large_response_does_not_block_the_loop() -> None:
     answer = rpc_pb2.RangeResponse()
     for number in range(20_000):
         answer.kvs.add(key=b"%d" % number, value=bytes(20))
     encoded = answer.SerializeToString()
     assert len(encoded) > PIECE_BYTES
-    turns = 0
+    iterations = 0
 
     async def count() -> None:
-        nonlocal turns
+        nonlocal iterations
         while True:
             await asyncio.sleep(0)
-            turns += 1
+            iterations += 1
 
     async def script(handler: WebHandler) -> None:
         async with asyncio.TaskGroup() as group:
@@ -361,6 +361,6 @@ def test_a_large_answer_does_not_hold_up_the_loop() -> None:
             body = await body_of(await handler.handle(make_request("/v3/kv/range")))
             counting.cancel()
         assert len(json.loads(body)["kvs"]) == 20_000
-        assert turns > 10
+        assert iterations > 10
 
-    with_handler(table_of(Answering(RANGE, lambda _, call: call.reply(encoded))), script)
+    with_handler(table_of(FakeUnaryMethod(RANGE, lambda _, call: call.reply(encoded))), script)

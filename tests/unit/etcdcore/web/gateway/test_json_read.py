@@ -1,4 +1,4 @@
-"""What etcd's gateway takes for JSON of a message; each refusal was seen on etcd 3.6.16."""
+"""The JSON that the gateway accepts for a message. Each refusal was observed on etcd 3.6.16."""
 
 import json
 
@@ -35,14 +35,14 @@ def read_range(data: str) -> rpc_pb2.RangeRequest:
         ('{"limit":-9223372036854775808}', rpc_pb2.RangeRequest(limit=-(1 << 63))),
         ('{"limit":null}', rpc_pb2.RangeRequest()),
         ('{"sort_order":"DESCEND","sortTarget":3}', rpc_pb2.RangeRequest(sort_order="DESCEND", sort_target="MOD")),
-        ('{"sort_order":"NOBODY"}', rpc_pb2.RangeRequest()),
+        ('{"sort_order":"UNKNOWN"}', rpc_pb2.RangeRequest()),
         ('{"sort_order":77}', rpc_pb2.RangeRequest(sort_order=77)),  # type: ignore[arg-type]  # the wire allows it
         ('{"unknown":{"deep":[{}]},"limit":1}', rpc_pb2.RangeRequest(limit=1)),
         ('{"unknown":1,"unknown":2}', rpc_pb2.RangeRequest()),
         ('{"limit":1} and more', rpc_pb2.RangeRequest(limit=1)),
     ],
 )
-def test_these_are_read(data: str, expected: rpc_pb2.RangeRequest) -> None:
+def test_valid_json_is_parsed(data: str, expected: rpc_pb2.RangeRequest) -> None:
     assert read_range(data) == expected
 
 
@@ -73,7 +73,7 @@ def test_these_are_read(data: str, expected: rpc_pb2.RangeRequest) -> None:
         ("xx", "invalid character"),
     ],
 )
-def test_these_are_refused(data: str, text: str) -> None:
+def test_invalid_json_is_refused(data: str, text: str) -> None:
     with pytest.raises(JsonError) as caught:
         read_range(data)
     assert text in str(caught.value)
@@ -91,14 +91,14 @@ def test_an_empty_choice_of_a_oneof_is_chosen() -> None:
     assert message.WhichOneof("request_union") == "progress_request"
 
 
-def test_bytes_that_are_no_text_are_refused() -> None:
+def test_invalid_utf8_is_refused() -> None:
     with pytest.raises(JsonError, match="invalid UTF-8"):
         read_message(b'{"name":"\xff"}', rpc_pb2.AuthUserAddRequest())
     with pytest.raises(JsonError, match="invalid escape code"):
         read_message(b'{"name":"\\ud800"}', rpc_pb2.AuthUserAddRequest())
 
 
-def test_nesting_is_bounded_in_what_is_read_and_in_what_is_passed_over() -> None:
+def test_nesting_is_bounded_in_known_and_in_unknown_fields() -> None:
     def nested(levels: int) -> bytes:
         return b'{"success":[{"request_txn":' * levels + b"{}" + b"}]}" * levels
 

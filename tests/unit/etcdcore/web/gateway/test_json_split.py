@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from etcdcore.web.gateway.json_split import JsonSplitter
 
 
-def test_objects_are_cut_with_or_without_space_between_them() -> None:
+def test_objects_are_split_with_or_without_space_between_them() -> None:
     splitter = JsonSplitter(1000)
     assert splitter.receive_bytes(b'{"a":1}{"b":[{}]}\n {"c') == [b'{"a":1}', b'{"b":[{}]}']
     assert splitter.receive_bytes(b'":"}"}') == [b'{"c":"}"}']
@@ -19,7 +19,7 @@ def test_brackets_and_escaped_quotes_inside_strings_do_not_count() -> None:
 
 
 @pytest.mark.parametrize("data", [b"5", b"[]", b'"x"', b"{} x"])
-def test_what_is_no_object_is_refused(data: bytes) -> None:
+def test_input_that_is_not_an_object_is_refused(data: bytes) -> None:
     splitter = JsonSplitter(1000)
     assert splitter.receive_bytes(b"{}" + data) == ([b"{}"] if data[:1] != b"{" else [b"{}", b"{}"])
     assert "expected an object" in str(splitter.failure)

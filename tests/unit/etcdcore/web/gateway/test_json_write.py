@@ -22,14 +22,14 @@ def test_an_enum_without_a_name_is_its_number_and_narrow_integers_are_numbers() 
     assert write_message(rpc_pb2.HashResponse(hash=3_000_000_000)) == '{"hash":3000000000}'
 
 
-def test_what_is_set_shows_though_it_is_empty() -> None:
+def test_a_set_field_with_presence_is_written_even_if_empty() -> None:
     response = rpc_pb2.StatusResponse()
     response.downgradeInfo.SetInParent()
     assert write_message(response) == '{"downgradeInfo":{}}'
     assert write_message(rpc_pb2.Compare(version=0)) == '{"version":"0"}'
 
 
-def test_text_is_escaped_as_json_wants_it_and_otherwise_left() -> None:
+def test_text_is_escaped_only_where_json_requires_it() -> None:
     assert quote('a"\\\n\x01é€😀') == '"a\\"\\\\\\n\\u0001é€😀"'
 
 

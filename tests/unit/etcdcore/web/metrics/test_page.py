@@ -1,4 +1,4 @@
-"""The page over a real member in memory. Names: docs/etcd-api.md#health."""
+"""The `/metrics` page of a real in-memory member. Names: docs/etcd-api.md#health."""
 
 import asyncio
 import re
@@ -15,7 +15,7 @@ from etcdcore.member.member import Member
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.web.handler import WebHandler
 from etcdcore.web.status import ALARM_CORRUPT
-from tests.unit.etcdcore.web.fakes import Answering, SettableFacts, body_of, make_request
+from tests.unit.etcdcore.web.fakes import FakeUnaryMethod, SettableStatus, body_of, make_request
 
 NAMES = """
 etcd_server_ has_leader is_leader is_learner leader_changes_seen_total proposals_committed_total proposals_applied_total
@@ -40,7 +40,7 @@ grpc_server_ handled_total started_total
 process_ resident_memory_bytes
 os_ fd_used fd_limit
 """
-"""All but `request_duration_seconds`, which is 3.7's."""
+"""The expected metric names, grouped by prefix. `request_duration_seconds` is absent because etcd 3.7 added it."""
 
 
 def names_wanted() -> set[str]:
@@ -62,12 +62,12 @@ async def page_of(handler: WebHandler) -> str:
 
 
 def values_of(page: str) -> dict[str, float]:
-    """The samples without labels; the counts of histograms are among them."""
+    """Returns the values of the samples without labels, which include the counts of histograms."""
     return {name: float(value) for name, value in re.findall(r"^(\w+) (\S+)$", page, re.MULTILINE)}
 
 
 @final
-class Waited(Proposal):
+class AwaitedProposal(Proposal):
     def __init__(self) -> None:
         self.over = asyncio.Event()
 
@@ -78,16 +78,16 @@ class Waited(Proposal):
         raise AssertionError(f"dropped: {error}")
 
 
-def test_every_name_is_there_and_every_value_is_of_what_was_done(tmp_path: Path) -> None:
+def test_every_metric_is_exported_and_counts_the_work_done(tmp_path: Path) -> None:
     async def script() -> None:
         table = MethodTable()
-        table.add(Answering("/etcdserverpb.KV/Put", lambda _, call: call.reply(b"")))
-        facts = SettableFacts()
+        table.add(FakeUnaryMethod("/etcdserverpb.KV/Put", lambda _, call: call.reply(b"")))
+        server_status = SettableStatus()
         member = Member.open(MemberConfig(tmp_path, in_memory=True))
         async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
             life = tasks.create_task(member.serve())
             await member.wait_writable()
-            handler = WebHandler(ServerConfig(), table, facts, tasks, member)
+            handler = WebHandler(ServerConfig(), table, server_status, tasks, member)
             page = await page_of(handler)
             types = dict(re.findall(r"^# TYPE (\S+) (\S+)$", page, re.MULTILINE))
             assert names_wanted() <= types.keys()
@@ -96,7 +96,7 @@ def test_every_name_is_there_and_every_value_is_of_what_was_done(tmp_path: Path)
             assert before["etcd_debugging_mvcc_current_revision"] == 1
 
             member.submit(Put(b"key", b"value"), None)
-            waited = Waited()
+            waited = AwaitedProposal()
             member.submit(LeaseGrant(5, 60), waited)
             await waited.over.wait()
             member.range(Range(b"key"))
@@ -105,7 +105,7 @@ def test_every_name_is_there_and_every_value_is_of_what_was_done(tmp_path: Path)
             await handler.handle(make_request("/health", method="GET"))
             with pytest.raises(NotLearner):
                 await member.admin.promote_member(member.member_id)
-            facts.raised = (ALARM_CORRUPT,)
+            server_status.raised = (ALARM_CORRUPT,)
             page = await page_of(handler)
             after = values_of(page)
             for name, change in {
