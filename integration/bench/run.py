@@ -1,14 +1,9 @@
-"""`make bench`: the bridge beside ZooKeeper, both durable on the same disk, driven by zkload in alternating rounds.
+"""`make bench`: measures zkbridge and ZooKeeper with zkload, in alternating rounds. Both sync to the same disk.
 
 python -m integration.bench.run [--starts N] [--rounds N] [--seconds S] [--scenario a;b] [--members N] [--nodes N]
-                                [--against DIR]
+                                [--against DIR] [--chart FILE]
 
-Before each scenario, ZooKeeper runs it until its rate is level. The command then prints a table of medians and ratios
-(ours divided by ZooKeeper's), as the README shows it. `--members` makes ensembles
-of both, with the load over all members. `--nodes` also loads so many 100-byte nodes into one server of each and
-compares load time, restart time and resident memory. `--against` also measures another build of ours, of which the last
-columns tell. `--starts`: one and the same build is up to a fifth faster or slower from one start to the next, so who
-looks for a few per cent starts all servers several times.
+The command prints the tables of docs/benchmarks.md, which also describes the method and the options.
 """
 
 from __future__ import annotations
@@ -27,7 +22,7 @@ from pathlib import Path
 
 import psutil
 
-from integration.bench import earlier, rounds
+from integration.bench import chart, earlier, rounds
 from integration.bench.raw_load import load_nodes
 from integration.peers import golang
 from integration.peers.build import build_name
@@ -37,7 +32,7 @@ from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
 
 @dataclass(frozen=True)
 class Scenario:
-    """One row: zkload's scenario, its load, and the least ratio that the project promises."""
+    """One row: zkload's scenario, its load, and the ratio that the project aims for."""
 
     name: str
     kind: str
@@ -70,7 +65,7 @@ READS = frozenset({"get", "exists"})
 
 
 def for_ensemble(scenario: Scenario) -> Scenario:
-    """The same load with what is promised of several members."""
+    """Returns the scenario with the target ratio for ensembles."""
     return replace(scenario, ratio_min=ENSEMBLE_READ_RATIO_MIN if scenario.name in READS else ENSEMBLE_RATIO_MIN)
 
 
@@ -213,6 +208,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--scenario", default="", help="rows, separated by semicolons; all without")
     parser.add_argument("--nodes", type=int, default=0, help="also compare with so many 100-byte nodes")
     parser.add_argument("--members", type=int, default=1, help="of each ensemble")
+    parser.add_argument("--chart", type=chart.parse_path, metavar="FILE", help="draw the ratios into this .svg or .png")
     earlier.add_option(parser)
     options = parser.parse_args(arguments)
     if options.members > 1 and options.against:
@@ -222,7 +218,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.members > 1:
         scenarios = [for_ensemble(scenario) for scenario in scenarios]
     print(f"zkbridge: {build_name()}; members: {options.members}")
-    head = "| scenario | zkbridge/s | ZooKeeper/s | ratio | promised | p99 ms | ZooKeeper's p99 ms |"
+    head = "| scenario | zkbridge/s | ZooKeeper/s | ratio | target | p99 ms | ZooKeeper's p99 ms |"
     if options.against:
         print(f"earlier build: {build_name(options.against)}")
         head += " earlier build/s | ratio | its p99 ms |"
@@ -230,6 +226,9 @@ def main(arguments: Sequence[str]) -> int:
     with tempfile.TemporaryDirectory(prefix="zkbridge-bench-") as name:
         folder = Path(name)
         rows = compare(options, folder, scenarios)
+        if options.chart:
+            title = "One server of each" if options.members == 1 else f"Ensembles of {options.members} servers"
+            chart.draw_ratios({row.scenario.name: row.ratio for row in rows}, title, options.chart)
         if options.nodes:
             print(f"\n| {options.nodes:,} nodes of 100 bytes | load s | restart s | resident MiB |\n|---|---|---|---|")
             for label, kind in (("zkbridge", Bridge), ("ZooKeeper", RealZooKeeper)):
@@ -238,7 +237,7 @@ def main(arguments: Sequence[str]) -> int:
                     print(f"| {label} | {load_s:.1f} | {restart_s:.1f} | {mib:,.0f} |", flush=True)
     missed = [row.scenario.name for row in rows if row.ratio < row.scenario.ratio_min]
     late = [row.scenario.name for row in rows if row.p99(OURS) > row.p99(THEIRS)]
-    print(f"\nratio below the promise: {', '.join(missed) or 'none'}; p99 worse: {', '.join(late) or 'none'}")
+    print(f"\nratio below the target: {', '.join(missed) or 'none'}; p99 worse: {', '.join(late) or 'none'}")
     if options.against:
         ratios = {row.scenario.name: row.earlier_ratio for row in rows if row.earlier_ratio is not None}
         print(earlier.verdict(ratios))
