@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.simulation.bridge.world import Peer, World, run_world
+from tests.simulation.bridge.world import World, run_world
+from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
 
 

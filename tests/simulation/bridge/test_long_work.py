@@ -9,7 +9,9 @@ import struct
 import pytest
 
 from etcdcore.slicing import SLICE_S
-from tests.simulation.bridge.world import OPEN, Peer, run_world
+from tests.simulation.bridge.world import run_world
+from tests.simulation.harness.zookeeper.client import OPEN
+from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
 from zkbridge.errors import OK
 from zkbridge.jute.records import ACL, ConnectRequest, CreateRequest, GetDataRequest, Id, SetDataRequest, SetWatches

@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.bridge.world import OPEN, Peer, World, run_world
+from tests.simulation.bridge.world import World, run_world
+from tests.simulation.harness.zookeeper.client import OPEN
+from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
 from zkbridge.backend.interface import WriteToken
 from zkbridge.commit.ordered import OrderedCommitter

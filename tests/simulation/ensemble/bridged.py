@@ -1,93 +1,37 @@
-"""An ensemble as users run it: a bridge beside each member, ZooKeeper clients that go from one to the other, and
-etcd's beside them.
+"""An ensemble as users run it: a bridge beside each member, with ZooKeeper clients and etcd clients.
 
-Members, links and faults are those of `scenario`; clients, their history and its checkers those of the system's
-simulator. A client that loses its server tries another one, as real ones do.
+The members, links and faults are those of `scenario`. A client that loses its server tries another, as real ones do.
 """
 
 from __future__ import annotations
 
-import asyncio
 import re
-from collections.abc import Sequence
 from typing import Final
 
 from etcdcore.config.initial_cluster import InitialMember
 from tests.simulation.ensemble.client import Client
 from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
-from tests.simulation.ensemble.machine import MemberMachine, MemberProcess
+from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.scenario import Scenario
 from tests.simulation.harness.network import SimNetwork
-from tests.simulation.harness.server import REAPING_MS, tree_of
+from tests.simulation.harness.server import FIRST_PORT, ServerProcess, bridge_config
 from tests.simulation.harness.world import World
-from tests.simulation.harness.zookeeper.checkers import check_all, check_final, check_refused, write_count
+from tests.simulation.harness.zookeeper.checkers import check_all, check_refused, write_count
 from tests.simulation.harness.zookeeper.client import SimClient
-from tests.simulation.harness.zookeeper.conversations import Conversations
-from tests.simulation.harness.zookeeper.history import History
-from tests.simulation.harness.zookeeper.traffic import Traffic
-from zkbridge.backend.embedded.store import EmbeddedBackend
+from tests.simulation.harness.zookeeper.scenario import SETTLE_LIMIT_S, TICK_MS, TIMEOUT_MS, ZooKeeperScenario
 from zkbridge.backend.ensemble_settings import EnsembleSettings
-from zkbridge.config.load import Config
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import decode_znode
-from zkbridge.server.app import Bridge
 
-CLIENTS: Final = 5
-FIRST_PORT: Final = 2181
-TICK_MS: Final = 200
 ELECTION_MS: Final = 500
-"""As the members have it."""
-TIMEOUT_MS: Final = 3000
-PENDING_MAX: Final = 8
-SETTLE_LIMIT_S: Final = 120.0
-
-
-class RoamingClient(SimClient):
-    """Tries another server each time."""
-
-    ports: Sequence[int] = ()
-
-    def _connect(self) -> None:
-        self.port = self._world.rng.choice(self.ports)
-        super()._connect()
-
-
-class BridgedProcess(MemberProcess):
-    """A member with its bridge."""
-
-    bridge: Bridge | None = None
-
-    async def _serve(self) -> None:
-        assert self.member is not None
-        machine = self.machine
-        assert isinstance(machine, BridgedMachine)
-        self.loop.listen = machine.network.listen(self.loop)
-        self.stop_wanted = asyncio.Event()
-        self.bridge = Bridge(machine.config, EmbeddedBackend(self.member))
-        try:
-            await self.bridge.serve(self.stop_wanted)
-        except BaseException as error:
-            self.outcome = error
-            raise
-        self.outcome = "stopped"
-
-    def ask_to_stop(self) -> None:
-        self.loop.call_soon(lambda: self.stop_wanted.set())
-
-    def kill(self) -> None:
-        super().kill()
-        machine = self.machine
-        assert isinstance(machine, BridgedMachine)
-        machine.network.process_died(self.loop)
-        if self.member is not None:
-            machine.links.streams.process_died(self.member.member_id)
+"""The members' election timeout: ten ticks."""
 
 
 class BridgedMachine(MemberMachine):
-    """Its clients come in at `port`."""
+    """An ensemble machine that also runs a bridge, with the client port `port`."""
 
-    process_type = BridgedProcess
+    process_type = ServerProcess
 
     def __init__(
         self,
@@ -103,40 +47,24 @@ class BridgedMachine(MemberMachine):
         self.network: Final = network
         self.port: Final = port
         settings = EnsembleSettings(name, "", "new", "", (f"http://{name}:2380",), (), TICK_MS, ELECTION_MS)
-        self.config = Config(
-            self.data_dir,
-            extended_types=True,
-            container_check_interval_ms=REAPING_MS,
-            client_port=self.port,
-            server_id=0,
-            tick_time_ms=TICK_MS,
-            min_session_timeout_ms=2 * TICK_MS,
-            ensemble=settings,
-        )
+        self.config = bridge_config(port, TICK_MS, server_id=0, ensemble=settings)
 
-    def bridge(self) -> Bridge:
-        """There must be one."""
-        assert isinstance(self.process, BridgedProcess) and self.process.bridge is not None
-        return self.process.bridge
+    def _kill_process(self) -> None:
+        member_id = self.member_id
+        super()._kill_process()
+        self.links.streams.process_died(member_id)
 
 
-class BridgedScenario(Scenario):
-    """One run, of three or five servers unless `members` says how many."""
+class BridgedScenario(ZooKeeperScenario, Scenario):
+    """One run of three or five servers, or of `members` servers if that is given."""
 
     pause_s_max = 0.3
-    """The time goes to ZooKeeper's clients here; etcd's have seeds of their own."""
+    """The etcd clients are slower here to save CPU time. The scenario without bridges covers them."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None, members: int | None = None) -> None:
         super().__init__(seed, faults_wanted, members)
-        self.network: Final = SimNetwork(self.world)
-        self.history: Final = History()
-        self._traffic: Final = Traffic(self.world.rng)
-        self._conversations: Final = Conversations(seed, self.network)
-        self._ports: Final[list[int]] = []
-        """Clients try all of these, also those of machines that are lost."""
         self.machines[:] = [self._new_machine(machine.name, machine.founders) for machine in self.machines]
-        self._clients[:] = [Client(self.judge, server) for server in self.servers]
-        self.roaming: Final[list[RoamingClient]] = []
+        self._etcd_clients[:] = [Client(self.judge, server) for server in self.servers]
 
     @property
     def servers(self) -> list[BridgedMachine]:
@@ -150,58 +78,30 @@ class BridgedScenario(Scenario):
 
     def _load(self) -> None:
         self.world.run_until(lambda: self._leader() is not None, 30, "there is a leader")
-        first = self._add_client()
-        self.world.run_until(lambda: first.is_connected, 30, "the first client connects")
-        self._traffic.set_scene(first)
-        self._conversations.set_scene(first)
-        self.world.run_until(lambda: first.pending_count == 0, 30, "the scene is set")
-        while len(self.roaming) < CLIENTS:
-            self._add_client()
+        self._start_clients()
         super()._load()
-
-    def _in_flight(self) -> int:
-        return super()._in_flight() + sum(client.pending_count for client in self.roaming)
-
-    def _add_client(self) -> RoamingClient:
-        name = f"client{len(self.roaming) + 1}"
-        RoamingClient.ports = self._ports
-        client = RoamingClient(self.world, self.network, self.history, name, FIRST_PORT, TIMEOUT_MS)
-        self.roaming.append(client)
-        self.world.after(0.01, lambda: self._ask(client))
-        return client
-
-    def _ask(self, client: RoamingClient) -> None:
-        if self._is_loading and client.is_connected and client.pending_count < PENDING_MAX:
-            self._traffic.one_request(client)
-            self._conversations.maybe_begin(client)
-        self.world.after(self.world.rng.uniform(0.001, 0.04), lambda: self._ask(client))
 
     def _settle(self) -> None:
         super()._settle()
         world = self.world
-        world.run_until(
-            lambda: all(client.is_connected and client.pending_count == 0 for client in self.roaming),
-            SETTLE_LIMIT_S,
-            "clients are connected and answered",
-        )
+        self._wait_clients_idle()
         for server in self.servers:
             self._write_at(server)
 
         def only_live_sessions() -> bool:
-            # A client may still hear that its session has expired, and open another.
-            wanted = {client.session.session_id for client in self.roaming if client.session is not None}
+            wanted = self._live_session_ids()
             return all(set(server.bridge().replica.sessions) == wanted for server in self.servers)
 
-        world.run_until(only_live_sessions, SETTLE_LIMIT_S, "sessions without clients expire, on all alike")
+        world.run_until(only_live_sessions, SETTLE_LIMIT_S, "sessions without clients expire on all servers")
         world.run_until(
             lambda: len({server.bridge().replica.zxid for server in self.servers}) == 1,
             SETTLE_LIMIT_S,
-            "all are as far",
+            "all servers are at the same zxid",
         )
         self._judge_clients()
 
     def _write_at(self, server: BridgedMachine) -> None:
-        """Each server takes writes again: one that takes none is not noticed by clients that go to another one."""
+        """Checks that the server accepts writes again. Roaming clients would move to another server and hide that."""
         world, name = self.world, server.name
         client = SimClient(world, self.network, self.history, f"client of {name}", server.port, TIMEOUT_MS)
         world.run_until(lambda: client.is_connected, SETTLE_LIMIT_S, f"{name} opens a session")
@@ -209,29 +109,20 @@ class BridgedScenario(Scenario):
         self._let_leave(client)
 
     def _let_leave(self, client: SimClient) -> None:
-        """It waits for its answers, and ends its session."""
+        """Waits for the client's replies, closes its session and stops the client."""
         client.close()
         self.world.run_until(lambda: client.pending_count == 0, SETTLE_LIMIT_S, f"{client.name} is answered")
-        assert client.session is None, f"nobody has decided a write of {client.name}"
+        assert client.session is None, f"a write of {client.name} was never decided"
         client.stop()
 
     def _judge_clients(self) -> None:
         self.history.skipped += self.judge.skipped
         check_all(self.history)
         check_refused(self.history, self.stored_values())
-        views = [self._view(server.bridge()) for server in self.servers]
-        for server, view in zip(self.servers, views, strict=True):
-            different = {
-                path: (views[0].get(path), view.get(path))
-                for path in sorted(views[0].keys() | view.keys())
-                if views[0].get(path) != view.get(path)
-            }
-            assert not different, f"{self.servers[0].name} and {server.name} differ: {different}"
-        first = self.servers[0].bridge()
-        check_final(self.history, tree_of(first), set(first.replica.sessions))
+        self._check_trees([server.bridge() for server in self.servers])
 
     def stored_values(self) -> set[tuple[str, bytes | None]]:
-        """Each path with each value that it ever had, as `check_refused` takes them."""
+        """Returns each path with each value that it ever had, for `check_refused`."""
         prefix = Keyspace().znode_prefix
         return {
             (re.sub(r"\d{10}$", "", key.removeprefix(prefix).decode()), decode_znode(value).data)
@@ -240,13 +131,7 @@ class BridgedScenario(Scenario):
             if key.startswith(prefix) and value
         }
 
-    def _view(self, bridge: Bridge) -> dict[str, tuple[object, ...]]:
-        """All that a client can see of each znode."""
-        bridge.replica.check_invariants()
-        bridge.watches.check_invariants()
-        return {path: (node.stat().hex(), node.data) for path, node in bridge.replica.znodes.items()}
-
     @property
     def write_count(self) -> int:
-        """Acknowledged writes of ZooKeeper's clients."""
+        """The number of acknowledged writes of the ZooKeeper clients."""
         return write_count(self.history)

@@ -7,7 +7,8 @@ from typing import Final
 from etcdcore import CoreError, Outcome, Proposal, Put, PutResult, Range, Txn, TxnResult, is_outcome_unknown
 from etcdcore.apply.commands import EQUAL, TARGET_VALUE, Compare
 from tests.simulation.ensemble.judge import Judge, Operation
-from tests.simulation.ensemble.machine import MemberMachine, MemberProcess
+from tests.simulation.ensemble.machine import MemberMachine
+from tests.simulation.harness.server import MemberProcess
 
 
 class _Answer(Proposal):
@@ -29,7 +30,6 @@ class _Answer(Proposal):
         operation.answered_s = self._process.loop.time()
         if isinstance(result, int):
             member = self._process.member
-            assert member is not None
             found = member.range(Range(operation.key))
             assert not isinstance(found, CoreError)
             operation.read = found.kvs[0].value if found.kvs else b""
@@ -63,7 +63,7 @@ class Client:
     def put(self, key: bytes) -> None:
         """Puts a unique value."""
         process = self._machine.process
-        if process is None or process.member is None or process.outcome is not None:
+        if process is None or process.outcome is not None:
             return
         value = b"%s/%d" % (process.loop.name.encode(), self._number)
         process.member.submit(Put(key, value), self._begin(process, key, value))
@@ -71,7 +71,7 @@ class Client:
     def swap(self, key: bytes) -> None:
         """Puts a unique value if the key still has the value that this member currently shows."""
         process = self._machine.process
-        if process is None or process.member is None or process.outcome is not None:
+        if process is None or process.outcome is not None:
             return
         value = b"%s/%d" % (process.loop.name.encode(), self._number)
         found = process.member.range(Range(key))
@@ -83,5 +83,5 @@ class Client:
     def read(self, key: bytes) -> None:
         """Reads the key linearizably."""
         process = self._machine.process
-        if process is not None and process.member is not None and process.outcome is None:
+        if process is not None and process.outcome is None:
             process.member.read_index(self._begin(process, key, b""))

@@ -11,6 +11,7 @@ from etcdcore import Compaction, Member
 from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.scenario import LOAD_S, Scenario
+from tests.simulation.harness import faults
 
 FAULTS: Final = 10
 WATCH_S: Final = 2.0
@@ -88,14 +89,7 @@ class FarBehind(Scenario):
     def _fill_disk(self) -> None:
         machine = self._some()
         if machine is not None:
-            disk = machine.disk
-            disk.is_full = True
-            self.world.lasting_fault(
-                f"{machine.name}'s disk was full",
-                self.world.rng.uniform(0.2, 2.0),
-                lambda: setattr(disk, "is_full", False),
-                lambda: disk.refused_count,
-            )
+            faults.fill_disk(machine, (0.2, 2.0))
 
     def _settle(self) -> None:
         for machine in self.machines:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedScenario
+from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.harness.zookeeper.client import SimClient
+from tests.simulation.harness.zookeeper.scenario import TIMEOUT_MS
 
 LIMIT_S: Final = 30.0
 EARLY_S: Final = 0.4

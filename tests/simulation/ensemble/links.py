@@ -5,17 +5,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from itertools import combinations
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from etcdcore.member.ports import PeersPort
 from etcdcore.raft.encoding import decode_message, encode_message
 from etcdcore.raft.messages import Message
 from etcdcore.snapshot.ports import SnapshotBroken
 from etcdcore.types import MemberId
+from tests.simulation.harness.server import MemberProcess
 from tests.simulation.harness.world import World
-
-if TYPE_CHECKING:
-    from tests.simulation.ensemble.machine import MemberProcess
 
 DELAY_S: Final = (0.00005, 0.002)
 LATE_S: Final = 0.3
@@ -82,7 +80,7 @@ class Links:
         data = encode_message(message)
 
         def receive(process: MemberProcess) -> None:
-            process.inbox.messages_received([decode_message(data)])
+            process.member.inbox.messages_received([decode_message(data)])
 
         if self.repetition and self.world.rng.random() < self.repetition:
             self.disturbed_count += 1
@@ -129,7 +127,7 @@ class Streams:
                 self._break(pair)
                 return
             process = links.processes[target]
-            process.loop.call_soon(lambda: process.inbox.data_received(sender, data))
+            process.loop.call_soon(lambda: process.member.inbox.data_received(sender, data))
 
         world.after(due_s - world.now_s, arrive)
         return True
@@ -156,7 +154,7 @@ class Streams:
 
     def _hear(self, process: MemberProcess, member_id: MemberId, other: MemberId, number: int) -> None:
         self._heard[member_id, other] = number
-        process.inbox.peer_lost(other)
+        process.member.inbox.peer_lost(other)
 
     def process_died(self, member_id: MemberId) -> None:
         """Breaks all streams of a member whose process has died."""
@@ -178,15 +176,14 @@ class SimPeers(PeersPort):
             if message.snapshot is not None:
                 process.loop.create_task(_send_snapshot(self._links, process, message), name="snapshot")
             elif not self._links.send(message) and self._links.world.rng.random() < 0.1:
-                process.loop.call_soon(process.inbox.peer_unreachable, message.target)
+                process.loop.call_soon(process.member.inbox.peer_unreachable, message.target)
 
     def connected_s(self, member_id: MemberId) -> float:
         """Reports a member as disconnected only if its process has ended. A partitioned link merely falls silent."""
         return -1.0 if self._links.is_away(member_id) else float("inf")
 
     def send_data(self, member_id: MemberId, data: bytes) -> bool:
-        member = self._process.member
-        return member is not None and self._links.streams.send(member.member_id, member_id, data)
+        return self._links.streams.send(self._process.member.member_id, member_id, data)
 
 
 class _Receipt:
@@ -205,8 +202,7 @@ class _Receipt:
         self._links.deliver(message.target, message.sender, lambda process: self._tell(offset))
 
     async def _receive(self) -> None:
-        member = self._process.member
-        sink = None if member is None else member.snapshots.open_sink(self._message)
+        sink = self._process.member.snapshots.open_sink(self._message)
         if sink is None:
             self._answer(-1)
             return
@@ -217,7 +213,7 @@ class _Receipt:
                     await sink.write(data)
                     self._answer(sink.offset)
                 await sink.finish()
-            self._process.inbox.messages_received([decode_message(encode_message(self._message))])
+            self._process.member.inbox.messages_received([decode_message(encode_message(self._message))])
             self._answer(sink.offset)
         except (SnapshotBroken, TimeoutError):
             return  # the sender hears nothing, and gives up
@@ -227,7 +223,6 @@ class _Receipt:
 
 async def _send_snapshot(links: Links, process: MemberProcess, message: Message) -> None:
     """Sends a snapshot piece by piece. A lost piece aborts the transfer."""
-    assert process.member is not None
     source = process.member.snapshots.open_source(message)
     is_delivered = False
     if source is not None:
@@ -259,4 +254,4 @@ async def _send_snapshot(links: Links, process: MemberProcess, message: Message)
             is_delivered = False
         finally:
             source.close()
-    process.inbox.snapshot_sent(message.target, is_delivered)
+    process.member.inbox.snapshot_sent(message.target, is_delivered)

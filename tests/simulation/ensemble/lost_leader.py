@@ -6,10 +6,11 @@ from collections.abc import Callable
 from itertools import pairwise
 from typing import Final
 
-from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario
+from tests.simulation.ensemble.bridged import BridgedMachine, BridgedScenario
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.harness.zookeeper.client import SimClient
 from tests.simulation.harness.zookeeper.history import Kind, Operation
+from tests.simulation.harness.zookeeper.scenario import TIMEOUT_MS
 
 CLIENTS: Final = 4
 PAUSE_S: Final = 0.02

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
-from unittest.mock import patch
 
 from etcdcore.apply.commands import GREATER, TARGET_MOD, Command, Compare, Put, Txn
 from etcdcore.errors import CoreError, LeaderChanged
@@ -17,6 +16,7 @@ from etcdcore.raft.messages import Message
 from etcdcore.raft.raw_node import Ready
 from etcdcore.snapshot.blocks import BlockWriter
 from etcdcore.types import Term
+from tests.simulation.harness.planted import plant
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import Fence
 from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, encode_message
@@ -33,7 +33,7 @@ def vote_before_its_sync() -> Iterator[None]:
         self._peers.send(messages)
         perform(self, ready)
 
-    with patch.object(Driver, "_perform", hasty):
+    with plant(Driver, "_perform", hasty):
         yield
 
 
@@ -44,7 +44,7 @@ def stale_read_served() -> Iterator[None]:
     def at_once(self: Driver, proposal: Proposal) -> None:
         proposal.applied(self.state.store.current_revision)
 
-    with patch.object(Driver, "read_index", at_once):
+    with plant(Driver, "read_index", at_once):
         yield
 
 
@@ -59,7 +59,7 @@ def forwarded_write_applied_twice() -> Iterator[None]:
             stream.taken = message.index
         forwarded(self, message)
 
-    with patch.object(Submissions, "forwarded", forgetful):
+    with plant(Submissions, "forwarded", forgetful):
         yield
 
 
@@ -71,7 +71,7 @@ def snapshot_without_its_last_revision() -> Iterator[None]:
     def short(self: BlockWriter, table: int, pairs: list[tuple[bytes, bytes]]) -> bytes:
         return encode(self, table, pairs[:-1] if table == KEY and len(pairs) > 1 else pairs)
 
-    with patch.object(BlockWriter, "encode", short):
+    with plant(BlockWriter, "encode", short):
         yield
 
 
@@ -83,7 +83,7 @@ def undecided_write_refused() -> Iterator[None]:
     def refusing(self: Submissions, term: Term, error: CoreError) -> None:
         state_replaced(self, term, LeaderChanged())
 
-    with patch.object(Submissions, "state_replaced", refusing):
+    with plant(Submissions, "state_replaced", refusing):
         yield
 
 
@@ -102,7 +102,7 @@ def fence_forgotten() -> Iterator[None]:
     def anywhere(self: Submissions, command: Command, proposal: Proposal | None, leader_only: bool) -> None:
         submit(self, command, proposal, False)
 
-    with patch.object(FencedWrites, "_use_fence", always), patch.object(Submissions, "submit", anywhere):
+    with plant(FencedWrites, "_use_fence", always), plant(Submissions, "submit", anywhere):
         yield
 
 
@@ -114,7 +114,7 @@ def session_expired_by_two() -> Iterator[None]:
         if self._is_writer and self._ensemble is not None:
             self._ensemble.send(member_id, encode_message(TouchesAcknowledged(report.stamp)))
 
-    with patch.object(TouchReporter, "take", noted_only):
+    with plant(TouchReporter, "take", noted_only):
         yield
 
 

@@ -63,7 +63,7 @@ class ReplacingScenario(Scenario):
         machine.start()
         self.machines.append(machine)
         client = Client(self.judge, machine)
-        self._clients.append(client)
+        self._etcd_clients.append(client)
         self._act(client)
         self.replaced_count += 1
 

@@ -1,12 +1,10 @@
-"""Load and faults from one seed, and the judgement at the end.
+"""An ensemble of members with etcd clients, under load and faults from one seed.
 
-all start -> load with faults -> everything heals -> one log, one state, one hash on all -> the history is judged
+The phases are: start, load with faults, healing, a comparison of the members' hashes, and the checks of the history.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final
 
 from etcdcore.apply.commands import Compaction
@@ -20,9 +18,9 @@ from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.votes import Votes
+from tests.simulation.harness import faults
 from tests.simulation.harness.disk import LATENCY_S
-from tests.simulation.harness.server import simulated_system
-from tests.simulation.harness.world import World
+from tests.simulation.harness.scenario import SeededScenario
 
 KEYS: Final = tuple(b"r%d" % number for number in range(4))
 LOAD_S: Final = 5.0
@@ -31,26 +29,14 @@ START_LIMIT_S: Final = 30.0
 SETTLE_LIMIT_S: Final = 60.0
 
 
-@dataclass(frozen=True, slots=True)
-class Summary:
-    """What a run was: for the runner's count, and to compare two runs of one seed."""
-
-    seed: int
-    digest: str
-    faults: tuple[str, ...]
-    writes: int
-    snapshots: int
-    terms: int
-
-
-class Scenario:
-    """One run. `faults_wanted` is how many are tried; those without an effect are not counted."""
+class Scenario(SeededScenario):
+    """One run of an ensemble. The numbers of faults and of members (3 or 5) are drawn from the seed unless given."""
 
     pause_s_max = 0.06
-    """Each of etcd's clients acts again within this time."""
+    """The longest pause between two requests of an etcd client."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None, members: int | None = None) -> None:
-        self.world: Final = World(seed)
+        super().__init__(seed)
         rng = self.world.rng
         count = rng.choice((3, 3, 5)) if members is None else members
         self.links: Final = Links(self.world)
@@ -62,11 +48,9 @@ class Scenario:
         ]
         self._lost: Final[list[MemberMachine]] = []
         """Machines that will never start again."""
-        self._clients: Final = [Client(self.judge, machine) for machine in self.machines]
-        self._faults_wanted: Final = rng.randint(3, 9) if faults_wanted is None else faults_wanted
-        self._is_loading = False
-        self.world.in_flight = self._in_flight
-        self._faults: Final[list[Callable[[], None]]] = [
+        self._etcd_clients: Final = [Client(self.judge, machine) for machine in self.machines]
+        self._faults_wanted = rng.randint(3, 9) if faults_wanted is None else faults_wanted
+        self._faults[:] = [
             self._kill,
             self._kill,
             self._kill_leader,
@@ -89,51 +73,47 @@ class Scenario:
         ]
 
     def _new_machine(self, name: str) -> MemberMachine:
-        """Makes an empty machine that is no founder."""
+        """Returns an empty machine for a joining member."""
         return MemberMachine(self.world, self.links, self.judge, name, ())
 
-    def run(self) -> Summary:
-        """Raises what a check, an invariant or an assertion of the product raises; the message has the seed."""
-        with simulated_system(self.world), self.judge.watching(), self.votes.watching():
-            try:
-                for machine in self.machines:
-                    machine.start()
-                self._look()
-                self._load()
-                self._settle()
-                self._compare()
-                self.judge.check()
-            except BaseException as error:
-                error.add_note(self.world.story())
-                raise
-            finally:
-                for machine in (*self.machines, *self._lost):
-                    machine.bury_all()
-        world = self.world
-        writes = sum(1 for operation in self.judge.operations if operation.written and operation.revision)
-        terms = len(self.judge.checkers.leaders)
-        snapshots = self.judge.snapshots_installed
-        return Summary(world.seed, world.digest(), tuple(world.faults), writes, snapshots, terms)
+    def _run(self) -> None:
+        with self.judge.watching(), self.votes.watching():
+            for machine in self.machines:
+                machine.start()
+            self._check_logs()
+            self._load()
+            self._settle()
+            self._compare()
+            self.judge.check()
+
+    def _dispose(self) -> None:
+        for machine in (*self.machines, *self._lost):
+            machine.dispose()
+
+    def _counts(self) -> dict[str, int]:
+        return {
+            "writes": sum(1 for operation in self.judge.operations if operation.written and operation.revision),
+            "snapshots": self.judge.snapshots_installed,
+            "terms": len(self.judge.checkers.leaders),
+        }
 
     def _in_flight(self) -> int:
         alive = [machine.process for machine in self.machines if machine.process is not None]
-        return sum(process.member.pending_count for process in alive if process.member is not None)
+        return sum(process.member.pending_count for process in alive)
 
-    def _look(self) -> None:
+    def _check_logs(self) -> None:
         for machine in self.machines:
             if machine.process is not None and machine.process.outcome is None:
                 self.judge.look(machine.member())
-        self.world.after(LOOK_S, self._look)
+        self.world.after(LOOK_S, self._check_logs)
 
     def _load(self) -> None:
         world = self.world
         world.run_until(lambda: self._leader() is not None, START_LIMIT_S, "there is a leader")
         self._is_loading = True
-        for client in self._clients:
+        for client in self._etcd_clients:
             self._act(client)
-        for number in range(self._faults_wanted):
-            world.after(LOAD_S * (number + world.rng.random()) / self._faults_wanted, self._inject)
-        world.run_for(LOAD_S)
+        self._run_with_faults(LOAD_S)
         self._is_loading = False
 
     def _act(self, client: Client) -> None:
@@ -152,7 +132,7 @@ class Scenario:
         self.world.after(rng.uniform(0.001, self.pause_s_max), lambda: self._act(client))
 
     def _leader(self) -> MemberMachine | None:
-        """The writer of the latest term."""
+        """Returns the machine of the latest term's leader, or None."""
         found: MemberMachine | None = None
         for machine in self.machines:
             if machine.process is None or machine.process.outcome is not None:
@@ -165,7 +145,7 @@ class Scenario:
     # --- the end ---
 
     def _settle(self) -> None:
-        """Faults end, everybody runs, and all have applied the same."""
+        """Heals all faults, restarts all members, and waits until they have applied the same log."""
         world = self.world
         self.links.heal()
         for machine in self.machines:
@@ -179,7 +159,7 @@ class Scenario:
             members = [machine.member() for machine in self.machines]
             return (
                 all(member.pending_count == 0 and member.has_leader for member in members)
-                # Else what a dead member has asked for may still be committed.
+                # Until a leader has committed in its term, a dead member's proposals may still be committed.
                 and any(member.is_writer for member in members)
                 and len({member.applied_index for member in members}) == 1
                 and members[0].applied_index == members[0].commit_index
@@ -189,7 +169,7 @@ class Scenario:
         world.run_until(is_settled, SETTLE_LIMIT_S, "all members have applied one log")
 
     def _compare(self) -> None:
-        """The hash over all history, as HashKV tells it."""
+        """Checks that all members have the same HashKV over the whole history."""
         hashes: dict[str, KvHash] = {}
         errors: list[object] = []
 
@@ -202,15 +182,12 @@ class Scenario:
             errors += process.loop.errors
             machine.member().store.check_invariants()
             process.spawn(find(machine))
-        self.world.run_until(lambda: len(hashes) == len(self.machines), 30, "hashes are made")
+        self.world.run_until(lambda: len(hashes) == len(self.machines), 30, "all hashes are computed")
         assert not errors, errors[:3]
         found = {(made.hash, made.revision, made.compacted_revision) for made in hashes.values()}
         assert len(found) == 1, f"members differ: {found}"
 
     # --- faults ---
-
-    def _inject(self) -> None:
-        self.world.rng.choice(self._faults)()
 
     def _some(self) -> MemberMachine | None:
         alive = [machine for machine in self.machines if machine.process is not None]
@@ -219,7 +196,7 @@ class Scenario:
     def _restart(self, machine: MemberMachine) -> None:
         if machine.process is not None and machine.process.outcome is not None:
             outcome = machine.process.outcome
-            assert outcome == "stopped", f"{machine.name} ended by itself: {outcome!r}"  # no disk is full or fails here
+            assert outcome == "stopped", f"{machine.name} ended by itself: {outcome!r}"  # No fault may end a member.
             machine.end()
         if machine.process is None:
             try:
@@ -249,7 +226,7 @@ class Scenario:
             self._end(machine, "power failure", True)
 
     def _lose_power_of_a_voter(self) -> None:
-        """The leader dies, and so does the first who votes for another one, in that moment."""
+        """Kills the leader, and then fails the power of the first member that sends a vote, at that moment."""
 
         def fail(member_id: MemberId) -> None:
             def end() -> None:
@@ -275,21 +252,17 @@ class Scenario:
         self.world.fault(f"{machine.name} is asked to stop")
         process.ask_to_stop()
 
-        def look() -> None:
-            if machine.process is process and process.outcome is None:
-                self.world.after(0.05, look)
-            elif machine.process is process:
+        def restart() -> None:
+            if machine.process is process:
                 self.judge.member_died(machine.member_id)
                 self._restart(machine)
 
-        look()
+        self.world.when(lambda: machine.process is not process or process.outcome is not None, restart)
 
     def _pause(self) -> None:
         machine = self._some()
         if machine is not None and machine.process is not None:
-            self.world.fault(f"{machine.name} stands still")
-            machine.process.loop.pause()
-            self.world.after(self.world.rng.uniform(0.05, 2.0), machine.process.loop.resume)
+            faults.pause(machine.process, 2.0)
 
     def _heal_later(self, line: str) -> None:
         links = self.links
@@ -299,19 +272,19 @@ class Scenario:
         ids = sorted(self.links.processes)
         group: set[MemberId] = set(self.world.rng.sample(ids, self.world.rng.randint(1, len(ids) - 1)))
         self.links.isolate(group, False)
-        self._heal_later(f"{len(group)} of {len(ids)} were cut off")
+        self._heal_later(f"{len(group)} of {len(ids)} were partitioned")
 
     def _isolate_leader(self) -> None:
         machine = self._leader()
         if machine is not None:
             self.links.isolate({machine.member_id}, False)
-            self._heal_later(f"{machine.name}, the leader, was cut off")
+            self._heal_later(f"{machine.name}, the leader, was partitioned")
 
     def _cut_one_way(self) -> None:
         machine = self._some()
         if machine is not None:
             self.links.isolate({machine.member_id}, True)
-            self._heal_later(f"nothing of {machine.name} got out")
+            self._heal_later(f"{machine.name}'s outgoing messages were blocked")
 
     def _disturb(self) -> None:
         rng, links = self.world.rng, self.links
@@ -344,20 +317,9 @@ class Scenario:
     def _slow_disk(self) -> None:
         machine = self._some()
         if machine is not None:
-            disk = machine.disk
-            disk.latency_s = (0.005, 0.08)
-            self.world.lasting_fault(
-                f"{machine.name}'s disk was slow",
-                self.world.rng.uniform(0.2, 1.5),
-                lambda: setattr(disk, "latency_s", LATENCY_S),
-                lambda: disk.delayed_count,
-            )
+            faults.slow_disk(machine)
 
     def _stall_disk(self) -> None:
         machine = self._leader() or self._some()
         if machine is not None:
-            disk, duration_s = machine.disk, self.world.rng.uniform(0.1, 2.0)
-            disk.stalled_until_s = self.world.now_s + duration_s
-            self.world.lasting_fault(
-                f"{machine.name}'s disk stalled", duration_s, lambda: None, lambda: disk.delayed_count
-            )
+            faults.stall_disk(machine)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
@@ -16,10 +16,9 @@ from tests.simulation.ensemble.late_move import LateMove
 from tests.simulation.ensemble.lost_leader import LostLeader
 from tests.simulation.ensemble.planted import PLANTED_IN_BRIDGES
 from tests.simulation.ensemble.replaced import BridgedReplacing
-from tests.simulation.harness.planted import finds
+from tests.simulation.harness.planted import is_caught
 from tests.simulation.harness.zookeeper.checkers import check_refused
 from tests.simulation.harness.zookeeper.history import OK, Broken, History, Kind
-from tests.simulation.system.run import quiet
 from zkbridge.errors import NO_NODE, SYSTEM_ERROR
 from zkbridge.server import modes as write_sides
 
@@ -29,12 +28,6 @@ FAR_BEHIND_SEEDS = scaled(10, minimum=3)
 REPLACING_SEEDS = scaled(6, minimum=2)
 CAUGHT_BY = {"fence forgotten": 51, "session expired by two": 2}
 """A seed that catches each planted bug."""
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    with quiet():
-        yield
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
@@ -127,5 +120,4 @@ def test_a_run_leaves_nothing_in_memory() -> None:
 
 @pytest.mark.parametrize("name", CAUGHT_BY)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    """The same seed passes without the bug, in the first test of this file."""
-    assert finds(PLANTED_IN_BRIDGES[name], lambda seed: BridgedScenario(seed).run(), CAUGHT_BY[name])
+    assert is_caught(PLANTED_IN_BRIDGES[name], lambda seed: BridgedScenario(seed).run(), CAUGHT_BY[name])

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
 from tests.scale import scaled
@@ -11,8 +9,7 @@ from tests.simulation.ensemble.far_behind import FarBehind, FullLeader
 from tests.simulation.ensemble.planted import PLANTED
 from tests.simulation.ensemble.replaced import ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario
-from tests.simulation.harness.planted import finds
-from tests.simulation.system.run import quiet
+from tests.simulation.harness.planted import is_caught
 
 SEEDS_PER_CHUNK = 10
 CHUNKS = scaled(14)
@@ -25,12 +22,6 @@ CAUGHT_BY = {
     "undecided write refused": 4,
 }
 """The first seed that catches each planted bug."""
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    with quiet():
-        yield
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
@@ -56,7 +47,7 @@ def test_a_seed_replays_exactly() -> None:
 
 @pytest.mark.parametrize("name", CAUGHT_BY)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert finds(PLANTED[name], lambda seed: Scenario(seed).run(), CAUGHT_BY[name])
+    assert is_caught(PLANTED[name], lambda seed: Scenario(seed).run(), CAUGHT_BY[name])
 
 
 def test_members_are_replaced_under_load() -> None:

@@ -12,10 +12,10 @@ import pytest
 
 from etcdcore import Command, DeleteRange, LeaseRevoke, Txn
 from tests.scale import scaled
-from tests.simulation.ensemble.bridged import TIMEOUT_MS, BridgedMachine, BridgedScenario, RoamingClient
+from tests.simulation.ensemble.bridged import BridgedMachine, BridgedScenario
 from tests.simulation.harness.zookeeper.client import SimClient
 from tests.simulation.harness.zookeeper.history import OK, Kind
-from tests.simulation.system.run import quiet
+from tests.simulation.harness.zookeeper.scenario import TIMEOUT_MS
 from zkbridge.backend.embedded.pages import state_pages
 from zkbridge.errors import NO_NODE
 from zkbridge.keyspace.changes import ReplicaLoader
@@ -97,24 +97,22 @@ class ForeignWrites(BridgedScenario):
 )
 def test_writes_to_a_znode_that_an_etcd_client_removes_succeed_or_find_no_node(members: int, removal: Removal) -> None:
     scenario = ForeignWrites(members, removal)
-    with quiet():
-        scenario.run()
+    scenario.run()
     assert {write.code for write in scenario.history.operations if write.kind is Kind.SET} == {OK, NO_NODE}
 
 
 class HeldUp(BridgedScenario):
     """A normal run with all faults and checks, plus foreign writes that change nothing but make the writer wait."""
 
-    def _ask(self, client: RoamingClient) -> None:
+    def _drive_client(self, client: SimClient) -> None:
         machine = self._some()
         if self._is_loading and machine is not None and self.world.rng.random() < 0.1:
             machine.member().submit(DeleteRange(KEYSPACE.znode_key("/nothing")), None)
-        super()._ask(client)
+        super()._drive_client(client)
 
 
 @pytest.mark.parametrize("seed", range(1, 1 + scaled(4)))
 def test_writes_that_wait_for_foreign_ones_keep_their_promises_under_faults(seed: int) -> None:
     scenario = HeldUp(seed, members=3)
-    with quiet():
-        scenario.run()
+    scenario.run()
     assert scenario.write_count > 0

@@ -9,7 +9,6 @@ from unittest.mock import patch
 import pytest
 
 from tests.simulation.ensemble.bridged import BridgedScenario
-from tests.simulation.system.run import quiet
 from zkbridge.keyspace.changes import ReplicaLoader
 from zkbridge.server.loading import load_tree
 
@@ -38,7 +37,7 @@ class RollingRestart(BridgedScenario):
         world.run_until(lambda: client.is_connected, LIMIT_S, "a client connects")
         self._traffic.set_scene(client)
         world.run_until(lambda: not client.pending_count, LIMIT_S, "the scene is set")
-        self._let_leave(self.roaming.pop())
+        self._let_leave(self.clients.pop())
         leader = self._leader()
         assert leader is not None and leader.process is not None
         followers = [machine for machine in self.machines if machine is not leader]
@@ -64,6 +63,5 @@ def test_a_server_that_loads_leads_only_if_no_other_can(
     loading: tuple[int, ...], successors: set[int], is_killed: bool
 ) -> None:
     scenario = RollingRestart(loading, is_killed)
-    with quiet():
-        scenario.run()
+    scenario.run()
     assert scenario.successor in successors

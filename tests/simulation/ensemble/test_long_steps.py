@@ -12,7 +12,6 @@ from etcdcore.member.leader_calls import RENEW, LeaderReply, pack_numbers
 from tests.scale import scaled
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
 from tests.simulation.harness.zookeeper.client import SimClient
-from tests.simulation.system.run import quiet
 
 ELECTION_S = ELECTION_MS / 1000
 SESSION_MS = 1500
@@ -49,7 +48,7 @@ class LongSteps(BridgedScenario):
 
     def run(self):
         monkeypatch, apply_slowly, now_s = self._patches
-        with monkeypatch.context() as patch, quiet():
+        with monkeypatch.context() as patch:
             patch.setattr(CommittedEntries, "_apply_entry", apply_slowly)
             patch.setattr(MonotonicClock, "now_s", now_s)
             return super().run()
@@ -58,12 +57,14 @@ class LongSteps(BridgedScenario):
         world = self.world
         world.run_until(lambda: self._leader() is not None, LIMIT_S, "there is a leader")
         self.ranked = sorted(self.servers, key=lambda server: server is not self._leader())
-        self.clients = [
+        self.pinned_clients = [
             SimClient(world, self.network, self.history, one.name, one.port, SESSION_MS) for one in self.ranked
         ]
-        world.run_until(lambda: all(client.is_connected for client in self.clients), LIMIT_S, "all are connected")
-        self._traffic.set_scene(self.clients[0])
-        world.run_until(lambda: not self.clients[0].pending_count, LIMIT_S, "the scene is set")
+        world.run_until(
+            lambda: all(client.is_connected for client in self.pinned_clients), LIMIT_S, "all are connected"
+        )
+        self._traffic.set_scene(self.pinned_clients[0])
+        world.run_until(lambda: not self.pinned_clients[0].pending_count, LIMIT_S, "the scene is set")
         self._is_loading = True
         for lease_id, server in enumerate(self.ranked, 1):
             self.grant(lease_id)
@@ -72,7 +73,7 @@ class LongSteps(BridgedScenario):
         self._script(self)
         self._is_loading = False
         self.links.heal()
-        for client in self.clients:
+        for client in self.pinned_clients:
             world.run_until(lambda client=client: client.is_connected, LIMIT_S, "it is served again")
             self._let_leave(client)
 
@@ -129,7 +130,7 @@ def test_leader_sessions_and_leases_outlast_a_long_step(monkeypatch, steps_s, la
 
 def test_a_series_of_long_steps_does_not_stop_expiry(monkeypatch):
     def script(scenario):
-        gone = scenario.clients.pop()
+        gone = scenario.pinned_clients.pop()
         session_id = gone.session.session_id
         gone.stop()
         scenario.grant(ABANDONED_LEASE + 1)
@@ -145,7 +146,7 @@ def test_a_series_of_long_steps_does_not_stop_expiry(monkeypatch):
 def test_a_leader_that_is_cut_off_during_a_long_step_is_replaced(monkeypatch):
     def script(scenario):
         step_s, old = 1, scenario.ranked[0]
-        scenario.clients.pop(0).stop()
+        scenario.pinned_clients.pop(0).stop()
         scenario.take_long([step_s] * 3)
         scenario.world.run_for(step_s / 2)
         scenario.links.isolate({old.member_id}, False)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import pytest
 
@@ -11,19 +11,12 @@ from tests.simulation.ensemble.bridged import BridgedMachine
 from tests.simulation.ensemble.follower import PAUSE_S, WatchedFollower
 from tests.simulation.ensemble.reach import ELECTION_S, WatchedServers
 from tests.simulation.harness.disk import LATENCY_S
-from tests.simulation.system.run import quiet
 from zkbridge.server.ensemble.quorum_monitor import PATIENCE_ELECTIONS
 
 BOUND_S = 9 * ELECTION_S
 """The documented bound on the staleness of a read."""
 LONG_S = 1.2 * BOUND_S
 SEEDS = range(1, 1 + scaled(2))
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    with quiet():
-        yield
 
 
 def test_a_server_whose_disk_stands_still_stops_reads() -> None:

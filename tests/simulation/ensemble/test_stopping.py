@@ -6,7 +6,6 @@ from tests.scale import scaled
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
 from tests.simulation.ensemble.lost_leader import AFTER_S, LostLeader
 from tests.simulation.ensemble.scenario import Scenario
-from tests.simulation.system.run import quiet
 
 SEEDS = range(1, 1 + scaled(20, minimum=2))
 SKEW_S = 0.005
@@ -61,8 +60,7 @@ def test_members_without_a_quorum_stop_within_an_election_timeout(kind, who):
     for seed in SEEDS:
         scenario = kind(seed, faults_wanted=1)
         scenario.who = who
-        with quiet():
-            scenario.run()
+        scenario.run()
         assert scenario.took_s < ELECTION_S, f"seed {seed}"
 
 
@@ -78,7 +76,6 @@ def test_a_leader_that_stops_alone_is_not_held_up_by_the_writes_of_the_others():
         scenario.world.after(AFTER_S, lambda: has_stopped.append(leader.outcome))
 
     scenario = LostLeader(1, stop, 3)
-    with quiet():
-        scenario.run()
+    scenario.run()
     assert has_stopped == ["stopped"], "before the load has ended"
     assert set(scenario.connections) == {1}

@@ -1,40 +1,37 @@
-"""Whole bridges on one store to which all of them write, from one seed on virtual time.
+"""Three bridges on one simulated etcd, under load and faults from one seed.
 
-Clients, their traffic and the checkers are the system simulator's; the store is `store.SharedStore`, whose steps each
-bridge takes by itself, late and in any order. A dead bridge keeps its name for a while, as with a lease.
+Each bridge exchanges messages with the store at random times and in random order. A dead bridge keeps its name for a
+while, as it does until its lease expires.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from typing import Final
 
-from tests.simulation.ensemble.bridged import CLIENTS, FIRST_PORT, PENDING_MAX, TICK_MS, TIMEOUT_MS, RoamingClient
 from tests.simulation.external.store import SharedStore, StepBackend
+from tests.simulation.harness import faults
 from tests.simulation.harness.loop import SimLoop
 from tests.simulation.harness.network import SimNetwork
-from tests.simulation.harness.server import DATA_DIR, REAPING_MS, START_LIMIT_S, simulated_system, tree_of
-from tests.simulation.harness.world import World
-from tests.simulation.harness.zookeeper.checkers import check_all, check_final, write_count
-from tests.simulation.harness.zookeeper.conversations import Conversations
-from tests.simulation.harness.zookeeper.history import History
-from tests.simulation.harness.zookeeper.traffic import Traffic
-from tests.simulation.system.scenario import SETTLE_LIMIT_S, Summary
+from tests.simulation.harness.server import FIRST_PORT, BridgeProcess, bridge_config
+from tests.simulation.harness.zookeeper.checkers import check_all, write_count
+from tests.simulation.harness.zookeeper.scenario import SETTLE_LIMIT_S, TICK_MS, ZooKeeperScenario
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.interface import RevisionSink
-from zkbridge.config.load import Config
-from zkbridge.server.app import Bridge
 
 BRIDGES: Final = 3
 LOAD_S: Final = 4.0
+START_LIMIT_S: Final = 60.0
 STEP_S: Final = (0.0002, 0.004)
 NAME_S: Final = (0.5, 3.0)
-"""For how long a dead bridge is taken for alive."""
+"""How long the other bridges still consider a dead bridge alive: minimum and maximum."""
 
 
 class TimedBackend(StepBackend):
-    """`loss` is the share of answers that get lost. Each write has a revision, and so a zxid, of its own."""
+    """A backend that runs its steps at random times and loses the share `loss` of its responses.
+
+    It never merges writes, so each write has a revision and a zxid of its own.
+    """
 
     def __init__(self, store: SharedStore, loop: SimLoop) -> None:
         super().__init__(store, Limits(128, 1 << 20, False))
@@ -83,68 +80,31 @@ class TimedBackend(StepBackend):
                 pass
 
 
-class BridgeProcess:
-    """From its start to its death or its end."""
+class ExternalProcess(BridgeProcess):
+    """A process that runs a bridge on the shared store."""
 
-    def __init__(self, name: str, world: World, network: SimNetwork, store: SharedStore, port: int) -> None:
-        self.name: Final = name
-        self.loop: Final = SimLoop(world, name)  # type: ignore[abstract]  # the rest raises
-        self.loop.listen = network.listen(self.loop)
-        self._network: Final = network
-        self._config: Final = Config(
-            DATA_DIR,
-            client_port=port,
-            tick_time_ms=TICK_MS,
-            min_session_timeout_ms=2 * TICK_MS,
-            extended_types=True,
-            container_check_interval_ms=REAPING_MS,
-        )
-        self.outcome: BaseException | str | None = None
-        self.backend: Final = TimedBackend(store, self.loop)
-        self.bridge: Bridge
-        self.stop_wanted: asyncio.Event
-        self.loop.run(self._open)
+    def __init__(self, name: str, network: SimNetwork, store: SharedStore, port: int) -> None:
+        self._network = network
+        self._store: Final = store
+        self._port: Final = port
+        super().__init__(network.world, name)
 
     def _open(self) -> None:
-        self.bridge = Bridge(self._config, self.backend)
-        self.stop_wanted = asyncio.Event()
-        self.loop.create_task(self._serve(), name="serve")
-
-    async def _serve(self) -> None:
-        try:
-            await self.bridge.serve(self.stop_wanted)
-        except BaseException as error:
-            self.outcome = error
-            raise
-        self.outcome = "stopped"
-
-    @property
-    def is_serving(self) -> bool:
-        """Whether clients can connect."""
-        return self.bridge.connections.port > 0 and self.outcome is None
-
-    def kill(self) -> None:
-        """kill -9."""
-        self.loop.kill()
-        self._network.process_died(self.loop)
+        self.backend = TimedBackend(self._store, self.loop)
+        self._open_bridge(self._network, bridge_config(self._port, TICK_MS), self.backend)
 
 
-class SharedScenario:
-    """One run. `faults_wanted` is how many are tried; those without an effect are not counted."""
+class SharedScenario(ZooKeeperScenario):
+    """One run in external mode. The number of faults is drawn from the seed unless `faults_wanted` is given."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None) -> None:
-        self.world: Final = World(seed)
-        self.network: Final = SimNetwork(self.world)
-        self.history: Final = History()
-        self.clients: Final[list[RoamingClient]] = []
+        super().__init__(seed)
+        self._ports.extend(range(FIRST_PORT, FIRST_PORT + BRIDGES))
         self._store: Final = SharedStore()
-        self._bridges: Final[list[BridgeProcess]] = []
-        self._dead: Final[list[BridgeProcess]] = []
-        self._traffic: Final = Traffic(self.world.rng)
-        self._conversations: Final = Conversations(seed, self.network)
-        self._is_loading = False
-        self._faults_wanted: Final = self.world.rng.randint(2, 6) if faults_wanted is None else faults_wanted
-        self._faults: Final[list[Callable[[], None]]] = [
+        self._bridges: Final[list[ExternalProcess]] = []
+        self._dead: Final[list[ExternalProcess]] = []
+        self._faults_wanted = self.world.rng.randint(2, 6) if faults_wanted is None else faults_wanted
+        self._faults[:] = [
             self._kill,
             self._kill,
             self._stop,
@@ -154,109 +114,61 @@ class SharedScenario:
             self._cut_client,
             self._reset_client,
         ]
-        self.world.in_flight = lambda: sum(client.pending_count for client in self.clients)
 
-    def run(self) -> Summary:
-        """Raises what a checker, an invariant or an assertion of the product raises; the message has the seed."""
-        world = self.world
-        with simulated_system(world):
-            try:
-                for number in range(BRIDGES):
-                    self._bridges.append(self._start(number))
-                self._load()
-                self._settle()
-                self._judge()
-            except BaseException as error:
-                error.add_note(world.story())
-                raise
-            finally:
-                for process in (*self._bridges, *self._dead):
-                    process.kill()
-                    process.loop.run(process.loop.bury)
-        return Summary(world.seed, world.digest(), tuple(world.faults), write_count(self.history), world.event_count)
+    def _run(self) -> None:
+        for number in range(BRIDGES):
+            self._bridges.append(self._start(number))
+        self.world.run_until(self._all_serve, START_LIMIT_S, "all bridges serve")
+        self._start_clients()
+        self._is_loading = True
+        self._run_with_faults(LOAD_S)
+        self._is_loading = False
+        self._settle()
+        self._check()
 
-    def _start(self, number: int) -> BridgeProcess:
+    def _dispose(self) -> None:
+        for process in (*self._bridges, *self._dead):
+            process.kill()
+            process.dispose()
+
+    def _counts(self) -> dict[str, int]:
+        return {"writes": write_count(self.history)}
+
+    def _start(self, number: int) -> ExternalProcess:
         name = f"bridge{number + 1}"
         self.world.note(f"{name} starts")
-        return BridgeProcess(name, self.world, self.network, self._store, FIRST_PORT + number)
+        return ExternalProcess(name, self.network, self._store, FIRST_PORT + number)
 
-    # --- load ---
-
-    def _load(self) -> None:
-        world = self.world
-        world.run_until(lambda: all(one.is_serving for one in self._bridges), START_LIMIT_S, "all bridges serve")
-        first = self._add_client()
-        world.run_until(lambda: first.is_connected, SETTLE_LIMIT_S, "the first client connects")
-        self._traffic.set_scene(first)
-        self._conversations.set_scene(first)
-        world.run_until(lambda: first.pending_count == 0, SETTLE_LIMIT_S, "the scene is set")
-        while len(self.clients) < CLIENTS:
-            self._add_client()
-        self._is_loading = True
-        for number in range(self._faults_wanted):
-            begins_s = LOAD_S * (number + world.rng.random()) / self._faults_wanted
-            world.after(begins_s, lambda: world.rng.choice(self._faults)())
-        world.run_for(LOAD_S)
-        self._is_loading = False
-
-    def _add_client(self) -> RoamingClient:
-        RoamingClient.ports = tuple(range(FIRST_PORT, FIRST_PORT + BRIDGES))
-        name = f"client{len(self.clients) + 1}"
-        client = RoamingClient(self.world, self.network, self.history, name, FIRST_PORT, TIMEOUT_MS)
-        self.clients.append(client)
-        self.world.after(0.01, lambda: self._act(client))
-        return client
-
-    def _act(self, client: RoamingClient) -> None:
-        if self._is_loading and client.is_connected and client.pending_count < PENDING_MAX:
-            self._traffic.one_request(client)
-            self._conversations.maybe_begin(client)
-        self.world.after(self.world.rng.uniform(0.001, 0.04), lambda: self._act(client))
-
-    # --- the end ---
+    def _all_serve(self) -> bool:
+        return all(process.is_serving for process in self._bridges)
 
     def _settle(self) -> None:
-        world = self.world
-
-        def are_whole() -> bool:
-            return all(process.is_serving and not process.loop.is_dead for process in self._bridges)
-
-        def are_answered() -> bool:
-            return all(client.is_connected and client.pending_count == 0 for client in self.clients)
-
         def agree() -> bool:
-            wanted = {client.session.session_id for client in self.clients if client.session is not None}
+            wanted = self._live_session_ids()
             replicas = [process.bridge.replica for process in self._bridges]
             return all(set(replica.sessions) == wanted and replica.zxid == replicas[0].zxid for replica in replicas)
 
-        world.run_until(are_whole, SETTLE_LIMIT_S, "all bridges serve again")
-        world.run_until(are_answered, SETTLE_LIMIT_S, "clients are connected and answered")
-        world.run_until(agree, SETTLE_LIMIT_S, "sessions without clients expire, on all alike")
+        self.world.run_until(self._all_serve, SETTLE_LIMIT_S, "all bridges serve again")
+        self._wait_clients_idle()
+        self.world.run_until(agree, SETTLE_LIMIT_S, "sessions without clients expire on all bridges")
 
-    def _judge(self) -> None:
+    def _check(self) -> None:
         check_all(self.history)
-        views = []
         for process in self._bridges:
             assert not process.loop.errors, process.loop.errors[:3]
             assert process.backend.reload_count == 0, "a lost race was taken for a missed event"
-            replica = process.bridge.replica
-            replica.check_invariants()
-            process.bridge.watches.check_invariants()
-            views.append({path: (znode.stat().hex(), znode.data) for path, znode in replica.znodes.items()})
-        assert all(view == views[0] for view in views), "the bridges' trees differ"
-        first = self._bridges[0].bridge
-        check_final(self.history, tree_of(first), set(first.replica.sessions))
+        self._check_trees([process.bridge for process in self._bridges])
 
     # --- faults ---
 
-    def _replace(self, process: BridgeProcess) -> None:
-        """Another process takes the place of one that has ended."""
+    def _replace(self, process: ExternalProcess) -> None:
+        """Starts a new process for one that has ended."""
         number = self._bridges.index(process)
         self._dead.append(process)
         self._bridges[number] = self._start(number)
 
-    def _some(self) -> BridgeProcess | None:
-        alive = [process for process in self._bridges if process.is_serving and not process.loop.is_dead]
+    def _some(self) -> ExternalProcess | None:
+        alive = [process for process in self._bridges if process.is_serving]
         return self.world.rng.choice(alive) if alive else None
 
     def _kill(self) -> None:
@@ -272,24 +184,20 @@ class SharedScenario:
         if process is None:
             return
         self.world.fault(f"SIGTERM to {process.name}")
-        process.loop.call_soon(process.stop_wanted.set)
+        process.ask_to_stop()
 
-        def look() -> None:
-            if process.outcome is None and not process.loop.is_dead:
-                self.world.after(0.05, look)
-            elif process in self._bridges and not process.loop.is_dead:
+        def restart() -> None:
+            if process in self._bridges and not process.loop.is_dead:
                 assert process.outcome == "stopped", process.outcome
                 process.kill()
                 self._replace(process)
 
-        look()
+        self.world.when(lambda: process.outcome is not None or process.loop.is_dead, restart)
 
     def _pause(self) -> None:
         process = self._some()
         if process is not None:
-            self.world.fault(f"{process.name} stands still")
-            process.loop.pause()
-            self.world.after(self.world.rng.uniform(0.05, 1.0), process.loop.resume)
+            faults.pause(process, 1.0)
 
     def _lose_answers(self) -> None:
         process = self._some()

@@ -8,10 +8,17 @@ import pytest
 from structlog.testing import capture_logs
 
 from tests.scale import scaled
-from tests.simulation.bridge.world import OPEN, Peer
-from tests.simulation.external.test_any_writes import COUNTED, WRITES, Clients
-from tests.simulation.external.test_two_bridges import EPHEMERAL, SEQUENTIAL, delete, make_due_container
+from tests.simulation.external.clients import (
+    COUNTED,
+    EPHEMERAL,
+    SEQUENTIAL,
+    WRITES,
+    make_due_container,
+    start_two_bridges,
+)
 from tests.simulation.external.world import SharedWorld, run_shared
+from tests.simulation.harness.zookeeper.client import OPEN
+from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
 from zkbridge.errors import BAD_VERSION, NO_AUTH, NO_NODE, NODE_EXISTS, NOT_EMPTY
 from zkbridge.jute.multi import MultiRequest
@@ -117,7 +124,7 @@ def test_a_missed_znode_is_not_overwritten(tmp_path):
 
 def test_a_sequential_name_is_not_given_twice(tmp_path):
     def story(two):
-        two.missed(lambda: (two.there.create("/p/a-", SEQUENTIAL), delete(two.there, "/p/a-0000000000")))
+        two.missed(lambda: (two.there.create("/p/a-", SEQUENTIAL), two.there.delete("/p/a-0000000000")))
         two.here.create("/p/a-", SEQUENTIAL)
         assert [reply.body[4:] for reply in two.replies()] == [b"/p/a-0000000001"]
 
@@ -126,7 +133,7 @@ def test_a_sequential_name_is_not_given_twice(tmp_path):
 
 def test_a_deleted_znode_gets_no_child(tmp_path):
     def story(two):
-        two.missed(lambda: delete(two.there, "/p"))
+        two.missed(lambda: two.there.delete("/p"))
         two.here.create("/p/child")
         assert two.codes() == [NO_NODE]
 
@@ -140,8 +147,8 @@ def test_a_znode_with_a_missed_child_is_not_deleted(tmp_path, sees_sibling):
     def story(two):
         two.missed(lambda: two.there.create("/p/child"))
         if sees_sibling:
-            two.seen(lambda: (two.there.create("/p/sibling"), delete(two.there, "/p/sibling")))
-        delete(two.here, "/p")
+            two.seen(lambda: (two.there.create("/p/sibling"), two.there.delete("/p/sibling")))
+        two.here.delete("/p")
         assert two.codes() == [NOT_EMPTY]
 
     run_two(tmp_path, story)
@@ -152,7 +159,7 @@ def test_a_znode_with_an_ephemeral_of_a_missed_session_is_not_deleted(tmp_path):
         owner = Peer(two.world.bridges[1])
         two.missed(owner.connect)
         two.seen(lambda: owner.create("/p/child", EPHEMERAL))
-        delete(two.here, "/p")
+        two.here.delete("/p")
         assert two.codes() == [NOT_EMPTY]
 
     run_two(tmp_path, story)
@@ -162,7 +169,7 @@ def test_a_znode_whose_child_went_with_a_missed_lease_is_deleted(tmp_path):
     def story(two):
         two.seen(lambda: two.there.create("/p/child", EPHEMERAL))
         two.missed(lambda: two.world.store.revoke(two.there.session_id))
-        delete(two.here, "/p")
+        two.here.delete("/p")
         assert two.codes() == [0]
 
     run_two(tmp_path, story)
@@ -220,7 +227,7 @@ def test_a_session_that_moved_away_writes_nothing_here(tmp_path):
 def test_a_close_spares_the_znode_that_replaced_its_ephemeral(tmp_path):
     def story(two):
         two.seen(lambda: two.here.create("/p/e", EPHEMERAL))
-        two.missed(lambda: (delete(two.there, "/p/e"), two.there.create("/p/e")))
+        two.missed(lambda: (two.there.delete("/p/e"), two.there.create("/p/e")))
         two.here.send(opcodes.CLOSE_SESSION)
         assert two.codes() == [0]
         assert "/p/e" in two.world.bridges[1].replica.znodes
@@ -269,7 +276,7 @@ def test_a_race_lost_to_a_znode_that_is_gone_again_causes_no_reload(tmp_path):
         assert away.send() and away.answer()
         two.here.set_data("/p/lock")
         assert two.stale.send()
-        delete(two.there, "/p/lock")
+        two.there.delete("/p/lock")
         assert away.send()
         while two.stale.watch():
             pass
@@ -281,13 +288,7 @@ def test_a_race_lost_to_a_znode_that_is_gone_again_causes_no_reload(tmp_path):
 @pytest.mark.parametrize("seed", range(scaled(40)))
 def test_no_acknowledged_write_is_lost_whichever_events_are_missed(tmp_path: Path, seed: int) -> None:
     async def script(world: SharedWorld) -> None:
-        for _ in range(2):
-            await world.start_bridge(tmp_path)
-        clients = Clients(world)
-        first = world.open_session(world.bridges[0])
-        for path in ("/p", COUNTED):
-            first.create(path)
-        world.settle()
+        clients = await start_two_bridges(world, tmp_path)
         for _ in range(WRITES):
             clients.write()
             for backend in world.backends:

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from unittest.mock import patch
 
 import pytest
 
 from tests.scale import scaled
 from tests.simulation.external.scenario import SharedScenario
-from tests.simulation.harness.planted import finds
-from tests.simulation.system.run import quiet
+from tests.simulation.harness.planted import is_caught, plant
 from zkbridge.backend.external.interface import GuardedWrite
 from zkbridge.backend.external.outbox import Outbox
 
@@ -19,12 +17,6 @@ SEEDS_PER_CHUNK = 12
 CHUNKS = scaled(2)
 CAUGHT_BY = 1
 """The first seed that catches the planted bug."""
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    with quiet():
-        yield
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
@@ -47,10 +39,9 @@ def _guards_forgotten() -> Iterator[None]:
         write.guards.clear()
         submit(self, write)
 
-    with patch.object(Outbox, "submit", careless):
+    with plant(Outbox, "submit", careless):
         yield
 
 
 def test_a_write_without_its_guards_is_caught() -> None:
-    """The same seed passes with the guards, in the first test of this file."""
-    assert finds(_guards_forgotten, lambda seed: SharedScenario(seed).run(), CAUGHT_BY)
+    assert is_caught(_guards_forgotten, lambda seed: SharedScenario(seed).run(), CAUGHT_BY)

@@ -4,15 +4,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.bridge.world import Peer
+from tests.simulation.external.clients import (
+    EPHEMERAL,
+    EPHEMERAL_SEQUENTIAL,
+)
 from tests.simulation.external.world import SharedWorld, run_shared
+from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge import opcodes
 from zkbridge.jute.records import DeleteRequest
 from zkbridge.server.app import Bridge
 from zkbridge.server.clock import monotonic_ms
 
-EPHEMERAL = 1
-EPHEMERAL_SEQUENTIAL = 3
 TIMEOUT_MS = 10_000
 TICK_MS = 2_000
 

@@ -5,9 +5,15 @@ from pathlib import Path
 import pytest
 
 from tests.scale import scaled
-from tests.simulation.bridge.world import OPEN, Peer
+from tests.simulation.external.clients import (
+    EPHEMERAL,
+    EPHEMERAL_SEQUENTIAL,
+    SEQUENTIAL,
+    make_due_container,
+)
 from tests.simulation.external.store import LIMITS
 from tests.simulation.external.world import SharedWorld, run_shared
+from tests.simulation.harness.zookeeper.client import OPEN
 from zkbridge import opcodes
 from zkbridge.backend.external.batches import Limits
 from zkbridge.errors import NODE_EXISTS, NOT_EMPTY
@@ -15,10 +21,6 @@ from zkbridge.jute.multi import MultiOperation, MultiRequest
 from zkbridge.jute.records import CreateRequest, DeleteRequest, SetACLRequest
 from zkbridge.keyspace.keys import Keyspace
 
-EPHEMERAL = 1
-SEQUENTIAL = 2
-EPHEMERAL_SEQUENTIAL = 3
-CONTAINER = 4
 SEEDS = range(scaled(30))
 
 
@@ -184,12 +186,12 @@ def test_a_refusal_is_confirmed_by_the_store_before_it_is_told(tmp_path: Path) -
         here.create("/p")
         here.create("/p/child")
         world.settle()
-        delete(there, "/p/child")
+        there.delete("/p/child")
         away, near = world.backends[1], world.backends[0]
         while away.send() or away.answer() or away.watch():
             pass
         here.take()
-        delete(here, "/p")
+        here.delete("/p")
         near.send()
         near.answer()
         assert here.codes() == []
@@ -197,7 +199,7 @@ def test_a_refusal_is_confirmed_by_the_store_before_it_is_told(tmp_path: Path) -
         assert [code for _, code in here.codes()] == [0]
         here.create("/q")
         here.create("/q/child")
-        delete(here, "/q")
+        here.delete("/q")
         world.settle()
         assert [code for _, code in here.codes()] == [0, 0, NOT_EMPTY]
 
@@ -391,7 +393,7 @@ def test_a_container_is_reaped_though_its_parent_is_busy_and_what_took_its_place
         for path in ("/c", "/d"):
             make_due_container(peer, path)
         world.settle()
-        delete(peer, "/d")
+        peer.delete("/d")
         peer.create("/d")
         world.settle()
         busy.create("/x")
@@ -401,13 +403,3 @@ def test_a_container_is_reaped_though_its_parent_is_busy_and_what_took_its_place
         assert "/c" not in bridge.replica.znodes and "/d" in bridge.replica.znodes
 
     run_shared(script)
-
-
-def make_due_container(peer: Peer, path: str) -> None:
-    peer.send(opcodes.CREATE_CONTAINER, CreateRequest(path, b"", OPEN, CONTAINER).encode())
-    peer.create(f"{path}/x")
-    delete(peer, f"{path}/x")
-
-
-def delete(peer: Peer, path: str) -> None:
-    peer.send(opcodes.DELETE, DeleteRequest(path, -1).encode())

@@ -9,8 +9,8 @@ from random import Random
 from typing import Final
 from unittest.mock import patch
 
-from tests.simulation.bridge.world import Peer
 from tests.simulation.external.store import LIMITS, SharedStore, StepBackend
+from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge.backend.external.batches import Limits
 from zkbridge.config.load import Config
 from zkbridge.server.app import Bridge

@@ -80,11 +80,11 @@ class SimLoop(asyncio.AbstractEventLoop):
         self._ready.clear()
         self.threads.kill()
 
-    def bury(self) -> None:
+    def dispose(self) -> None:
         """Unwinds the dead process's threads and coroutines, which would otherwise warn when they are
         garbage-collected.
         """
-        self.threads.bury()
+        self.threads.dispose()
         for task in self.tasks:
             _close(task.get_coro())
         self.tasks.clear()

@@ -74,12 +74,12 @@ class SimThreads:
         """Keeps all threads from ever running again."""
         self._is_dead = True
 
-    def bury(self) -> None:
+    def dispose(self) -> None:
         """Unwinds the dead process's threads.
 
         Python's garbage collector skips a suspended greenlet, so its frames would keep the whole process in memory.
         """
-        assert self._is_dead, "only a dead process is buried"
+        assert self._is_dead, "only a dead process can be disposed of"
         for thread in self._begun:
             thread.parent = getcurrent()
             with suppress(BaseException):  # what a dead process meets while it is taken apart is nobody's

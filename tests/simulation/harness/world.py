@@ -37,6 +37,13 @@ class World:
         self._number += 1
         heappush(self._events, (self.now_s + delay_s, self._number, act))
 
+    def when(self, condition: Callable[[], bool], act: Callable[[], None], poll_s: float = 0.05) -> None:
+        """Calls `act` once the condition holds. The condition is checked now and then every `poll_s`."""
+        if condition():
+            act()
+        else:
+            self.after(poll_s, lambda: self.when(condition, act, poll_s))
+
     def step(self) -> None:
         """Advances the time to the next event and runs that event."""
         if not self._events:

@@ -6,13 +6,12 @@ A failure's message names the seed.
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
-from unittest.mock import patch
 
 import pytest
 
 from etcdcore.raft.replicator import Replicator
 from tests.scale import scaled
-from tests.simulation.harness.planted import finds
+from tests.simulation.harness.planted import is_caught, plant
 from tests.simulation.harness.raft_checks import Promise
 from tests.simulation.raft.chaos import Chaos, RestlessLeaders
 from tests.simulation.raft.cluster import Cluster
@@ -132,7 +131,7 @@ def test_a_commit_from_an_old_term_is_caught() -> None:
 
     @contextmanager
     def planted() -> Iterator[None]:
-        with patch.object(Replicator, "_maybe_commit", count_only):
+        with plant(Replicator, "_maybe_commit", count_only):
             yield
 
-    assert finds(planted, _run_restless, RESTLESS_SEEDS[0])
+    assert is_caught(planted, _run_restless, RESTLESS_SEEDS[0])

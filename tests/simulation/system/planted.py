@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
-from unittest.mock import patch
 
 from etcdcore.member.driver.driver import Driver
 from etcdcore.member.state.checkpoint import Checkpoints
@@ -18,6 +17,7 @@ from etcdcore.raft.raw_node import Ready
 from etcdcore.storage.wal import WalGroup, _WalReader
 from etcdcore.storage.wal_writer import WalWriter
 from tests.simulation.harness.disk import SimDisk
+from tests.simulation.harness.planted import plant
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.errors import OK
 from zkbridge.server.feed import RevisionFeed
@@ -38,7 +38,7 @@ def answer_before_the_sync() -> Iterator[None]:
             self._loop.call_soon_threadsafe(self._on_durable, group.token)
         persist(self, group)
 
-    with patch.object(WalWriter, "_persist", hasty):
+    with plant(WalWriter, "_persist", hasty):
         yield
 
 
@@ -52,7 +52,7 @@ def apply_before_commit() -> Iterator[None]:
         if ready.entries:
             self.raft.persisted(ready.entries[-1].index, ready.entries[-1].term)
 
-    with patch.object(Driver, "_perform", eager):
+    with plant(Driver, "_perform", eager):
         yield
 
 
@@ -64,12 +64,12 @@ def event_after_the_answer() -> Iterator[None]:
 
     def late(self: RevisionFeed, revision: int, tokens: Any) -> None:
         held: list[tuple[Any, ...]] = []
-        with patch.object(WatchTable, "fire", lambda table, *arguments: held.append((table, *arguments))):
+        with plant(WatchTable, "fire", lambda table, *arguments: held.append((table, *arguments))):
             applied(self, revision, tokens)
         for arguments in held:
             fire(*arguments)
 
-    with patch.object(RevisionFeed, "writes_applied", late):
+    with plant(RevisionFeed, "writes_applied", late):
         yield
 
 
@@ -84,8 +84,8 @@ def ephemeral_left_behind() -> Iterator[None]:
         return [path for path in ephemerals(self, session_id) if not self.is_pending(path)]
 
     with (
-        patch.object(Overlay, "ephemerals_of", some),
-        patch.object(EmbeddedBackend, "revoke_lease", lambda self, lease_id: None),
+        plant(Overlay, "ephemerals_of", some),
+        plant(EmbeddedBackend, "revoke_lease", lambda self, lease_id: None),
     ):
         yield
 
@@ -98,21 +98,21 @@ def unsynced_page_believed() -> Iterator[None]:
         self._parts.snapshots.save(meta)
         return True
 
-    with patch.object(Checkpoints, "_sync_engine", marks_only):
+    with plant(Checkpoints, "_sync_engine", marks_only):
         yield
 
 
 @contextmanager
 def cached_log_tail_believed() -> Iterator[None]:
     """Makes a starting server trust the log's tail in the page cache, and sync it without rewriting it."""
-    with patch.object(_WalReader, "_rewrite_last_group", lambda self, descriptor, *rest: self._ops.sync(descriptor)):
+    with plant(_WalReader, "_rewrite_last_group", lambda self, descriptor, *rest: self._ops.sync(descriptor)):
         yield
 
 
 @contextmanager
 def cached_commits_believed() -> Iterator[None]:
     """Makes a server that restarts without a reboot continue from the engine's last commit, even an unsynced one."""
-    with patch.object(SimDisk, "open_engine", lambda self: None):
+    with plant(SimDisk, "open_engine", lambda self: None):
         yield
 
 
@@ -126,35 +126,35 @@ def lease_renewed_by_a_dead_connection() -> Iterator[None]:
             self.touch(session, now_ms)
         return []
 
-    with patch.object(SessionTable, "expired", never):
+    with plant(SessionTable, "expired", never):
         yield
 
 
 @contextmanager
 def watch_lost_at_reattach() -> Iterator[None]:
     """Makes setWatches succeed without setting any watch."""
-    with patch.object(read_requests, "resume_watches", lambda *arguments: OK):
+    with plant(read_requests, "resume_watches", lambda *arguments: OK):
         yield
 
 
 @contextmanager
 def child_events_lost() -> Iterator[None]:
     """Drops the events of child watches when a child is created or deleted."""
-    with patch.object(WatchTable, "_fire_parent", lambda *arguments: None):
+    with plant(WatchTable, "_fire_parent", lambda *arguments: None):
         yield
 
 
 @contextmanager
 def deletion_events_lost() -> Iterator[None]:
     """Drops the events for deleted znodes."""
-    with patch.object(WatchTable, "_fire_deleted", lambda *arguments: None):
+    with plant(WatchTable, "_fire_deleted", lambda *arguments: None):
         yield
 
 
 @contextmanager
 def lasting_watches_told_nothing() -> Iterator[None]:
     """Accepts persistent watches but never fires them."""
-    with patch.object(table, "_union", lambda one_shot, lasting: one_shot):
+    with plant(table, "_union", lambda one_shot, lasting: one_shot):
         yield
 
 

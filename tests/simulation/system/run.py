@@ -1,8 +1,7 @@
-"""Runs seeds until so many are done or one fails: python -m tests.simulation.system.run --seeds N [--first S].
+"""Runs seeds until all are done or one fails: python -m tests.simulation.system.run --seeds N [--first S].
 
-Each seed is run once as each of `KINDS`, or as those that `--kinds` names.
-A failing seed prints its story and runs again with fewer faults, since a short history is easier to read: the smallest
-number of faults with which it still fails is told.
+Each seed runs once for each of `KINDS`, or for those that `--kinds` names. A failing seed is run again with fewer
+faults, because a short trace is easier to read. The run with the fewest faults that still fails is printed.
 """
 
 from __future__ import annotations
@@ -13,23 +12,21 @@ import signal
 import sys
 import time
 import traceback
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from multiprocessing import Pool
-from typing import Any, Final
-
-import structlog
+from typing import Final
 
 from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.far_behind import BridgedFarBehind, FarBehind
 from tests.simulation.ensemble.replaced import BridgedReplacing, ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario as EnsembleScenario
 from tests.simulation.external.scenario import SharedScenario
+from tests.simulation.harness.scenario import SeededScenario
 from tests.simulation.system.scenario import Scenario
 
-KINDS: Final[dict[str, Callable[[int, int | None], Any]]] = {
+KINDS: Final[dict[str, Callable[[int, int | None], SeededScenario]]] = {
     "server": Scenario,
     "members": EnsembleScenario,
     "servers": BridgedScenario,
@@ -39,27 +36,13 @@ KINDS: Final[dict[str, Callable[[int, int | None], Any]]] = {
     "servers-replaced": BridgedReplacing,
     "servers-on-etcd": SharedScenario,
 }
-"""One server with ZooKeeper's clients; members with etcd's; three or five servers with both; either kind falling
-behind again and again; either kind lost and replaced; servers on a store that is not theirs alone."""
+"""The scenarios by name. "members" have only etcd clients, and "servers" also have bridges and ZooKeeper clients."""
 CHUNK: Final = 20
-QUIET: Final = 50
-"""Above every level that the product logs."""
-
-
-@contextmanager
-def quiet() -> Iterator[None]:
-    """Keeps the product's log lines off: they say nothing that the trace does not. Others' are as before at its end."""
-    before = structlog.get_config()
-    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(QUIET))
-    try:
-        yield
-    finally:
-        structlog.configure(**before)
 
 
 @dataclass(frozen=True, slots=True)
 class Chunk:
-    """What some seeds came to; of a failing one nothing is counted."""
+    """The totals of a range of seeds, up to its first failure."""
 
     seeds: int
     faults: int
@@ -69,13 +52,12 @@ class Chunk:
 
 
 def work(seeds: range, kinds: Sequence[str]) -> Chunk:
-    """Runs some seeds, up to the first that fails."""
+    """Runs a range of seeds, and stops at the first failure."""
     faults = writes = 0
     for seed in seeds:
         for kind in kinds:
             try:
-                with quiet():
-                    summary = KINDS[kind](seed, None).run()
+                summary = KINDS[kind](seed, None).run()
             except Exception:
                 return Chunk(seed - seeds.start, faults, writes, seed, kind)
             faults += len(summary.faults)
@@ -84,17 +66,16 @@ def work(seeds: range, kinds: Sequence[str]) -> Chunk:
 
 
 def fails(seed: int, kind: str, faults_wanted: int | None = None) -> str:
-    """The story of a failing seed; empty if it passes."""
+    """Runs a seed and returns the report of its failure, or an empty string if it passes."""
     try:
-        with quiet():
-            KINDS[kind](seed, faults_wanted).run()
+        KINDS[kind](seed, faults_wanted).run()
     except Exception:
         return traceback.format_exc()
     return ""
 
 
 def shrink(seed: int, kind: str) -> str:
-    """The story with as few faults as fail."""
+    """Returns the report of the failing seed, with the fewest faults that still make it fail."""
     for faults_wanted in range(6):
         story = fails(seed, kind, faults_wanted)
         if story:
@@ -103,7 +84,7 @@ def shrink(seed: int, kind: str) -> str:
 
 
 def main() -> int:
-    """The exit status."""
+    """Runs the command and returns its exit status."""
     parser = argparse.ArgumentParser(prog="python -m tests.simulation.system.run")
     parser.add_argument("--seeds", type=int, default=300)
     parser.add_argument("--first", type=int, default=1)
@@ -114,11 +95,11 @@ def main() -> int:
 
 
 def simulate(first: int, count: int, processes: int, kinds: Sequence[str]) -> int:
-    """Tells how far it is, and at the end how many faults were survived. Returns the exit status."""
+    """Runs `count` seeds in parallel and prints the running totals. Returns the exit status."""
     began_s = time.monotonic()
     seeds = faults = writes = 0
     chunks = [range(start, min(start + CHUNK, first + count)) for start in range(first, first + count, CHUNK)]
-    # Whoever presses Ctrl-C ends this process, which ends the others.
+    # The workers ignore Ctrl-C. It interrupts this process, which then terminates them.
     with Pool(processes, signal.signal, (signal.SIGINT, signal.SIG_IGN)) as pool:
         for chunk in pool.imap_unordered(partial(work, kinds=kinds), chunks):
             if chunk.failing_seed is not None:

@@ -6,7 +6,6 @@ import pytest
 
 from etcdcore.storage.errors import WalCorrupted
 from tests.scale import scaled
-from tests.simulation.system.run import quiet
 from tests.simulation.system.scenario import Scenario
 
 
@@ -18,7 +17,7 @@ class DamagedLog(Scenario):
     def _load(self) -> None:
         super()._load()
         self.keep_running()
-        self.machine.kill()
+        self.machine.end()
         disk, rng = self.machine.disk, self.world.rng
         written = {path: len(file.synced.rstrip(b"\0")) for path, file in disk.files.items() if path.suffix == ".wal"}
         path = max(written, key=lambda path: written[path])
@@ -35,6 +34,5 @@ class DamagedLog(Scenario):
 @pytest.mark.parametrize("seed", range(1, 1 + scaled(5)))
 def test_a_flipped_bit_in_the_log_is_refused_and_all_is_there_once_it_is_as_before(seed: int) -> None:
     scenario = DamagedLog(seed, faults_wanted=0)
-    with quiet():
-        assert scenario.run().writes > 100
+    assert scenario.run().writes > 100
     assert scenario.refusal is not None

@@ -10,7 +10,6 @@ from etcdcore.storage.errors import WalCorrupted
 from tests.scale import scaled
 from tests.simulation.harness.disk import SimFileOps
 from tests.simulation.system.planted import cached_commits_believed, cached_log_tail_believed
-from tests.simulation.system.run import quiet
 from tests.simulation.system.scenario import Scenario
 
 SEEDS = range(1, 1 + scaled(10))
@@ -34,7 +33,7 @@ class FailedSync(Scenario):
             self._fail_sync()
             self.keep_running()
             world.run_for(0.5)
-        machine.lose_power()
+        machine.end(is_power_lost=True)
         machine.start()
         world.run_for(0.3)
         self._is_loading = False
@@ -47,7 +46,7 @@ class FailedSync(Scenario):
             disk.is_failing = False
         else:
             world.run_until(lambda: any(file.under_way for file in disk.files.values()), 30, "a write is in flight")
-            machine.kill()
+            machine.end()
             disk.fail_write_back()
 
 
@@ -55,22 +54,21 @@ class FailedSync(Scenario):
 @pytest.mark.parametrize("is_seen", [True, False])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_acknowledged_write_is_lost(seed: int, is_seen: bool, checkpoint_interval_s: float) -> None:
-    with quiet():
-        assert FailedSync(seed, is_seen, checkpoint_interval_s).run().writes > 50
+    assert FailedSync(seed, is_seen, checkpoint_interval_s).run().writes > 50
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_acknowledged_write_is_lost_where_the_kernel_evicts_nothing(seed: int) -> None:
-    with quiet(), patch.object(SimFileOps, "drop_cache", lambda self, descriptor: None):
+    with patch.object(SimFileOps, "drop_cache", lambda self, descriptor: None):
         assert FailedSync(seed, True, 60).run().writes > 50
 
 
 def test_a_start_that_trusts_the_cached_tail_of_the_log_is_caught() -> None:
-    with quiet(), cached_log_tail_believed(), pytest.raises(WalCorrupted):
+    with cached_log_tail_believed(), pytest.raises(WalCorrupted):
         for seed in range(1, 30):
             FailedSync(seed, True, 60).run()
 
 
 def test_a_start_that_trusts_the_cached_commits_of_the_engine_is_caught() -> None:
-    with quiet(), cached_commits_believed(), pytest.raises(AssertionError, match="pages that were never written"):
+    with cached_commits_believed(), pytest.raises(AssertionError, match="pages that were never written"):
         FailedSync(1, False, 0.2).run()

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
 from tests.scale import scaled
-from tests.simulation.harness.planted import finds
+from tests.simulation.harness.planted import is_caught
 from tests.simulation.system.planted import PLANTED
-from tests.simulation.system.run import quiet
 from tests.simulation.system.scenario import Scenario
 
 SEEDS_PER_CHUNK = 23
@@ -27,12 +24,6 @@ CAUGHT_BY = {
     "lasting watches told nothing": 1,
 }
 """The first seed that catches each planted bug."""
-
-
-@pytest.fixture(autouse=True)
-def _quiet() -> Iterator[None]:
-    with quiet():
-        yield
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
@@ -61,5 +52,4 @@ def test_a_seed_replays_exactly() -> None:
 
 @pytest.mark.parametrize("name", CAUGHT_BY)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    """The same seed passes without the bug, in the first test of this file."""
-    assert finds(PLANTED[name], lambda seed: Scenario(seed).run(), CAUGHT_BY[name])
+    assert is_caught(PLANTED[name], lambda seed: Scenario(seed).run(), CAUGHT_BY[name])

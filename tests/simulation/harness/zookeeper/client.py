@@ -453,3 +453,17 @@ class SimClient:
         elif kind is Kind.CLOSE:
             self._end_session("closed")
             self._drop()
+
+
+class RoamingClient(SimClient):
+    """A client that picks a random one of `ports` for every connection attempt. The caller may extend the list."""
+
+    def __init__(
+        self, world: Surroundings, network: Connector, history: History, name: str, ports: list[int], timeout_ms: int
+    ) -> None:
+        super().__init__(world, network, history, name, ports[0], timeout_ms)
+        self._ports: Final = ports
+
+    def _connect(self) -> None:
+        self.port = self._world.rng.choice(self._ports)
+        super()._connect()

@@ -115,7 +115,7 @@ def keys_before_and_after(breaks: list[bool]) -> tuple[set[bytes], set[bytes]]:
     etcd.breaks.extend(breaks)
     world.run_for(LIMIT_S)
     loop.kill()
-    loop.bury()
+    loop.dispose()
     assert len(sink.live) == 1 and not etcd.breaks
     return before, set(etcd.keys)
 
@@ -135,5 +135,5 @@ def test_foreign_keys_are_not_taken_for_bridges() -> None:
     loop.run(lambda: loop.create_task(names.claim()))
     world.run_until(lambda: bool(sink.live), LIMIT_S, "a name")
     loop.kill()
-    loop.bury()
+    loop.dispose()
     assert len(sink.live) == 2 and "7" in sink.live

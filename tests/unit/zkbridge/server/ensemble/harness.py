@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from tests.simulation.bridge.world import Peer, Reply
+from tests.simulation.harness.zookeeper.peer import Peer, Reply
 from tests.unit.etcdcore.member.ensemble import Ensemble, ensemble
 from tests.waiting import until
 from zkbridge.backend.embedded.store import EmbeddedBackend

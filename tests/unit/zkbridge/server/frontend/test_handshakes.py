@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from tests.simulation.bridge.world import Peer, World, run_world
+from tests.simulation.bridge.world import World, run_world
+from tests.simulation.harness.zookeeper.peer import Peer
 from tests.waiting import until
 from zkbridge.server.frontend.handshakes import BURST_MAX, SLICE_MAX
 
