@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ast
 import tomllib
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from hatch_mypyc.plugin import MypycBuildHook
 
@@ -33,10 +33,14 @@ def select(files: Sequence[str], include: Sequence[str], exclude: Sequence[str] 
     return list(filter(hook.include_path, files))
 
 
+def _module_name(file: str) -> str:
+    return file.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+
+
 def compiled_by_configuration() -> set[str]:
     """Returns the names of the modules that the compiled wheel compiles."""
     files = select(source_files(), hook_patterns("include"), hook_patterns("exclude"))
-    return {file.removesuffix(".py").replace("/", ".") for file in files}
+    return set(map(_module_name, files))
 
 
 def compiled_packages(include: Sequence[str]) -> list[str]:
@@ -104,9 +108,19 @@ def _may_be_floats(value: ast.expr) -> bool:
     return not isinstance(value, (ast.JoinedStr, ast.List, ast.Dict, ast.Set, ast.Lambda))
 
 
-def _trees() -> dict[str, ast.Module]:
+def syntax_trees() -> dict[str, ast.Module]:
     """Returns the syntax tree of every module of both packages, by module name."""
-    return {file.removesuffix(".py").replace("/", "."): ast.parse((ROOT / file).read_text()) for file in source_files()}
+    return {_module_name(file): ast.parse((ROOT / file).read_text()) for file in source_files()}
+
+
+def _imports(tree: ast.Module) -> dict[str, tuple[str, str]]:
+    """Maps each name of a `from ... import` to its module and its name there."""
+    return {
+        alias.asname or alias.name: (node.module or "", alias.name)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+    }
 
 
 def find_closed_bases() -> list[str]:
@@ -115,15 +129,10 @@ def find_closed_bases() -> list[str]:
     A base needs it if its subclass is plain Python, or itself allows plain subclasses.
     """
     compiled = compiled_by_configuration()
-    trees = _trees()
+    trees = syntax_trees()
     found: list[str] = []
     for name, tree in sorted(trees.items()):
-        imports = {
-            alias.asname or alias.name: (node.module or "", alias.name)
-            for node in ast.walk(tree)
-            if isinstance(node, ast.ImportFrom)
-            for alias in node.names
-        }
+        imports = _imports(tree)
         for node in ast.walk(tree):
             if not isinstance(node, ast.ClassDef) or (name in compiled and not _is_open(node)):
                 continue
@@ -147,31 +156,32 @@ def _is_closed(name: str, tree: ast.Module) -> bool:
     return not any(base.endswith(("Exception", "Error")) for base in bases)
 
 
-def find_unsafe_type_checks() -> list[str]:
+def find_unsafe_type_checks(trees: Mapping[str, ast.Module], compiled: Collection[str]) -> list[str]:
     """Returns `module:line: class` for each `isinstance` or `issubclass` of a compiled ABC in a plain module."""
-    compiled = compiled_by_configuration()
-    trees = _trees()
-    bases: dict[str, list[str]] = {}
-    for name, tree in trees.items():
-        for node in ast.walk(tree):
-            if isinstance(node, ast.ClassDef) and (name in compiled or node.name not in bases):
-                bases[node.name] = [ast.unparse(base) for base in node.bases]
-    compiled_abcs = {
-        node.name
-        for name in compiled
-        for node in ast.walk(trees[name])
-        if isinstance(node, ast.ClassDef) and _is_abstract(node.name, bases)
+    imports = {module: _imports(tree) for module, tree in trees.items()}
+    bases = {
+        (module, node.name): [ast.unparse(base) for base in node.bases]
+        for module, tree in trees.items()
+        for node in ast.walk(tree)
+        if isinstance(node, ast.ClassDef)
     }
+
+    def definition(module: str, name: str) -> tuple[str, str]:
+        """Follows imports to the defining module, because class names are not unique."""
+        source = imports.get(module, {}).get(name, (module, name))
+        return source if source == (module, name) else definition(*source)
+
+    def is_abstract(module: str, name: str) -> bool:
+        return name == "ABC" or any(is_abstract(*definition(module, base)) for base in bases.get((module, name), ()))
+
     return [
-        f"{name}:{node.lineno}: {tested.id}"
-        for name, tree in sorted(trees.items())
-        if name not in compiled
+        f"{module}:{node.lineno}: {tested.id}"
+        for module, tree in sorted(trees.items())
+        if module not in compiled
         for node in ast.walk(tree)
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ("isinstance", "issubclass")
         for tested in ast.walk(node.args[1])
-        if isinstance(tested, ast.Name) and tested.id in compiled_abcs
+        if isinstance(tested, ast.Name)
+        and (found := definition(module, tested.id))[0] in compiled
+        and is_abstract(*found)
     ]
-
-
-def _is_abstract(name: str, bases: dict[str, list[str]]) -> bool:
-    return name == "ABC" or any(_is_abstract(base, bases) for base in bases.get(name, ()) if base != name)

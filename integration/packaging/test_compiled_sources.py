@@ -1,5 +1,7 @@
 """Checks the list of compiled modules, and finds code that would fail only when compiled. Compiles nothing."""
 
+import ast
+
 import pytest
 
 from integration.packaging.compiled_modules import (
@@ -11,6 +13,7 @@ from integration.packaging.compiled_modules import (
     hook_patterns,
     select,
     source_files,
+    syntax_trees,
 )
 from zkbridge.packaging.wheels import ROOT
 
@@ -90,7 +93,19 @@ HARMLESS_CHECK = "zkbridge.server.monitoring.four_letter:"
 
 def test_plain_modules_do_not_use_isinstance_with_compiled_abstract_classes() -> None:
     """These classes share one cache: after "is this method a stream?" is false, "is it unary?" is false too."""
-    assert [found for found in find_unsafe_type_checks() if not found.startswith(HARMLESS_CHECK)] == []
+    checks = find_unsafe_type_checks(syntax_trees(), compiled_by_configuration())
+    assert [found for found in checks if not found.startswith(HARMLESS_CHECK)] == []
+
+
+def test_a_type_check_is_traced_to_the_module_that_defines_the_class() -> None:
+    sources = {
+        "hot": "from abc import ABC\nclass Base(ABC): ...\nclass Number(Base): ...",
+        "package": "from hot import Number",
+        "user": "from package import Number as Alias\nisinstance(1, Alias)",
+        "namesake": "from abc import ABC\nclass Number(ABC): ...\nisinstance(1, Number)",
+    }
+    trees = {module: ast.parse(source) for module, source in sources.items()}
+    assert find_unsafe_type_checks(trees, {"hot"}) == ["user:2: Alias"]
 
 
 def test_plain_python_inherits_only_from_compiled_classes_that_allow_it() -> None:
