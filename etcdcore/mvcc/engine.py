@@ -4,7 +4,7 @@ An engine has one owner thread and always one open write batch.
 
 Invariants:
 1. The owner's reads see its own writes, committed or not.
-2. `commit` makes the batch visible to `backup` and to new views atomically. Reopening finds only what was synced.
+2. `commit` makes the batch visible to new views atomically. Reopening finds only what was synced.
 3. Everything committed before `sync` is called is durable when it returns.
 4. A view shows the commit at which it was opened. The engine closes open views when it is closed itself, or when its
    memory map has to grow.
@@ -125,10 +125,6 @@ class Engine(ABC):
         Raises EngineFull if the call may be retried. After any other EngineError, pages may be lost and no later sync
         succeeds.
         """
-
-    @abstractmethod
-    def backup(self, path: str) -> None:
-        """Writes a consistent copy of the committed data into the new directory `path`. May run in another thread."""
 
     @abstractmethod
     def open_view(self) -> EngineView:

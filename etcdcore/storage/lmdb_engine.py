@@ -295,15 +295,6 @@ class LmdbEngine(Engine):
             pin.abort()
         raise EngineError(f"could not pin a commit for a sync in {_PIN_ATTEMPTS_MAX} attempts")
 
-    def backup(self, path: str) -> None:
-        try:
-            make_private_directory(Path(path).parent)
-            self._copy_to(Path(path))
-            _sync_path(Path(path))
-            _sync_path(Path(path).parent)
-        except (lmdb.Error, OSError) as error:
-            raise EngineError(f"backup to {path} failed: {error}") from error
-
     def _copy_to(self, directory: Path) -> None:
         """Writes a synced, defragmented copy into a new directory, which is removed again on failure."""
         directory.mkdir(mode=DIRECTORY_MODE)

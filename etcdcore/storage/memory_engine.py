@@ -3,16 +3,11 @@
 It keeps the invariants of `mvcc.engine`. A rollback reverts to the last commit, and a simulated crash to the last sync.
 """
 
-import pickle
 from bisect import bisect_left, insort
-from pathlib import Path
 from typing import Final, final
 
 from etcdcore.errors import EngineCommitFailed, EngineError
 from etcdcore.mvcc.engine import TABLE_NAMES, Engine, EngineView, IncomingEngine
-from etcdcore.storage.file_ops import DIRECTORY_MODE
-
-BACKUP_FILE_NAME: Final = "memory.engine"
 
 
 @final
@@ -169,21 +164,6 @@ class MemoryEngine(Engine):
             else:
                 copies[table][key] = value
         return copies
-
-    def backup(self, path: str) -> None:
-        copies = self._committed()
-        directory = Path(path)
-        directory.mkdir(mode=DIRECTORY_MODE, parents=True)
-        (directory / BACKUP_FILE_NAME).write_bytes(pickle.dumps(copies))
-
-    @classmethod
-    def restore(cls, path: str) -> "MemoryEngine":
-        """Creates an engine from a directory that `backup` wrote. The file is a pickle, so it must be trusted."""
-        engine = cls()
-        copies = pickle.loads((Path(path) / BACKUP_FILE_NAME).read_bytes())
-        for number, values in enumerate(copies):
-            engine._tables[number] = _Table(values)
-        return engine
 
     def open_view(self) -> EngineView:
         return _MemoryView([_Table(values) for values in self._committed()])

@@ -13,7 +13,6 @@ Invariants:
 
 import re
 import struct
-from collections.abc import Collection
 from pathlib import Path
 from typing import Final, final
 from zlib import crc32
@@ -54,23 +53,14 @@ class SnapshotStore:
             ops.unlink(self._directory / old)
         return path
 
-    def load_newest(
-        self, known: Collection[tuple[int, int]] | None = None
-    ) -> tuple[SnapshotMeta | None, list[SnapshotUnreadable]]:
-        """Returns the newest readable marker, or None, and an error for each newer marker that is unreadable.
-
-        If `known` is given, it holds the (index, term) pairs that the WAL confirms. Other markers are skipped as
-        incomplete.
-        """
+    def load_newest(self) -> tuple[SnapshotMeta | None, list[SnapshotUnreadable]]:
+        """Returns the newest readable marker, or None, and an error for each newer marker that is unreadable."""
         unreadable: list[SnapshotUnreadable] = []
         for text in self._names():
             try:
-                meta = self._read(text)
+                return self._read(text), unreadable
             except SnapshotUnreadable as error:
                 unreadable.append(error)
-                continue
-            if known is None or (meta.index, meta.term) in known:
-                return meta, unreadable
         return None, unreadable
 
     def _names(self) -> list[str]:

@@ -407,9 +407,6 @@ class SimEngine(Engine):
         self._disk.is_engine_corrupt |= self._disk.has_lost_engine_pages
         engine.sync()
 
-    def backup(self, path: str) -> None:
-        self._alive().backup(path)
-
     def open_view(self) -> EngineView:
         return self._alive().open_view()
 

@@ -12,7 +12,7 @@ import pytest
 
 from etcdcore.errors import EngineCommitFailed, EngineError, EngineFull
 from etcdcore.mvcc.engine import KEY, LEASE, META, Engine
-from etcdcore.storage.lmdb_engine import LmdbEngine
+from etcdcore.storage.lmdb_engine import REWRITTEN_NAME, LmdbEngine
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME
 
@@ -159,17 +159,6 @@ def test_a_closed_view_says_so_and_the_engine_closes_those_that_are_left(engine:
             left.page(KEY, b"", 1, 1)
 
 
-def test_a_backup_holds_what_is_committed_and_nothing_else(tmp_path: Path, engine: Engine) -> None:
-    engine.put(META, b"a", b"1")
-    engine.commit()
-    engine.put(META, b"a", b"2")
-    path = str(tmp_path / "backup")
-    engine.backup(path)
-    copy: Engine = MemoryEngine.restore(path) if isinstance(engine, MemoryEngine) else LmdbEngine(path)
-    assert copy.scan(META, b"", b"") == [(b"a", b"1")]
-    copy.close()
-
-
 def test_size_tells_allocated_and_used_bytes(engine: Engine) -> None:
     for number in range(100):
         engine.append(KEY, b"%03d" % number, b"x" * 1000)
@@ -284,7 +273,7 @@ def test_lmdb_may_be_synced_from_another_thread_while_the_owner_commits(tmp_path
 
 ONE_KEY = """
 import sys
-from etcdcore.storage.lmdb_engine import LmdbEngine
+from etcdcore.storage.lmdb_engine import REWRITTEN_NAME, LmdbEngine
 engine = LmdbEngine(sys.argv[1])
 engine.put(1, b"a", b"1")
 engine.commit()
@@ -331,14 +320,14 @@ def test_lmdb_goes_back_to_the_synced_state_at_every_open(tmp_path: Path, commit
     engine.close()
 
 
-def test_the_bare_copy_of_a_backup_opens_without_a_synced_state(tmp_path: Path) -> None:
+def test_a_rewritten_file_opens_without_a_synced_state(tmp_path: Path) -> None:
     engine = LmdbEngine(str(tmp_path / "db"))
     engine.put(META, b"a", b"1")
     engine.commit()
-    engine.backup(str(tmp_path / "copy"))
+    engine.rewrite()
     engine.close()
-    assert not (tmp_path / "copy" / SYNCED_FILE_NAME).exists()
-    copy = LmdbEngine(str(tmp_path / "copy"))
+    assert not (tmp_path / "db" / REWRITTEN_NAME / SYNCED_FILE_NAME).exists()
+    copy = LmdbEngine(str(tmp_path / "db" / REWRITTEN_NAME))
     assert copy.get(META, b"a") == b"1"
     copy.close()
 

@@ -48,7 +48,6 @@ def test_a_data_directory_is_private_whichever_part_creates_it(tmp_path: Path, c
 
 def test_all_files_of_an_engine_are_private(tmp_path: Path) -> None:
     engine = LmdbEngine(str(tmp_path / "data" / "db"))
-    engine.backup(str(tmp_path / "data" / "backup"))
     engine.rewrite()
     incoming = engine.open_incoming()
     incoming.append(META, [(b"a", b"1")])

@@ -58,15 +58,6 @@ def test_a_marker_under_anothers_name_is_unreadable(tmp_path: Path) -> None:
     assert "it is the marker of index 5" in str(unreadable[0])
 
 
-def test_a_marker_that_the_log_does_not_know_is_passed_over(tmp_path: Path) -> None:
-    store = SnapshotStore(tmp_path)
-    store.save(meta(5))
-    store.save(meta(8))
-    assert store.load_newest({(5, 1)}) == (meta(5), [])
-    assert store.load_newest({(5, 1), (8, 1)}) == (meta(8), [])
-    assert store.load_newest(set()) == (None, [])
-
-
 @pytest.mark.parametrize("operation", ["create", "write", "sync", "rename"])
 def test_a_failed_save_leaves_the_one_before_in_force(tmp_path: Path, operation: str) -> None:
     ops = FaultyFileOps()
