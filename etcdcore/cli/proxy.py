@@ -68,7 +68,7 @@ def _without_effect(command: Callable[..., None]) -> Callable[..., None]:
         click.option("--dial-keepalive-time", default="0s", help="No effect: servers are not pinged."),
         click.option("--dial-keepalive-timeout", default="20s", help="No effect: servers are not pinged."),
         click.option("--permit-without-stream", is_flag=True, help="No effect: servers are not pinged."),
-        click.option("--max-send-bytes", type=int, default=1572864, help="No effect: the servers' limit holds."),
+        click.option("--max-send-bytes", type=int, default=1572864, help="No effect: the limit is 2 MiB."),
         click.option("--enable-pprof", is_flag=True, help="No effect: pprof is Go's."),
         click.option("--debug", is_flag=True, help="No effect."),
         click.option("--experimental-enable-grpc-logging", is_flag=True, help="No effect."),
