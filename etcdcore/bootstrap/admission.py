@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Final, final
 
 from etcdcore.apply.admin_commands import member_attributes
-from etcdcore.bootstrap.messages import NEWCOMER_PATH, Fields, Refused, ask, decode_place
+from etcdcore.bootstrap.messages import IDENTITY_PATH, Fields, Refused, ask, decode_known_member
 from etcdcore.config.initial_cluster import KnownMember, Roster
 from etcdcore.errors import CoreError
 from etcdcore.logs.logger import get_logger
@@ -36,18 +36,18 @@ class Admission:
         self._dialer: Final = dialer
         self._replacing: Final = asyncio.Lock()
 
-    async def give_place(self, question: Fields) -> Fields:
+    async def assign_member_id(self, request: Fields) -> Fields:
         """Raises Refused."""
-        name, nonce = str(question["name"]), str(question["nonce"])
-        former = None if question["former"] is None else decode_place(question["former"])
+        name, nonce = str(request["name"]), str(request["nonce"])
+        previous = None if request["former"] is None else decode_known_member(request["former"])
         member_id = None
         # A place that is there is given without a majority: the cluster may need this newcomer to have one.
-        if former is None or former.member_id in self._member.admin_state.members.removed:
+        if previous is None or previous.member_id in self._member.admin_state.members.removed:
             member_id = await self._unused_id(name, nonce)
-        if member_id is None and former is not None:
+        if member_id is None and previous is not None:
             try:
                 async with self._replacing:
-                    await self._replace(former, name, nonce)
+                    await self._replace(previous, name, nonce)
             except CoreError as error:
                 raise Refused(error.text) from error
             member_id = await self._unused_id(name, nonce)
@@ -62,25 +62,27 @@ class Admission:
                 return one.member_id
         return None
 
-    async def _replace(self, former: KnownMember, name: str, nonce: str) -> None:
+    async def _replace(self, previous: KnownMember, name: str, nonce: str) -> None:
         admin = self._member.admin
         # This proves that the others have a majority, and brings the table of members up to date.
         await admin.read_index()
-        old = admin.state.members.members.get(former.member_id)
-        if old is None and former.member_id not in admin.state.members.removed:
+        old = admin.state.members.members.get(previous.member_id)
+        if old is None and previous.member_id not in admin.state.members.removed:
             return  # the place was one of another cluster
-        place = old or former
-        urls = self._roster.urls_of(place.name, place.peer_urls)
+        template = old or previous
+        urls = self._roster.urls_of(template.name, template.peer_urls)
         if not await self._answers_at(urls, nonce):  # I1
-            raise Refused(f"the server that asks does not answer at {','.join(urls)}, where {place.name} is expected")
+            raise Refused(
+                f"the server that asks does not answer at {','.join(urls)}, where {template.name} is expected"
+            )
         if old is not None:
             if self._member.is_connected(MemberId(old.member_id)):
                 raise Refused(f"{old.name} is still connected as member {old.member_id:x}")
             await admin.remove_member(old.member_id)
             _log.warning("member_without_data_removed", name=old.name, member_id=f"{old.member_id:x}")
-        new = next((one for one in admin.members() if one.peer_urls == place.peer_urls or one.name == name), None)
+        new = next((one for one in admin.members() if one.peer_urls == template.peer_urls or one.name == name), None)
         if new is None:
-            new = await admin.add_server(place.peer_urls, place.is_learner, int(time.time()))
+            new = await admin.add_server(template.peer_urls, template.is_learner, int(time.time()))
         # The others need the name to look the member up in their rosters. One of two voters can't decide it alone.
         if not new.name and (new.is_learner or len(admin.state.members.voters()) > 2):
             await admin.decide(member_attributes(new.member_id, name, ()))
@@ -88,6 +90,6 @@ class Admission:
     async def _answers_at(self, urls: tuple[str, ...], nonce: str) -> bool:
         for url in urls:
             with suppress(Refused):
-                if (await ask(self._dialer, url, NEWCOMER_PATH, {})).get("nonce") == nonce:
+                if (await ask(self._dialer, url, IDENTITY_PATH, {})).get("nonce") == nonce:
                     return True
         return False

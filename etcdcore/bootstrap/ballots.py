@@ -12,7 +12,7 @@ from etcdcore.config.initial_cluster import InitialMember
 
 Ballot = tuple[int, str]
 """A round, and the nonce of the process that proposes."""
-Founders = tuple[InitialMember, ...]
+InitialMembers = tuple[InitialMember, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +21,7 @@ class Vote:
 
     promised: Ballot = (0, "")
     accepted: Ballot = (0, "")
-    founders: Founders = ()
+    members: InitialMembers = ()
 
 
 @final
@@ -32,16 +32,20 @@ class Voter:
         self._vote = Vote()
         self._round = 0
 
-    def vote(self, ballot: Ballot, founders: Founders) -> Vote:
+    def vote(self, ballot: Ballot, members: InitialMembers) -> Vote:
         """Accepts the founders unless a higher ballot was seen. A ballot without founders asks only for the promise."""
         last = self._vote
         if ballot >= last.promised:
-            self._vote = Vote(ballot, ballot, founders) if founders else Vote(ballot, last.accepted, last.founders)
+            self._vote = Vote(ballot, ballot, members) if members else Vote(ballot, last.accepted, last.members)
         return self._vote
 
     async def propose(
-        self, nonce: str, wanted: Founders, majority: int, poll: Callable[[Ballot, Founders], Awaitable[Sequence[Vote]]]
-    ) -> Founders:
+        self,
+        nonce: str,
+        wanted: InitialMembers,
+        majority: int,
+        poll: Callable[[Ballot, InitialMembers], Awaitable[Sequence[Vote]]],
+    ) -> InitialMembers:
         """Returns the chosen founders, or none if this ballot has failed. `poll` asks all voters that it can reach."""
         self._round = max(self._round, self._vote.promised[0]) + 1
         ballot = (self._round, nonce)
@@ -50,6 +54,6 @@ class Voter:
         promises = [vote for vote in votes if vote.promised == ballot]
         if len(promises) < majority:
             return ()
-        founders = max(promises, key=lambda vote: vote.accepted).founders or wanted
-        votes = await poll(ballot, founders)
-        return founders if sum(vote.accepted == ballot for vote in votes) >= majority else ()
+        members = max(promises, key=lambda vote: vote.accepted).members or wanted
+        votes = await poll(ballot, members)
+        return members if sum(vote.accepted == ballot for vote in votes) >= majority else ()

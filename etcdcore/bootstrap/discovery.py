@@ -108,25 +108,25 @@ class _Registration:
         if bool(asked.cert) != bool(asked.key):
             raise DiscoveryRefused("--discovery-cert and --discovery-key must both be given, or none")
         try:
-            self._door: Final = _Door(asked)
+            self._connector: Final = _Connector(asked)
         except OSError as error:
             raise DiscoveryRefused(f"the files of --discovery-cert, -key and -cacert can't be used: {error}") from error
 
     async def join(self, own_line: str) -> str:
         """The cluster, as in --initial-cluster."""
-        await self._until_answered("cluster status check", self._check)
-        await self._until_answered("register member itself", lambda client: self._register(client, own_line))
+        await self._retry("cluster status check", self._check)
+        await self._retry("register member itself", lambda client: self._register(client, own_line))
         while True:
-            cluster = await self._until_answered("cluster status check", self._look)
+            cluster = await self._retry("cluster status check", self._read_cluster)
             if cluster:
                 return cluster
             await asyncio.sleep(WAIT_PAUSE_S)
 
-    async def _until_answered(self, step: str, call: Callable[[Client], Awaitable[T]]) -> T:
+    async def _retry(self, step: str, call: Callable[[Client], Awaitable[T]]) -> T:
         retries = 0
         while True:
             try:
-                async with await self._door.connect() as client:
+                async with await self._connector.connect() as client:
                     return await call(client)
             except EtcdError as error:
                 self._log.warning("no answer from discovery service", reason=step, error=str(error))
@@ -137,9 +137,9 @@ class _Registration:
 
     async def _check(self, client: Client) -> None:
         """Whether there is a place for this member. Raises DiscoveryRefused."""
-        await self._look(client)
+        await self._read_cluster(client)
 
-    async def _look(self, client: Client) -> str:
+    async def _read_cluster(self, client: Client) -> str:
         """The cluster, once it is complete. Raises DiscoveryRefused."""
         found = (await client.get(self._size_key)).kvs
         if not found:
@@ -162,26 +162,26 @@ class _Registration:
         self._log.info("discovery registered this member", memberKey=self._own_key, memberInfo=own_line)
 
 
-class _Door:
+class _Connector:
     """How the discovery cluster is reached. Raises OSError for TLS files."""
 
     def __init__(self, asked: DiscoveryConfig) -> None:
         self._asked: Final = asked
         is_secure = asked.cert or asked.cacert or asked.insecure_skip_tls_verify or not asked.insecure_transport
         self._tls: Final = ClientTls(asked.cacert, asked.cert, asked.key) if is_secure else None
-        self._blind: ssl.SSLContext | None = None
+        self._unverified_context: ssl.SSLContext | None = None
         if asked.insecure_skip_tls_verify:
             own = read_credentials(cert_file=asked.cert, key_file=asked.key)
-            self._blind = make_context(own, is_server=False, verify_mode=ssl.CERT_NONE)
-            self._blind.set_alpn_protocols(["h2"])
+            self._unverified_context = make_context(own, is_server=False, verify_mode=ssl.CERT_NONE)
+            self._unverified_context.set_alpn_protocols(["h2"])
 
     async def connect(self) -> Client:
         """Raises EtcdError."""
-        if self._blind is not None:
-            return await self._connect_blindly(self._blind)
+        if self._unverified_context is not None:
+            return await self._connect_unverified(self._unverified_context)
         return self._client(self._asked.endpoints, self._tls)
 
-    async def _connect_blindly(self, context: ssl.SSLContext) -> Client:
+    async def _connect_unverified(self, context: ssl.SSLContext) -> Client:
         """grpcio always verifies: so it is told to trust the very certificate that the server shows."""
         cause: Exception = OSError("no endpoint")
         for endpoint in self._asked.endpoints:
@@ -201,7 +201,7 @@ class _Door:
                 cert_file=self._asked.cert,
                 key_file=self._asked.key,
                 ca_data=certificate.public_bytes(Encoding.PEM),
-                server_name=_a_name_of(certificate),
+                server_name=_server_name_of(certificate),
             )
             return self._client((endpoint,), shown)
         raise EtcdError(UNAVAILABLE, f"no discovery endpoint answers: {cause or type(cause).__name__}") from cause
@@ -221,7 +221,7 @@ class _Door:
         )
 
 
-def _a_name_of(certificate: x509.Certificate) -> str:
+def _server_name_of(certificate: x509.Certificate) -> str:
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:

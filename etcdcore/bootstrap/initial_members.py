@@ -6,16 +6,16 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Final, final
 
-from etcdcore.bootstrap.ballots import Ballot, Founders, Vote, Voter
+from etcdcore.bootstrap.ballots import Ballot, InitialMembers, Vote, Voter
 from etcdcore.bootstrap.messages import (
     BALLOT_PATH,
+    IDENTITY_PATH,
     MALFORMED,
-    NEWCOMER_PATH,
     Fields,
     Refused,
     answer,
     ask,
-    decode_founder,
+    decode_initial_member,
 )
 from etcdcore.config.initial_cluster import SALT_BITS, Roster
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
@@ -24,7 +24,7 @@ from etcdcore.transport.dialer import Dialer
 
 
 @dataclass(frozen=True, slots=True)
-class _Fellow:
+class _EmptyVoter:
     """Another voter that has no data either."""
 
     url: str
@@ -33,23 +33,23 @@ class _Fellow:
 
 
 @final
-class Founding(HttpHandler):
+class ClusterFormation(HttpHandler):
     """Serves the peer port of a member that has no data yet."""
 
-    def __init__(self, roster: Roster, token: str, dialer: Dialer, may_found: bool) -> None:
+    def __init__(self, roster: Roster, token: str, dialer: Dialer, may_bootstrap: bool) -> None:
         self.nonce: Final = secrets.token_hex(16)
         """Tells this process from any other of the same name."""
-        self.may_found = may_found
+        self.may_bootstrap = may_bootstrap
         """False once the cluster is known to exist."""
         self._roster: Final = roster
         self._token: Final = token
         self._dialer: Final = dialer
         self._voter: Final = Voter()
-        self._fellows: Final[dict[str, _Fellow]] = {}
+        self._empty_voters: Final[dict[str, _EmptyVoter]] = {}
         self._disagreeing: Final[set[str]] = set()
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
-        decide = {NEWCOMER_PATH: self._introduce, BALLOT_PATH: self._vote}.get(request.path)
+        decide = {IDENTITY_PATH: self._introduce, BALLOT_PATH: self._vote}.get(request.path)
         if decide is None or request.method != "POST":
             return await NotFoundHandler().handle(request)
         return await answer(request, decide)
@@ -60,41 +60,42 @@ class Founding(HttpHandler):
     async def _vote(self, question: Fields) -> Fields:
         ballot = _ballot_in(question, "ballot")
         # The proposer must be at an address of this roster, or it may belong to another cluster.
-        if not self.may_found or all(fellow.nonce != ballot[1] for fellow in self._fellows.values()):
+        if not self.may_bootstrap or all(voter.nonce != ballot[1] for voter in self._empty_voters.values()):
             raise Refused("this member founds no cluster with the one that asks")
-        return asdict(self._voter.vote(ballot, tuple(map(decode_founder, question["founders"]))))
+        vote = self._voter.vote(ballot, tuple(map(decode_initial_member, question["founders"])))
+        return {"promised": vote.promised, "accepted": vote.accepted, "founders": [asdict(one) for one in vote.members]}
 
-    async def look_around(self) -> None:
+    async def discover_voters(self) -> None:
         """Finds the other voters that have no data."""
-        if self.may_found:
+        if self.may_bootstrap:
             async with asyncio.TaskGroup() as group:
                 for one in self._roster.others:
                     if not one.is_learner:
-                        group.create_task(self._look_for(one.name), name=one.name)
+                        group.create_task(self._discover_voter(one.name), name=one.name)
 
-    async def _look_for(self, name: str) -> None:
+    async def _discover_voter(self, name: str) -> None:
         self._disagreeing.discard(name)
         for url in self._roster.urls_of(name):
             with suppress(Refused, *MALFORMED):
-                told = await ask(self._dialer, url, NEWCOMER_PATH, {})
-                roster = Roster(str(told["own_name"]), tuple(map(decode_founder, told["members"])))
-                if (roster.own_name, roster.voter_names, told["token"]) == (name, self._voters, self._token):
-                    self._fellows[name] = _Fellow(url, str(told["nonce"]), roster)
+                reply = await ask(self._dialer, url, IDENTITY_PATH, {})
+                roster = Roster(str(reply["own_name"]), tuple(map(decode_initial_member, reply["members"])))
+                if (roster.own_name, roster.voter_names, reply["token"]) == (name, self._voters, self._token):
+                    self._empty_voters[name] = _EmptyVoter(url, str(reply["nonce"]), roster)
                     return
                 self._disagreeing.add(name)
-        self._fellows.pop(name, None)
+        self._empty_voters.pop(name, None)
 
     @property
     def _voters(self) -> list[str]:
         return self._roster.voter_names
 
-    async def found(self) -> Founders:
+    async def agree(self) -> InitialMembers:
         """Returns the founders on which a majority has agreed. Raises Refused."""
         own_name, majority = self._roster.own_name, len(self._voters) // 2 + 1
-        if not self.may_found or own_name not in self._voters:
+        if not self.may_bootstrap or own_name not in self._voters:
             raise Refused("no member of the cluster answers")
         # The others know better than this member where they reach it.
-        view = next((fellow.roster for fellow in self._fellows.values()), self._roster)
+        view = next((voter.roster for voter in self._empty_voters.values()), self._roster)
         salt = secrets.randbits(SALT_BITS)
         wanted = tuple(
             replace(one, peer_urls=view.urls_of(own_name) if one.name == own_name else one.peer_urls, salt=salt)
@@ -108,14 +109,14 @@ class Founding(HttpHandler):
             reason += f"; the server at the address of {names} has another name, other voters or another cluster token"
         raise Refused(reason)
 
-    async def _poll(self, ballot: Ballot, founders: Founders) -> list[Vote]:
-        votes = [self._voter.vote(ballot, founders)]
-        question = {"ballot": ballot, "founders": [asdict(one) for one in founders]}
-        for fellow in list(self._fellows.values()):
+    async def _poll(self, ballot: Ballot, members: InitialMembers) -> list[Vote]:
+        votes = [self._voter.vote(ballot, members)]
+        question = {"ballot": ballot, "founders": [asdict(one) for one in members]}
+        for voter in list(self._empty_voters.values()):
             with suppress(Refused, *MALFORMED):
-                told = await ask(self._dialer, fellow.url, BALLOT_PATH, question)
-                accepted = tuple(map(decode_founder, told["founders"]))
-                votes.append(Vote(_ballot_in(told, "promised"), _ballot_in(told, "accepted"), accepted))
+                reply = await ask(self._dialer, voter.url, BALLOT_PATH, question)
+                accepted = tuple(map(decode_initial_member, reply["founders"]))
+                votes.append(Vote(_ballot_in(reply, "promised"), _ballot_in(reply, "accepted"), accepted))
         return votes
 
 

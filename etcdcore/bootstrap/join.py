@@ -19,9 +19,14 @@ from dataclasses import asdict, replace
 from typing import Final, final
 
 from etcdcore.apply.members import derive_cluster_id, derive_member_id
-from etcdcore.bootstrap.initial_members import Founding
-from etcdcore.bootstrap.messages import PLACE_PATH, Refused, ask
-from etcdcore.bootstrap.previous_id import FILE_NAME, forget_former_place, read_former_place, write_former_place
+from etcdcore.bootstrap.initial_members import ClusterFormation
+from etcdcore.bootstrap.messages import MEMBER_ID_PATH, Refused, ask
+from etcdcore.bootstrap.previous_id import (
+    FILE_NAME,
+    read_previous_member,
+    remove_previous_member,
+    write_previous_member,
+)
 from etcdcore.bootstrap.static import ask_others, has_log
 from etcdcore.config.initial_cluster import SALT_BITS, InitialMember, JoinedCluster, KnownMember, Roster
 from etcdcore.config.settings import (
@@ -45,7 +50,7 @@ _log = get_logger()
 PAUSE_S: Final = (0.05, 1.0)
 """The first and the longest pause between two attempts. Each is shortened at random, so that ballots don't collide."""
 PAUSE_GROWTH: Final = 1.2
-PLACE_TIMEOUT_S: Final = 60.0
+MEMBER_ID_TIMEOUT_S: Final = 60.0
 """A member may need several entries of the log for its answer."""
 
 
@@ -78,21 +83,21 @@ def _check_empty(data_dir: DataDir) -> None:
 
 
 async def _listen_and_wait(config: ServerConfig, roster: Roster) -> MemberConfig:
-    newcomer, ports = _Newcomer(config, roster), OpenPorts(config)
+    joining, ports = _JoiningMember(config, roster), OpenPorts(config)
     tls = port_tls(config, config.peer_tls, config.listen_peer_urls, "peer")
     try:
         async with asyncio.TaskGroup() as group:
-            listener = Listener(group, MethodTable(), newcomer.founding, limits_of(config), _NoRaft())
+            listener = Listener(group, MethodTable(), joining.formation, limits_of(config), _NoRaft())
             try:
                 await ports.listen(listener, config.listen_peer_urls, tls, "listen-peer-urls")
-                settings = await newcomer.wait_place()
+                settings = await joining.wait_settings()
             finally:
                 await ports.stop(0)
     except* StartError as errors:
         raise ConfigError(str(errors.exceptions[0])) from None
     except* (ConfigError, OSError) as errors:
         raise errors.exceptions[0] from None
-    forget_former_place(config.data_path)
+    remove_previous_member(config.data_path)
     return settings
 
 
@@ -112,50 +117,50 @@ class _NoRaft:
 
 
 @final
-class _Newcomer:
+class _JoiningMember:
     def __init__(self, config: ServerConfig, roster: Roster) -> None:
         self._config: Final = config
         self._roster: Final = roster
         self._dialer: Final = Dialer(peer_tls_of(config))
-        self._former = read_former_place(config.data_path)
-        may_found = config.initial_cluster_state == "new" and self._former is None
-        self.founding: Final = Founding(roster, config.cluster_token, self._dialer, may_found)
-        self._served_ids: Final[set[int]] = set() if self._former is None else {self._former.member_id}
+        self._previous = read_previous_member(config.data_path)
+        may_bootstrap = config.initial_cluster_state == "new" and self._previous is None
+        self.formation: Final = ClusterFormation(roster, config.cluster_token, self._dialer, may_bootstrap)
+        self._served_ids: Final[set[int]] = set() if self._previous is None else {self._previous.member_id}
         self._silent_urls: Final[set[str]] = set()
-        self._told: Final[set[tuple[str, str]]] = set()
+        self._logged: Final[set[tuple[str, str]]] = set()
 
-    async def wait_place(self) -> MemberConfig:
+    async def wait_settings(self) -> MemberConfig:
         pause_s = PAUSE_S[0]
         while True:
             async with asyncio.TaskGroup() as group:
-                group.create_task(self.founding.look_around(), name="look for newcomers")
+                group.create_task(self.formation.discover_voters(), name="look for newcomers")
                 running = await ask_others(self._dialer, self._roster.others, self._silent_urls)
-            settings = await self._join(running) if running else await self._found()
+            settings = await self._join(running) if running else await self._bootstrap()
             if settings is not None:
                 return settings
             await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))
             pause_s = min(pause_s * PAUSE_GROWTH, PAUSE_S[1])
 
-    async def _found(self) -> MemberConfig | None:
+    async def _bootstrap(self) -> MemberConfig | None:
         try:
-            return replace(self._config.member(), founders=await self.founding.found())
+            return replace(self._config.member(), founders=await self.formation.agree())
         except Refused as refused:
-            if self._is_news("members_awaited", refused):
-                cure = "start the others"
-                if self._former is not None:
-                    cure += f"; if all have lost their data, remove {self._config.data_path / FILE_NAME} and restart"
-                _log.info("members_awaited", reason=str(refused), cure=cure)
+            if self._should_log("members_awaited", refused):
+                hint = "start the others"
+                if self._previous is not None:
+                    hint += f"; if all have lost their data, remove {self._config.data_path / FILE_NAME} and restart"
+                _log.info("members_awaited", reason=str(refused), cure=hint)
             return None
 
     async def _join(self, running: dict[str, JoinedCluster]) -> MemberConfig | None:
-        self.founding.may_found = False  # I1
+        self.formation.may_bootstrap = False  # I1
         for cluster in running.values():
             self._served_ids.update(one.member_id for one in cluster.members if one.client_urls)
         for url, cluster in running.items():
             try:
                 member_id = await self._ask_id(url, cluster)
             except Refused as refused:
-                self._tell_refusal(refused)
+                self._log_refusal(refused)
                 continue
             # An id that was just made is in the next list of members.
             if member_id in {one.member_id for one in cluster.members} - self._served_ids:  # I2
@@ -166,50 +171,50 @@ class _Newcomer:
         """Raises Refused."""
         name = self._roster.own_name
         by_url = [one for one in cluster.members if set(one.peer_urls) == set(self._roster.urls_of(name))]
-        place = next(iter([one for one in cluster.members if one.name == name] + by_url), None)
-        if place is not None and place.member_id in self._served_ids:
-            self._note_former(place)
-        elif place is not None and place in by_url and (self._former is None or not place.name):
-            return place.member_id  # members of an earlier release can't be asked
-        former = None if self._former is None else asdict(self._former)
-        question = {"name": name, "nonce": self.founding.nonce, "former": former}
-        member_id = (await ask(self._dialer, url, PLACE_PATH, question, PLACE_TIMEOUT_S)).get("member_id")
+        listed = next(iter([one for one in cluster.members if one.name == name] + by_url), None)
+        if listed is not None and listed.member_id in self._served_ids:
+            self._record_previous(listed)
+        elif listed is not None and listed in by_url and (self._previous is None or not listed.name):
+            return listed.member_id  # members of an earlier release can't be asked
+        previous = None if self._previous is None else asdict(self._previous)
+        question = {"name": name, "nonce": self.formation.nonce, "former": previous}
+        member_id = (await ask(self._dialer, url, MEMBER_ID_PATH, question, MEMBER_ID_TIMEOUT_S)).get("member_id")
         if not isinstance(member_id, int):
             raise Refused(f"{url}: expected a member id, got {member_id!r}")
         return member_id
 
-    def _note_former(self, place: KnownMember) -> None:
-        if self._former is None or self._former.member_id != place.member_id:
-            write_former_place(self._config.data_path, place)
-            self._former = place
-            _log.warning("member_data_lost", member_id=f"{place.member_id:x}", cure="it asks the others for a new id")
+    def _record_previous(self, listed: KnownMember) -> None:
+        if self._previous is None or self._previous.member_id != listed.member_id:
+            write_previous_member(self._config.data_path, listed)
+            self._previous = listed
+            _log.warning("member_data_lost", member_id=f"{listed.member_id:x}", cure="it asks the others for a new id")
 
     def _settings(self, cluster: JoinedCluster) -> MemberConfig:
         """While the members are still the founders, this member begins as they did. Otherwise it needs a snapshot."""
-        founders = tuple(InitialMember(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
-        ids = {one.name: derive_member_id(one.peer_urls, self._config.cluster_token) for one in founders}
+        initial_members = tuple(InitialMember(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
+        ids = {one.name: derive_member_id(one.peer_urls, self._config.cluster_token) for one in initial_members}
         salt = derive_cluster_id(list(ids.values())) ^ cluster.cluster_id
         if (
             salt >> SALT_BITS == 0
             and list(ids.values()) == [one.member_id for one in cluster.members]
             and ids.get(self._roster.own_name) == cluster.member_id
-            and _voter_names(founders) == self._roster.voter_names
+            and _voter_names(initial_members) == self._roster.voter_names
         ):
-            return replace(self._config.member(), founders=tuple(replace(one, salt=salt) for one in founders))
+            return replace(self._config.member(), founders=tuple(replace(one, salt=salt) for one in initial_members))
         return replace(self._config.member(), joined=cluster)
 
-    def _tell_refusal(self, refused: Refused) -> None:
-        event, cure = "member_unknown", "the ensemble runs without it: add it there"
-        if self._former is not None:
-            event, cure = "member_not_replaced_yet", "it asks again; the others need a majority without this member"
-        if self._is_news(event, refused):
-            _log.warning(event, name=self._roster.own_name, reason=str(refused), cure=cure)
+    def _log_refusal(self, refused: Refused) -> None:
+        event, hint = "member_unknown", "the ensemble runs without it: add it there"
+        if self._previous is not None:
+            event, hint = "member_not_replaced_yet", "it asks again; the others need a majority without this member"
+        if self._should_log(event, refused):
+            _log.warning(event, name=self._roster.own_name, reason=str(refused), cure=hint)
 
-    def _is_news(self, event: str, refused: Refused) -> bool:
-        is_news = (event, str(refused)) not in self._told
-        self._told.add((event, str(refused)))
-        return is_news
+    def _should_log(self, event: str, refused: Refused) -> bool:
+        is_new = (event, str(refused)) not in self._logged
+        self._logged.add((event, str(refused)))
+        return is_new
 
 
-def _voter_names(founders: Sequence[InitialMember]) -> list[str]:
-    return sorted(one.name for one in founders if not one.is_learner)
+def _voter_names(initial_members: Sequence[InitialMember]) -> list[str]:
+    return sorted(one.name for one in initial_members if not one.is_learner)

@@ -7,13 +7,13 @@ from typing import Any, Final
 from etcdcore.config.initial_cluster import SALT_BITS, InitialMember, KnownMember
 from etcdcore.rpc.http import HttpRequest, HttpResponse
 from etcdcore.transport.dialer import Dialer
-from etcdcore.transport.pages import ANSWER_TIMEOUT_S, NoPage, get_page
+from etcdcore.transport.pages import ANSWER_TIMEOUT_S, PeerRequestFailed, request_peer
 
-NEWCOMER_PATH: Final = "/roster/newcomer"
+IDENTITY_PATH: Final = "/roster/newcomer"
 """A newcomer tells its name, its nonce and its roster."""
 BALLOT_PATH: Final = "/roster/ballot"
 """A newcomer votes on the founders."""
-PLACE_PATH: Final = "/roster/place"
+MEMBER_ID_PATH: Final = "/roster/place"
 """A running member tells a newcomer its member id."""
 QUESTION_BYTES_MAX: Final = 1 << 20
 MALFORMED: Final = (ValueError, LookupError, TypeError, OverflowError, RecursionError)
@@ -29,9 +29,9 @@ class Refused(Exception):
 async def ask(dialer: Dialer, url: str, path: str, question: Fields, timeout_s: float = ANSWER_TIMEOUT_S) -> Fields:
     """Raises Refused."""
     try:
-        _, body = await get_page(dialer, url, path, timeout_s, json.dumps(question).encode())
+        _, body = await request_peer(dialer, url, path, timeout_s, json.dumps(question).encode())
         fields = dict(json.loads(body))
-    except (NoPage, *MALFORMED) as error:
+    except (PeerRequestFailed, *MALFORMED) as error:
         raise Refused(f"{url}: {error}") from error
     if "refusal" in fields:
         raise Refused(f"{url}: {fields['refusal']}")
@@ -54,13 +54,13 @@ async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fiel
     return HttpResponse(200, {"Content-Type": "application/json"}, json.dumps(fields).encode())
 
 
-def decode_founder(fields: Fields) -> InitialMember:
+def decode_initial_member(fields: Fields) -> InitialMember:
     """Reads what `asdict` has made. Raises one of MALFORMED."""
     salt = int(fields["salt"]) % (1 << SALT_BITS) if "salt" in fields else 0
     return InitialMember(str(fields["name"]), tuple(map(str, fields["peer_urls"])), bool(fields["is_learner"]), salt)
 
 
-def decode_place(fields: Fields) -> KnownMember:
+def decode_known_member(fields: Fields) -> KnownMember:
     """Reads what `asdict` has made, but for the client URLs. Raises one of MALFORMED."""
-    founder = decode_founder(fields)
-    return KnownMember(int(fields["member_id"]), founder.name, founder.peer_urls, (), founder.is_learner)
+    initial = decode_initial_member(fields)
+    return KnownMember(int(fields["member_id"]), initial.name, initial.peer_urls, (), initial.is_learner)

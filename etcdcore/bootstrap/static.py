@@ -29,7 +29,7 @@ from etcdcore.rpc.listening import peer_tls_of
 from etcdcore.storage.errors import StorageError
 from etcdcore.storage.wal import Wal
 from etcdcore.transport.dialer import Dialer
-from etcdcore.transport.pages import NoPage, get_page
+from etcdcore.transport.pages import PeerRequestFailed, request_peer
 
 _log = get_logger()
 
@@ -67,12 +67,12 @@ async def own_settings(config: ServerConfig) -> MemberConfig:
 
 async def begin(config: ServerConfig) -> MemberConfig:
     """The settings of a member that has no log yet. Raises ConfigError, which says what to do."""
-    founders = parse_initial_cluster(config.initial_cluster)
-    own = check_initial_members(config, founders)
-    others = [founder for founder in founders if founder.name != config.name]
+    initial_members = parse_initial_cluster(config.initial_cluster)
+    own = check_initial_members(config, initial_members)
+    others = [one for one in initial_members if one.name != config.name]
     if config.initial_cluster_state == "existing":
         known = await _ask(config, others)
-        return replace(config.member(), joined=_join(config, founders, own, known))
+        return replace(config.member(), joined=_join(config, initial_members, own, known))
     if others:
         member_id = derive_member_id(own.peer_urls, config.cluster_token)
         for cluster in await _ask(config, others):
@@ -82,11 +82,11 @@ async def begin(config: ServerConfig) -> MemberConfig:
                     "is gone; `etcdctl member remove` and `member add` it, then start it with "
                     "--initial-cluster-state=existing"
                 )
-    return replace(config.member(), founders=founders if others else ())
+    return replace(config.member(), founders=initial_members if others else ())
 
 
 def _join(
-    config: ServerConfig, founders: Sequence[InitialMember], own: InitialMember, known: Sequence[JoinedCluster]
+    config: ServerConfig, initial_members: Sequence[InitialMember], own: InitialMember, known: Sequence[JoinedCluster]
 ) -> JoinedCluster:
     """The cluster, from the first of the others that tells of the same members as the flag. Raises ConfigError."""
     if not known:
@@ -94,11 +94,11 @@ def _join(
             "no peer returned the cluster's member list; "
             f"--initial-cluster {config.initial_cluster!r} must name the running members, and one must answer"
         )
-    named = sorted(sorted(founder.peer_urls) for founder in founders)
+    named = sorted(sorted(one.peer_urls) for one in initial_members)
     for cluster in known:
         if sorted(sorted(member.peer_urls) for member in cluster.members) == named:
-            place = next(one for one in cluster.members if sorted(one.peer_urls) == sorted(own.peer_urls))
-            return replace(cluster, member_id=place.member_id)
+            listed_own = next(one for one in cluster.members if sorted(one.peer_urls) == sorted(own.peer_urls))
+            return replace(cluster, member_id=listed_own.member_id)
     listed = ",".join(f"{one.name or '?'}={url}" for one in known[0].members for url in one.peer_urls)
     reason = "member count is unequal" if len(known[0].members) != len(named) else "peer URLs differ"
     raise ConfigError(
@@ -112,20 +112,22 @@ async def _ask(config: ServerConfig, others: Sequence[InitialMember]) -> list[Jo
     return list((await ask_others(Dialer(peer_tls_of(config)), others, set())).values())
 
 
-async def ask_others(dialer: Dialer, others: Sequence[InitialMember], told: set[str]) -> dict[str, JoinedCluster]:
+async def ask_others(
+    dialer: Dialer, others: Sequence[InitialMember], logged_urls: set[str]
+) -> dict[str, JoinedCluster]:
     """Returns what the others know of the cluster, by the URLs that have answered.
 
     `told`: URLs that the log has said to be without an answer, for who asks again and again.
     """
     async with asyncio.TaskGroup() as group:
         urls = [url for one in others for url in one.peer_urls]
-        asked = {url: group.create_task(_ask_one(dialer, url, told), name=url) for url in urls}
+        asked = {url: group.create_task(_ask_one(dialer, url, logged_urls), name=url) for url in urls}
     return {url: cluster for url, task in asked.items() if (cluster := task.result()) is not None}
 
 
-async def _ask_one(dialer: Dialer, url: str, told: set[str]) -> JoinedCluster | None:
+async def _ask_one(dialer: Dialer, url: str, logged_urls: set[str]) -> JoinedCluster | None:
     try:
-        headers, body = await get_page(dialer, url, "/members")
+        headers, body = await request_peer(dialer, url, "/members")
         members = tuple(
             KnownMember(
                 int(fields["id"]),
@@ -137,11 +139,11 @@ async def _ask_one(dialer: Dialer, url: str, told: set[str]) -> JoinedCluster | 
             for fields in json.loads(body)
         )
         return JoinedCluster(int(headers["X-Etcd-Cluster-ID"], 16), 0, members)
-    except (NoPage, ValueError, KeyError, TypeError) as error:
+    except (PeerRequestFailed, ValueError, KeyError, TypeError) as error:
         # Founders that start together find each other not there yet.
-        if url not in told:
+        if url not in logged_urls:
             _log.info(
                 "peer did not return its member list", **{"peer-url": url}, error=str(error) or type(error).__name__
             )
-        told.add(url)
+        logged_urls.add(url)
         return None

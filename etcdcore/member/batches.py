@@ -14,7 +14,7 @@ from etcdcore.types import MemberId
 
 
 @final
-class Origin:
+class BatchNumbering:
     """Numbers the batches of one process; `nonce` tells it from others of the same member."""
 
     __slots__ = ("_member_id", "_nonce", "_number")
@@ -34,7 +34,7 @@ class Origin:
 class Batch:
     """The commands of one entry with their proposals, one for one. `proposals` is emptied once they were answered."""
 
-    __slots__ = ("commands", "data", "is_leader_only", "proposals", "proposed_s", "was_given")
+    __slots__ = ("commands", "data", "is_leader_only", "proposals", "proposed_s", "was_sent")
 
     def __init__(self, commands: list[Command], proposals: list[Proposal | None], data: bytes) -> None:
         self.commands: Final = commands
@@ -43,12 +43,16 @@ class Batch:
         self.proposed_s = 0.0
         """When it went on its way, by the loop's clock."""
         self.is_leader_only = False
-        self.was_given = False
+        self.was_sent = False
         """Whether some leader may have it in its log, to be committed yet."""
 
 
 def pack_batches(
-    commands: list[Command], proposals: list[Proposal | None], bytes_max: int, commands_max: int, origin: Origin
+    commands: list[Command],
+    proposals: list[Proposal | None],
+    bytes_max: int,
+    commands_max: int,
+    numbering: BatchNumbering,
 ) -> list[Batch]:
     """In order, as few as possible, each within both bounds; one command past the bytes has its own."""
     batches: list[Batch] = []
@@ -67,7 +71,7 @@ def pack_batches(
         if count and (size + added > bytes_max or count >= commands_max):
             latest = parts[position:]
             del parts[position:]
-            parts[0] = origin.next_head(count)
+            parts[0] = numbering.next_head(count)
             end = start + count
             batches.append(Batch(commands[start:end], proposals[start:end], b"".join(parts)))
             parts = [b""]
@@ -77,7 +81,7 @@ def pack_batches(
             size = 0
         count += 1
         size += added
-    parts[0] = origin.next_head(count)
+    parts[0] = numbering.next_head(count)
     if start:
         batches.append(Batch(commands[start:], proposals[start:], b"".join(parts)))
     else:

@@ -49,12 +49,12 @@ CHANGE: Final = 3
 """An encoded MemberChange -> nothing"""
 
 REPEAT_TICKS: Final = 5
-ASKING_MAX: Final = 65_536
+PENDING_CALLS_MAX: Final = 65_536
 """Questions of one member that wait for their answers."""
 CHANGES_WAITING_MAX: Final = 64
 PAUSE_TICKS: Final = 3
 """A member that has not ticked for so long was paused, and another may lead. Source: etcd's ensureLeadership."""
-DOUBT_ELECTIONS: Final = 3
+CONFIRM_ELECTIONS: Final = 3
 """The doubt lasts so many election timeouts. Within two, raft deposes a leader whom no quorum answers."""
 
 _DONE: Final = 0
@@ -87,7 +87,7 @@ class MembershipHandler(ABC):
 
 
 @final
-class _Question:
+class _Call:
     __slots__ = ("context", "number", "reply", "since_tick")
 
     def __init__(self, number: int, context: bytes, reply: Reply, since_tick: int) -> None:
@@ -104,15 +104,15 @@ class LeaderCalls:
     __slots__ = (
         "_asked",
         "_changes",
+        "_confirm_ticks",
+        "_confirm_until_tick",
         "_confirming_count",
-        "_doubt_ticks",
         "_driver",
         "_early",
         "_making",
         "_number",
         "_pause_ms",
         "_peers",
-        "_sure_from_tick",
         "_tick",
         "_ticked_at_ms",
         "_ticks_max",
@@ -124,14 +124,14 @@ class LeaderCalls:
         self._peers: Final = peers
         self._ticks_max: Final = int(config.request_timeout_s * 1000) // config.tick_ms
         self._pause_ms: Final = PAUSE_TICKS * config.tick_ms
-        self._doubt_ticks: Final = DOUBT_ELECTIONS * config.election_ticks
+        self._confirm_ticks: Final = CONFIRM_ELECTIONS * config.election_ticks
         self._ticked_at_ms = driver.now_ms()
-        self._sure_from_tick = 0
+        self._confirm_until_tick = 0
         self._confirming_count = 0
         """Counts the questions that wait for a read barrier."""
         self._number = first_number
         self._tick = 0
-        self._asked: Final[dict[int, _Question]] = {}
+        self._asked: Final[dict[int, _Call]] = {}
         self._early: list[Message] = []
         """Questions of members that have applied more than this one, and answers of such."""
         self._changes: Final[asyncio.Queue[Message]] = asyncio.Queue(CHANGES_WAITING_MAX)
@@ -143,12 +143,12 @@ class LeaderCalls:
     def ask(self, kind: int, body: bytes, reply: Reply) -> int:
         """Asks the leader, once there is one. Returns the question's number."""
         number = self.new_number()
-        if len(self._asked) >= ASKING_MAX:
+        if len(self._asked) >= PENDING_CALLS_MAX:
             asyncio.get_running_loop().call_soon(reply.refused, TooManyRequests())
             return number
-        question = _Question(number, bytes((kind,)) + body, reply, self._tick)
-        self._asked[question.number] = question
-        self._send([question])
+        call = _Call(number, bytes((kind,)) + body, reply, self._tick)
+        self._asked[call.number] = call
+        self._send([call])
         return number
 
     def probe(self, member_ids: list[MemberId]) -> None:
@@ -171,38 +171,38 @@ class LeaderCalls:
         self._tick += 1
         now_ms = self._driver.now_ms()
         if now_ms - self._ticked_at_ms > self._pause_ms or self._driver.grace.is_active:
-            self._sure_from_tick = self._tick + self._doubt_ticks
+            self._confirm_until_tick = self._tick + self._confirm_ticks
         self._ticked_at_ms = now_ms
         if not self._asked or self._tick % REPEAT_TICKS:
             return
-        for question in list(self._asked.values()):
-            if self._tick - question.since_tick >= self._ticks_max:
-                del self._asked[question.number]
-                question.reply.refused(RequestTimedOut())
+        for call in list(self._asked.values()):
+            if self._tick - call.since_tick >= self._ticks_max:
+                del self._asked[call.number]
+                call.reply.refused(RequestTimedOut())
         self._send(list(self._asked.values()))
 
     def drop_all(self, error: CoreError) -> None:
         asked = list(self._asked.values())
         self._asked.clear()
-        for question in asked:
-            question.reply.refused(error)
+        for call in asked:
+            call.reply.refused(error)
 
-    def _send(self, questions: Sequence[_Question]) -> None:
+    def _send(self, calls: Sequence[_Call]) -> None:
         leader_id = self._driver.raft.leader_id
-        if leader_id == NO_MEMBER or not questions:
+        if leader_id == NO_MEMBER or not calls:
             return
         if self._driver.raft.is_leader:
-            for question in questions:
-                self._ask_here(question)
+            for call in calls:
+                self._call_locally(call)
             return
-        self._peers.send([self._message(MSG_CALL, leader_id, one.number, one.context) for one in questions])
+        self._peers.send([self._message(MSG_CALL, leader_id, one.number, one.context) for one in calls])
 
-    def _ask_here(self, question: _Question) -> None:
-        if question.context[0] == CHANGE:
-            self.withdraw(question.number)
-            question.reply.refused(LeaderChanged())  # who asks again is answered here
+    def _call_locally(self, call: _Call) -> None:
+        if call.context[0] == CHANGE:
+            self.withdraw(call.number)
+            call.reply.refused(LeaderChanged())  # who asks again is answered here
         else:
-            self._confirm(self._message(MSG_CALL, self._driver.raft.member_id, question.number, question.context))
+            self._confirm(self._message(MSG_CALL, self._driver.raft.member_id, call.number, call.context))
 
     def _message(self, kind: int, target: MemberId, number: int, context: bytes) -> Message:
         raft = self._driver.raft
@@ -218,7 +218,7 @@ class LeaderCalls:
             return True
         if not driver.raft.is_leader or lease_id not in driver.state.lessor.leases:
             return False
-        return self._tick >= self._sure_from_tick and driver.now_ms() - self._ticked_at_ms <= self._pause_ms
+        return self._tick >= self._confirm_until_tick and driver.now_ms() - self._ticked_at_ms <= self._pause_ms
 
     def received(self, message: Message) -> None:
         """One of the two kinds of messages."""
@@ -227,7 +227,7 @@ class LeaderCalls:
         elif not self._driver.raft.is_leader:
             self._answer(message, _NOT_LEADER, b"")
         elif message.commit > self._driver.state.applied_index:
-            if len(self._early) < ASKING_MAX:
+            if len(self._early) < PENDING_CALLS_MAX:
                 self._early.append(message)
         elif message.context and message.context[0] in (RENEW, LEASE_TIMES):
             if all(self.is_sure_of(lease_id) for lease_id in unpack_numbers(message.context[1:])):
@@ -245,12 +245,12 @@ class LeaderCalls:
             for message in early:
                 self.received(message)
 
-    async def serve(self, desk: MembershipHandler) -> None:
+    async def serve(self, handler: MembershipHandler) -> None:
         """Long-lived: the membership changes that others ask for."""
         while True:
             message = await self._changes.get()
             try:
-                await desk.make_change(message.context[1:])
+                await handler.make_change(message.context[1:])
             except (LeaderChanged, NoLeader, NotLeader):
                 self._answer(message, _NOT_LEADER, b"")
             except CoreError as error:
@@ -260,26 +260,26 @@ class LeaderCalls:
             finally:
                 self._making.remove(message.index)
 
-    def _confirm(self, question: Message) -> None:
-        if question.context[0] == RENEW:
-            self._renew(question.context[1:])  # No lease shall run out while its renewal waits.
-        if self._confirming_count < ASKING_MAX:
+    def _confirm(self, call: Message) -> None:
+        if call.context[0] == RENEW:
+            self._renew(call.context[1:])  # No lease shall run out while its renewal waits.
+        if self._confirming_count < PENDING_CALLS_MAX:
             self._confirming_count += 1
-            self._driver.read_index(_Confirmation(self, question))
+            self._driver.read_index(_Confirmation(self, call))
 
-    def barrier_ended(self, question: Message, is_reached: bool) -> None:
+    def barrier_ended(self, call: Message, is_reached: bool) -> None:
         """A question that gets no answer here is asked again, of whoever leads then."""
         self._confirming_count -= 1
         if is_reached and self._driver.raft.is_leader:
-            self._answer_leases(question)
+            self._answer_leases(call)
 
-    def _answer_leases(self, question: Message) -> None:
-        if question.context[0] == RENEW:
-            self._answer(question, _DONE, self._renew(question.context[1:]))
+    def _answer_leases(self, call: Message) -> None:
+        if call.context[0] == RENEW:
+            self._answer(call, _DONE, self._renew(call.context[1:]))
             return
         lessor, now_ms = self._driver.state.lessor, self._driver.now_ms()
-        times = [lessor.time_to_live(lease_id, now_ms) for lease_id in unpack_numbers(question.context[1:])]
-        self._answer(question, _DONE, pack_numbers([seconds for pair in times for seconds in pair]))
+        times = [lessor.time_to_live(lease_id, now_ms) for lease_id in unpack_numbers(call.context[1:])]
+        self._answer(call, _DONE, pack_numbers([seconds for pair in times for seconds in pair]))
 
     def _renew(self, body: bytes) -> bytes:
         lessor, now_ms = self._driver.state.lessor, self._driver.now_ms()
@@ -289,28 +289,28 @@ class LeaderCalls:
             answers.append(-1 if not granted_s and lessor.is_due(lease_id, now_ms) else granted_s)
         return pack_numbers(answers)
 
-    def _answer(self, question: Message, status: int, body: bytes) -> None:
-        answer = self._message(MSG_CALL_RESPONSE, question.sender, question.index, bytes((status,)) + body)
+    def _answer(self, call: Message, status: int, body: bytes) -> None:
+        answer = self._message(MSG_CALL_RESPONSE, call.sender, call.index, bytes((status,)) + body)
         if answer.target == answer.sender:
             self._take_answer(answer)
         else:
             self._peers.send([answer])
 
     def _take_answer(self, message: Message) -> None:
-        question = self._asked.get(message.index)
-        if question is None or not message.context:
+        call = self._asked.get(message.index)
+        if call is None or not message.context:
             return
         status, body = message.context[0], message.context[1:]
         if status == _NOT_LEADER:
             return  # it is asked again
-        if question.context[0] == CHANGE and message.commit > self._driver.state.applied_index:
+        if call.context[0] == CHANGE and message.commit > self._driver.state.applied_index:
             self._early.append(message)  # whoever has asked finds the change made here, too
             return
-        del self._asked[question.number]
+        del self._asked[call.number]
         if status == _DONE:
-            question.reply.answered(body)
+            call.reply.answered(body)
         else:
-            question.reply.refused(_error_named(body.decode(errors="replace")))
+            call.reply.refused(_error_named(body.decode(errors="replace")))
 
 
 @final
@@ -319,9 +319,9 @@ class _Confirmation(Proposal):
 
     __slots__ = ("_calls", "_question")
 
-    def __init__(self, calls: LeaderCalls, question: Message) -> None:
+    def __init__(self, calls: LeaderCalls, call: Message) -> None:
         self._calls: Final = calls
-        self._question: Final = question
+        self._question: Final = call
 
     def applied(self, result: Outcome | int) -> None:
         self._calls.barrier_ended(self._question, True)

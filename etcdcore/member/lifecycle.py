@@ -10,7 +10,7 @@ from enum import Enum
 from typing import Final, final
 
 
-class LifeState(Enum):
+class LifecycleState(Enum):
     """Where a member is in its life."""
 
     OPENED = "opened"
@@ -23,31 +23,31 @@ class LifeState(Enum):
     CLOSED = "closed"
 
 
-MOVES: Final = {
-    LifeState.OPENED: frozenset({LifeState.SERVING, LifeState.FAILED, LifeState.CLOSED}),
-    LifeState.SERVING: frozenset({LifeState.STOPPING, LifeState.FAILED, LifeState.CLOSED}),
-    LifeState.STOPPING: frozenset({LifeState.FAILED, LifeState.CLOSED}),
-    LifeState.FAILED: frozenset({LifeState.CLOSED}),
-    LifeState.CLOSED: frozenset(),
+TRANSITIONS: Final = {
+    LifecycleState.OPENED: frozenset({LifecycleState.SERVING, LifecycleState.FAILED, LifecycleState.CLOSED}),
+    LifecycleState.SERVING: frozenset({LifecycleState.STOPPING, LifecycleState.FAILED, LifecycleState.CLOSED}),
+    LifecycleState.STOPPING: frozenset({LifecycleState.FAILED, LifecycleState.CLOSED}),
+    LifecycleState.FAILED: frozenset({LifecycleState.CLOSED}),
+    LifecycleState.CLOSED: frozenset(),
 }
 
 
 @final
-class Life:
+class Lifecycle:
     """The state of one member. The two booleans are derived from it at each move, since every request asks them."""
 
-    __slots__ = ("does_work", "state", "takes_requests")
+    __slots__ = ("accepts_requests", "is_running", "state")
 
     def __init__(self) -> None:
-        self.state = LifeState.OPENED
-        self.takes_requests = True
+        self.state = LifecycleState.OPENED
+        self.accepts_requests = True
         """Barriers and reads may be asked for."""
-        self.does_work = True
+        self.is_running = True
         """What is under way is carried on."""
 
-    def move(self, state: LifeState) -> None:
+    def move(self, state: LifecycleState) -> None:
         """Asserts that the move is legal."""
-        assert state in MOVES[self.state], f"a member that is {self.state.value} cannot become {state.value}"
+        assert state in TRANSITIONS[self.state], f"a member that is {self.state.value} cannot become {state.value}"
         self.state = state
-        self.takes_requests = state in (LifeState.OPENED, LifeState.SERVING)
-        self.does_work = state not in (LifeState.FAILED, LifeState.CLOSED)
+        self.accepts_requests = state in (LifecycleState.OPENED, LifecycleState.SERVING)
+        self.is_running = state not in (LifecycleState.FAILED, LifecycleState.CLOSED)

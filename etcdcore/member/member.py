@@ -23,14 +23,14 @@ from etcdcore.member.driver.driver import Driver
 from etcdcore.member.driver.quorum_contact import MajorityContact
 from etcdcore.member.inbox import PeerInbox
 from etcdcore.member.leader_calls import LeaderCalls
-from etcdcore.member.lifecycle import Life, LifeState
-from etcdcore.member.periodic import Routine, TimedWork
+from etcdcore.member.lifecycle import Lifecycle, LifecycleState
+from etcdcore.member.periodic import PeriodicTasks, TaskOwner
 from etcdcore.member.ports import Clock, Host, PeersPort
-from etcdcore.member.shutdown import Departure
+from etcdcore.member.shutdown import Shutdown
 from etcdcore.member.snapshots import Snapshots
 from etcdcore.member.state.applied_state import AppliedState
 from etcdcore.member.state.checkpoint import Checkpoints
-from etcdcore.member.state.force_new_cluster import go_on_alone, was_always_alone
+from etcdcore.member.state.force_new_cluster import force_single_member, was_always_alone
 from etcdcore.member.state.recovery import OpenedParts, check_applied, open_parts
 from etcdcore.member.state.wal_port import WalLog
 from etcdcore.member.view import MemberView
@@ -110,7 +110,7 @@ class MemberHost(Host):
 
 
 @final
-class Member(MemberView, TimedWork):
+class Member(MemberView, TaskOwner):
     """Life: `open`, `serve` in a task of the caller's group, `wait_writable`, ..., `stop`, which ends `serve`."""
 
     def __init__(
@@ -128,16 +128,16 @@ class Member(MemberView, TimedWork):
         members = self._state.applier.admin.members
         parts.report.was_always_alone = was_always_alone(parts, members, self._state.applied_index)
         if config.force_new_cluster:
-            go_on_alone(parts, self._state.applied_index)
+            force_single_member(parts, self._state.applied_index)
         raft_config = RaftConfig(
             parts.identity.member_id, election_ticks=config.election_ticks, applied=self._state.applied_index
         )
         self._raft = RawNode(raft_config, parts.log, rng)
         self._state.counts.slow_apply_s = config.slow_apply_s
-        self._life = Life()
+        self._lifecycle = Lifecycle()
         self._failure: BaseException | None = None
-        self._is_full_told = False
-        self._leader_told = NO_MEMBER
+        self._is_full_logged = False
+        self._leader_logged = NO_MEMBER
         self._loop: asyncio.AbstractEventLoop | None = None
         self._clock: Final[Clock] = MonotonicClock()
         self._wal = WalLog(parts.wal)
@@ -153,7 +153,7 @@ class Member(MemberView, TimedWork):
             self._raft,
             parts.log,
             self._state,
-            self._life,
+            self._lifecycle,
             self._wal,
             self._peers,
             self._clock,
@@ -164,8 +164,8 @@ class Member(MemberView, TimedWork):
         """What this member asks of the leader for its clients."""
         self._submissions = self._driver.submissions
         self._contact = MajorityContact(parts.identity.member_id, self._driver.membership, self._peers)
-        self._departure: Final = Departure(self, self._driver, self._life, self.progressed)
-        self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._contact, self._life, self)
+        self._shutdown: Final = Shutdown(self, self._driver, self._lifecycle, self.progressed)
+        self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._contact, self._lifecycle, self)
         """For the way to the peers."""
         self._checkpoints: Final = Checkpoints(config, parts, self._state, self._driver.log_writes.growth)
         self.snapshots: Final = Snapshots(self, self._driver, parts, self._checkpoints, self.open_view)
@@ -178,7 +178,7 @@ class Member(MemberView, TimedWork):
         """What operators ask for."""
         self.authentication: Final = Authentication(self.admin, config)
         """Passwords and tokens."""
-        self._routine = Routine(self, config, parts.data_dir, self._state, self._checkpoints, self._driver)
+        self._periodic = PeriodicTasks(self, config, parts.data_dir, self._state, self._checkpoints, self._driver)
 
     @classmethod
     def open(
@@ -208,16 +208,16 @@ class Member(MemberView, TimedWork):
     async def serve(self) -> None:
         """Long-lived. Returns after `stop`; raises what made the member fail."""
         self._loop = asyncio.get_running_loop()
-        self._life.move(LifeState.SERVING)
-        self._wal.start(self._loop, self._on_durable, self._on_wal_fact)
+        self._lifecycle.move(LifecycleState.SERVING)
+        self._wal.start(self._loop, self._on_durable, self._on_wal_event)
         # Before anything is applied: the time of a token begins at the clock's, not at 0.
         self._state.tokens.advance(self._driver.now_ms())
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
-                    group.create_task(self._routine.serve_clock(), name="member_clock"),
-                    group.create_task(self._routine.serve_checkpoints(), name="member_checkpoints"),
-                    group.create_task(self._routine.serve_compaction(), name="member_compaction"),
+                    group.create_task(self._periodic.serve_clock(), name="member_clock"),
+                    group.create_task(self._periodic.serve_checkpoints(), name="member_checkpoints"),
+                    group.create_task(self._periodic.serve_compaction(), name="member_compaction"),
                     group.create_task(self.snapshots.serve(), name="member_snapshots"),
                     group.create_task(self.leader_calls.serve(self.changes), name="member_leader_calls"),
                 ]
@@ -246,8 +246,8 @@ class Member(MemberView, TimedWork):
     def note_refusal(self) -> None:
         """Called by the host: whoever waits to write looks again, and the log tells of a full disk."""
         write_state = self._driver.write_state
-        if write_state.is_full != self._is_full_told and not write_state.is_stopped:
-            self._is_full_told = write_state.is_full
+        if write_state.is_full != self._is_full_logged and not write_state.is_stopped:
+            self._is_full_logged = write_state.is_full
             where = {"data-dir": str(self._config.data_dir)}
             if write_state.is_full:
                 _log.error("no room on the disk, writes are refused until there is some", **where)
@@ -261,21 +261,21 @@ class Member(MemberView, TimedWork):
     async def stop(self) -> None:
         """Hands leadership over, applies what is in flight, syncs, cuts the log so that the next start is quick, and
         closes."""
-        if self._life.state is LifeState.SERVING:
-            self._life.move(LifeState.STOPPING)
-            await self._departure.hand_over_once()
+        if self._lifecycle.state is LifecycleState.SERVING:
+            self._lifecycle.move(LifecycleState.STOPPING)
+            await self._shutdown.hand_over_once()
             self._driver.write_state.stop(ServerStopped())
-            await self._departure.drain()
+            await self._shutdown.drain()
             # A leader that stops at the same time may have chosen this member meanwhile.
-            await self._departure.hand_over_once()
+            await self._shutdown.hand_over_once()
             self._end_requested.set()
-        elif self._life.state is LifeState.OPENED:
+        elif self._lifecycle.state is LifecycleState.OPENED:
             await self._close()
         await self._ended.wait()
 
     async def hand_over(self) -> None:
         """Makes the most up-to-date follower the leader, if this member leads. Requests are taken meanwhile."""
-        await self._departure.hand_over()
+        await self._shutdown.hand_over()
 
     def time_out_reads(self) -> None:
         """Fails the read barriers and the calls to the leader that are waiting now. For a member that stops."""
@@ -284,9 +284,9 @@ class Member(MemberView, TimedWork):
 
     async def _close(self) -> None:
         has_served = self._loop is not None
-        self._life.move(LifeState.CLOSED)
+        self._lifecycle.move(LifecycleState.CLOSED)
         self._driver.drop_all(ServerStopped())
-        self._routine.drop_waiting(ServerStopped())
+        self._periodic.drop_waiting(ServerStopped())
         self.leader_calls.drop_all(ServerStopped())
         try:
             await self._checkpoint_last(has_served)
@@ -310,12 +310,12 @@ class Member(MemberView, TimedWork):
 
     def fail(self, error: BaseException) -> None:
         """The outer boundary of everything that the loop calls: say it once, drop what is in flight, stop."""
-        if not self._life.does_work:
+        if not self._lifecycle.is_running:
             return
         self._failure = error
-        self._life.move(LifeState.FAILED)
+        self._lifecycle.move(LifecycleState.FAILED)
         self._driver.fail(error)
-        self._routine.drop_waiting(ServerStopped())
+        self._periodic.drop_waiting(ServerStopped())
         self.leader_calls.drop_all(ServerStopped())
         self._end_requested.set()
 
@@ -327,7 +327,7 @@ class Member(MemberView, TimedWork):
             self.fail(error)
             raise ServerStopped from error
         finally:
-            if self._life.does_work:
+            if self._lifecycle.is_running:
                 self._driver.work_resumed()
 
     # --- called by the loop ---
@@ -339,14 +339,14 @@ class Member(MemberView, TimedWork):
 
     def flush_turn(self) -> None:
         """The driver's, guarded."""
-        self._guard(self._driver.flush_turn)
+        self._guard(self._driver.run_flush)
 
     def apply_turn(self) -> None:
         """The driver's, guarded."""
-        self._guard(self._driver.apply_turn)
+        self._guard(self._driver.run_apply)
 
     def _guard(self, work: Callable[[], None]) -> None:
-        if not self._life.does_work:
+        if not self._lifecycle.is_running:
             return
         try:
             work()
@@ -354,22 +354,22 @@ class Member(MemberView, TimedWork):
             self.fail(error)
 
     def _on_durable(self, token: int) -> None:
-        if not self._life.does_work:
+        if not self._lifecycle.is_running:
             return
         try:
             self._driver.durable(token)
         except Exception as error:  # an outer boundary: see fail
             self.fail(error)
 
-    def _on_wal_fact(self, fact: WalEvent) -> None:
-        if self._life.state is LifeState.CLOSED:
+    def _on_wal_event(self, event: WalEvent) -> None:
+        if self._lifecycle.state is LifecycleState.CLOSED:
             return
-        if isinstance(fact, DiskFull):
+        if isinstance(event, DiskFull):
             self._driver.set_log_full(True)
-        elif isinstance(fact, DiskRecovered):
+        elif isinstance(event, DiskRecovered):
             self._driver.set_log_full(False)
         else:
-            self.fail(fact)
+            self.fail(event)
 
     # --- called by the tasks of `routine` ---
 
@@ -380,20 +380,20 @@ class Member(MemberView, TimedWork):
             self._wal.writer.flush_if_idle()
         self.leader_calls.tick()
         self.leader_calls.probe(sorted({*self._contact.tick(), *self._driver.grace.awaited}))
-        if self._raft.leader_id != self._leader_told:
-            self._tell_leader()
+        if self._raft.leader_id != self._leader_logged:
+            self._log_leader_change()
 
-    def _tell_leader(self) -> None:
+    def _log_leader_change(self) -> None:
         """In etcd's words. Who is alone leads, and nobody asks."""
-        before, self._leader_told = self._leader_told, self._raft.leader_id
+        before, self._leader_logged = self._leader_logged, self._raft.leader_id
         if self.is_alone:
             return
-        if self._leader_told == NO_MEMBER:
+        if self._leader_logged == NO_MEMBER:
             what = f"lost leader {before:x}"
         elif before == NO_MEMBER:
-            what = f"elected leader {self._leader_told:x}"
+            what = f"elected leader {self._leader_logged:x}"
         else:
-            what = f"changed leader from {before:x} to {self._leader_told:x}"
+            what = f"changed leader from {before:x} to {self._leader_logged:x}"
         _log.info(f"raft.node: {self.member_id:x} {what} at term {self.term}")
 
     def process_ready(self) -> None:
@@ -407,7 +407,7 @@ class Member(MemberView, TimedWork):
         if meta is None:
             self._driver.write_state.set_engine_full(self._state.is_full)
             return
-        self._driver.log_writes.cut(meta)
-        self._checkpoints.cut_memory(meta, self.snapshots.retained_index())
+        self._driver.log_writes.truncate(meta)
+        self._checkpoints.truncate_memory(meta, self.snapshots.retained_index())
         if self._config.log_maintenance:
             _log.info("saved snapshot to disk", **{"snapshot-index": meta.index})

@@ -40,20 +40,20 @@ STEP_PIECE: Final = 100
 """Records of a compaction between two looks at the time."""
 HASH_PIECE: Final = 1000
 """The same for its hash, which costs less for each record."""
-ROUTINE_S: Final = 1.0
+MAINTENANCE_INTERVAL_S: Final = 1.0
 """How often retention is looked at, and a full engine tried again."""
-CRAMPED_WARNING_S: Final = 600.0
+LOW_SPACE_WARNING_S: Final = 600.0
 """How often the log says that history is compacted early."""
-CRAMPED_WAIT_S: Final = 1.0
+LOW_SPACE_WAIT_S: Final = 1.0
 """A checkpoint waits at most this long for an early compaction..."""
-CRAMPED_POLL_S: Final = 0.005
+LOW_SPACE_POLL_S: Final = 0.005
 """...and checks this often whether it is complete."""
 
 _log = get_logger()
 
 
 @trait
-class TimedWork(ABC):
+class TaskOwner(ABC):
     """The member, as its tasks see it."""
 
     @abstractmethod
@@ -78,12 +78,12 @@ class TimedWork(ABC):
 
 
 @final
-class Routine:
+class PeriodicTasks:
     """Three tasks of the member's group."""
 
     def __init__(
         self,
-        work: TimedWork,
+        work: TaskOwner,
         config: MemberConfig,
         data_dir: DataDir,
         state: AppliedState,
@@ -112,7 +112,7 @@ class Routine:
         tick_s, commit_s = self._config.tick_ms / 1000, self._config.commit_interval_ms / 1000
         ticks = Interval(tick_s, loop.time())
         commits = Interval(commit_s, loop.time())
-        routine = Interval(ROUTINE_S, loop.time())
+        maintenance = Interval(MAINTENANCE_INTERVAL_S, loop.time())
         pause_s = min(tick_s, commit_s)
         while True:
             await asyncio.sleep(pause_s)
@@ -124,7 +124,7 @@ class Routine:
                     self._work.process_ready()
                 if commits.is_due(now_s) and not self._state.is_full:
                     self._work.commit()
-                if routine.is_due(now_s):
+                if maintenance.is_due(now_s):
                     self._retain(int(now_s * 1000))
             except Exception as error:  # I2
                 self._work.fail(error)
@@ -142,7 +142,7 @@ class Routine:
                 continue
             try:
                 if self._config.compact_when_cramped:
-                    await self._compact_if_cramped()
+                    await self._compact_if_space_is_low()
                 await self._work.cut_log()
             except Exception as error:  # I2
                 self._work.fail(error)
@@ -247,7 +247,7 @@ class Routine:
     async def _pause_compaction(self) -> None:
         self._is_compaction_urgent.clear()
         try:
-            async with asyncio.timeout(ROUTINE_S):
+            async with asyncio.timeout(MAINTENANCE_INTERVAL_S):
                 await self._is_compaction_urgent.wait()
         except TimeoutError:
             return
@@ -279,7 +279,7 @@ class Routine:
                 # Another leader has given the lease its full time again: there this one's word must not count.
                 self._driver.submit(LeaseRevoke(lease_id), None, leader_only=True)
 
-    async def _compact_if_cramped(self) -> None:
+    async def _compact_if_space_is_low(self) -> None:
         """Gives up the older half of the history when the store is about to fill the volume. A follower only hurries.
 
         It comes before a checkpoint, because only the checkpoint makes the freed pages usable.
@@ -295,18 +295,18 @@ class Routine:
         if not (is_due and self._driver.submissions.propose_ahead(Compaction(target))):
             target = 0
         elif loop.time() >= self._warning_due_s:
-            self._warning_due_s = loop.time() + CRAMPED_WARNING_S
+            self._warning_due_s = loop.time() + LOW_SPACE_WARNING_S
             _log.warning("little disk space, history is compacted early", free_bytes=free_bytes, store_bytes=used_bytes)
-        deadline_s = loop.time() + CRAMPED_WAIT_S
+        deadline_s = loop.time() + LOW_SPACE_WAIT_S
         while (
             state.store.compacted_revision < target or state.store.compaction is not None
         ) and loop.time() < deadline_s:
             self._is_compaction_urgent.set()
-            await asyncio.sleep(CRAMPED_POLL_S)
+            await asyncio.sleep(LOW_SPACE_POLL_S)
         await self._checkpoints.wait_free()  # A defragmentation may have begun meanwhile.
 
     def _retain(self, now_ms: int) -> None:
-        if self._state.is_full and self._checkpoints.has_room():
+        if self._state.is_full and self._checkpoints.has_space():
             self._work.commit()
         if not self._driver.write_state.is_writer:
             return

@@ -10,7 +10,7 @@ from typing import Final, final
 
 from etcdcore.logs.logger import get_logger
 from etcdcore.member.driver.driver import Driver
-from etcdcore.member.lifecycle import Life
+from etcdcore.member.lifecycle import Lifecycle
 from etcdcore.member.view import MemberView
 from etcdcore.raft.messages import NO_MEMBER
 
@@ -23,13 +23,13 @@ POLL_S: Final = 0.01
 
 
 @final
-class Departure:
+class Shutdown:
     """Used on the member's loop. The member sets `progressed` whenever it applies entries or its leader changes."""
 
-    def __init__(self, member: MemberView, driver: Driver, life: Life, progressed: asyncio.Event) -> None:
+    def __init__(self, member: MemberView, driver: Driver, lifecycle: Lifecycle, progressed: asyncio.Event) -> None:
         self._member: Final = member
         self._driver: Final = driver
-        self._life: Final = life
+        self._lifecycle: Final = lifecycle
         self._progressed: Final = progressed
         self._tried_term = 0
 
@@ -79,7 +79,7 @@ class Departure:
 
     async def _wait_progress(self, deadline_s: float) -> bool:
         """Waits until something may have changed. Returns False at once if waiting is futile or the time is over."""
-        if not self._life.does_work or self._member.is_stranded():  # I1
+        if not self._lifecycle.is_running or self._member.is_stranded():  # I1
             return False
         if asyncio.get_running_loop().time() >= deadline_s:
             return False

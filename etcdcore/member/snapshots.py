@@ -25,7 +25,7 @@ from etcdcore.errors import CoreError, EngineError
 from etcdcore.logs.logger import get_logger
 from etcdcore.member.clock import MonotonicClock
 from etcdcore.member.driver.driver import Driver
-from etcdcore.member.periodic import TimedWork
+from etcdcore.member.periodic import TaskOwner
 from etcdcore.member.state.applied_state import AppliedState, LoadedState
 from etcdcore.member.state.checkpoint import Checkpoints
 from etcdcore.member.state.recovery import OpenedParts
@@ -48,7 +48,7 @@ COPY_GROWTH_BYTES_MAX: Final = RETAINED_BYTES_MAX // 2
 """So much may be written while a copy is made. The rest is for the time that its receiver takes."""
 RETRY_S: Final = 3.0
 """Raft asks again with the next heartbeat for what a member could not take to the end. Its disk may be full."""
-TIDY_S: Final = 1.0
+CLEANUP_INTERVAL_S: Final = 1.0
 _COPY_PREFIX: Final = "outgoing-"
 _NAME_BYTES: Final = 8
 
@@ -125,7 +125,7 @@ class Snapshots(SnapshotPort):
 
     def __init__(
         self,
-        work: TimedWork,
+        work: TaskOwner,
         driver: Driver,
         parts: OpenedParts,
         checkpoints: Checkpoints,
@@ -142,7 +142,7 @@ class Snapshots(SnapshotPort):
         self._tasks: asyncio.TaskGroup | None = None
         self._copies: Final[list[StateCopy]] = []
         self._copy_count = 0
-        self._is_place_wanted = False
+        self._is_slot_needed = False
         """A member can use none of the copies, and there may be no more: the next one without a reader goes."""
         self._broken_s: Final[dict[MemberId, float]] = {}
         """When the last transfer to a member broke off, or could not begin."""
@@ -163,8 +163,8 @@ class Snapshots(SnapshotPort):
             async with asyncio.TaskGroup() as group:
                 self._tasks = group
                 while True:
-                    await asyncio.sleep(TIDY_S)
-                    await self._tidy()
+                    await asyncio.sleep(CLEANUP_INTERVAL_S)
+                    await self._remove_unused()
         except Exception as error:  # a bug here: the member stops rather than serve half
             self._work.fail(error)
         finally:
@@ -197,8 +197,8 @@ class Snapshots(SnapshotPort):
         return None
 
     def _begin_copy(self) -> StateCopy | None:
-        self._is_place_wanted = len(self._copies) >= COPIES_MAX
-        if self._tasks is None or self._is_place_wanted:
+        self._is_slot_needed = len(self._copies) >= COPIES_MAX
+        if self._tasks is None or self._is_slot_needed:
             return None
         if self._parts.data_dir.free_bytes() < self._parts.space.reserve_bytes:
             _log.warning("no room for a snapshot to another member")
@@ -322,12 +322,12 @@ class Snapshots(SnapshotPort):
 
     # --- what nobody came back for ---
 
-    async def _tidy(self) -> None:
+    async def _remove_unused(self) -> None:
         now_s = asyncio.get_running_loop().time()
         for copy in list(self._copies):
             is_spent = now_s - copy.last_used_s > KEPT_S or not copy.is_usable
-            if copy.reader_count == 0 and (is_spent or self._is_place_wanted):
-                self._is_place_wanted = False
+            if copy.reader_count == 0 and (is_spent or self._is_slot_needed):
+                self._is_slot_needed = False
                 self._copies.remove(copy)
                 await copy.remove()
         reception = self._reception

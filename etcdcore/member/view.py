@@ -20,9 +20,9 @@ from etcdcore.lease.lessor import Lessor
 from etcdcore.member.driver.driver import Driver
 from etcdcore.member.driver.quorum_contact import MajorityContact
 from etcdcore.member.driver.submissions import Submissions
-from etcdcore.member.lifecycle import Life
+from etcdcore.member.lifecycle import Lifecycle
 from etcdcore.member.listener_adapter import ListenerAdapter, adapt_listener
-from etcdcore.member.periodic import Routine
+from etcdcore.member.periodic import PeriodicTasks
 from etcdcore.member.ports import PeersPort
 from etcdcore.member.proposals import OrderListener, Proposal, RevisionListener
 from etcdcore.member.state.applied_state import AppliedState
@@ -202,10 +202,10 @@ class MemberStatus:
 class MemberView(MemberStatus):
     """What may be asked of it."""
 
-    _life: Life
+    _lifecycle: Lifecycle
     _log: MemoryStorage
     _peers: PeersPort
-    _routine: Routine
+    _periodic: PeriodicTasks
 
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool = False) -> None:
         """Commands are decided in the order in which they come here: see `Driver.submit`."""
@@ -241,7 +241,7 @@ class MemberView(MemberStatus):
 
     def when_compacted(self, proposal: Proposal) -> None:
         """The proposal is applied with the revision once the compaction in progress has removed all it removes."""
-        self._routine.when_compacted(proposal)
+        self._periodic.when_compacted(proposal)
 
     def read_page(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue] | CoreError:
         """The first so many pairs of an interval at a revision. Unlike `range` it does not count those behind them."""
@@ -251,7 +251,7 @@ class MemberView(MemberStatus):
 
     def open_view(self) -> StateView | CoreError:
         """All that is applied now, for a copy that another thread makes. The caller closes it, soon."""
-        if not self._life.does_work:
+        if not self._lifecycle.is_running:
             return ServerStopped()
         if not self._state.commit():
             return NoSpace()

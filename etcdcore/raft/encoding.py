@@ -199,7 +199,7 @@ def decode_message(data: bytes) -> Message:
         raise DecodeError(f"unknown message flags {flags:#x}")
     reader = _Reader(data, _MESSAGE.size)
     context = reader.take_bytes(context_length)
-    reader.check_room(entry_count * ENTRY_HEADER_BYTES)
+    reader.check_available(entry_count * ENTRY_HEADER_BYTES)
     entries: list[Entry] = []
     for position in range(entry_count):
         entry = reader.take_entry()
@@ -242,7 +242,7 @@ class _Reader:
         self._data: Final = data
         self._position = position
 
-    def check_room(self, length: int) -> None:
+    def check_available(self, length: int) -> None:
         if self._position + length > len(self._data):
             raise DecodeError(f"expected {length} bytes at {self._position}, the end is at {len(self._data)}")
 
@@ -251,25 +251,25 @@ class _Reader:
             raise DecodeError(f"expected the end at {self._position}, there are {len(self._data)} bytes")
 
     def take_u8(self) -> int:
-        self.check_room(1)
+        self.check_available(1)
         value = self._data[self._position]
         self._position += 1
         return value
 
     def take_u32(self) -> int:
-        self.check_room(4)
+        self.check_available(4)
         value: int = _U32.unpack_from(self._data, self._position)[0]
         self._position += 4
         return value
 
     def take_u64(self) -> int:
-        self.check_room(8)
+        self.check_available(8)
         value: int = _U64.unpack_from(self._data, self._position)[0]
         self._position += 8
         return value
 
     def take_bytes(self, length: int) -> bytes:
-        self.check_room(length)
+        self.check_available(length)
         start = self._position
         self._position = start + length
         return self._data[start : start + length]
@@ -277,11 +277,11 @@ class _Reader:
     def take_count(self, item_bytes: int) -> int:
         """A count of items that are all still there, so that no loop is longer than the bytes allow."""
         count = self.take_u32()
-        self.check_room(count * item_bytes)
+        self.check_available(count * item_bytes)
         return count
 
     def take_entry(self) -> Entry:
-        self.check_room(ENTRY_HEADER_BYTES)
+        self.check_available(ENTRY_HEADER_BYTES)
         head: tuple[int, int, int, int] = _ENTRY.unpack_from(self._data, self._position)
         index, term, kind, length = head
         if kind > ENTRY_CONF_CHANGE:

@@ -81,7 +81,7 @@ class Machine(Follower):
         self.election_elapsed += 1
         if self.role == ROLE_LEADER:
             self._tick_leader()
-        elif self.election_elapsed >= self._election_timeout and not self._lets_others_go_first():
+        elif self.election_elapsed >= self._election_timeout and not self._defers_campaign():
             self.election_elapsed = 0
             if self._is_promotable():
                 self.campaign()
@@ -98,7 +98,7 @@ class Machine(Follower):
         elif member_id == self.leader_id:
             self.election_elapsed = 0
 
-    def _lets_others_go_first(self) -> bool:
+    def _defers_campaign(self) -> bool:
         """A reluctant member that misses its leader waits until the timers of all others have run out."""
         is_early = self.election_elapsed < 2 * self.config.election_ticks
         return self.is_reluctant and self.leader_id != NO_MEMBER and is_early
@@ -114,7 +114,7 @@ class Machine(Follower):
                 self.tracker.forget_activity()
             # A transfer that took this long has failed.
             self.transfer_target = NO_MEMBER
-            self._maybe_step_aside()
+            self._maybe_hand_over()
         if self.heartbeat_elapsed >= self.config.heartbeat_ticks:
             self.heartbeat_elapsed = 0
             self.broadcast_heartbeat()
@@ -322,7 +322,7 @@ class Machine(Follower):
         is_granted = can_vote and self.log.is_up_to_date(message.index, message.log_term)  # I2
         if is_pre_vote:
             # A grant is for the term asked about; a refusal tells this member's own.
-            if is_granted and not self._goes_before(message):
+            if is_granted and not self._wins_tie(message):
                 self.before_persist.append(Message(MSG_PRE_VOTE_RESPONSE, message.sender, self.member_id, message.term))
             else:
                 self.before_persist.append(self._refuse_vote(MSG_PRE_VOTE_RESPONSE, message.sender))
@@ -334,7 +334,7 @@ class Machine(Follower):
         else:
             self.after_persist.append(self._refuse_vote(MSG_VOTE_RESPONSE, message.sender))
 
-    def _goes_before(self, message: Message) -> bool:
+    def _wins_tie(self, message: Message) -> bool:
         """Whether this member has begun to campaign in this very tick, as the other one has, and with the same log.
 
         Differs: in etcd both get their pre-votes, then each votes for itself. With the third member gone that costs one
@@ -428,9 +428,9 @@ class Machine(Follower):
         self._maybe_finish_reads()
         if not self.tracker.config.is_voter(self.transfer_target):
             self.transfer_target = NO_MEMBER
-        self._maybe_step_aside()
+        self._maybe_hand_over()
 
-    def _maybe_step_aside(self) -> None:
+    def _maybe_hand_over(self) -> None:
         """A leader that is no voter any more hands over to the voter that has most of the log.
 
         It can't just stop: the others may not know yet that its removal is committed, and they need a vote of it then,

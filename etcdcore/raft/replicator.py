@@ -46,11 +46,11 @@ ROLE_LEADER: Final = 3
 ROLE_NAMES: Final = ("follower", "pre_candidate", "candidate", "leader")
 
 # Why an append is sent even if it has no entries.
-EMPTY_NOTHING: Final = 0
+EMPTY_SKIP: Final = 0
 """It is not sent."""
-EMPTY_TELLS: Final = 1
+EMPTY_COMMIT: Final = 1
 """The member hears what is committed."""
-EMPTY_ASKS: Final = 2
+EMPTY_PROBE: Final = 2
 """Besides, the leader wants to know how far the member's log agrees with its own."""
 
 CATCH_UP_APPEND_BYTES: Final = 128 * 1024
@@ -214,7 +214,7 @@ class Replicator:
         self.is_append_due = False
         for peer in self.tracker.peers:
             progress = self.tracker.progress[peer]
-            if self._maybe_send_append(peer, progress, EMPTY_TELLS):
+            if self._maybe_send_append(peer, progress, EMPTY_COMMIT):
                 self._send_more(peer, progress)
 
     def broadcast_heartbeat(self) -> None:
@@ -230,7 +230,7 @@ class Replicator:
 
     def _send_more(self, peer: MemberId, progress: Progress) -> None:
         count = 0
-        while self._maybe_send_append(peer, progress, EMPTY_NOTHING):
+        while self._maybe_send_append(peer, progress, EMPTY_SKIP):
             count += 1
             if count >= CATCH_UP_APPENDS and progress.next <= self.log.committed:
                 return
@@ -242,7 +242,7 @@ class Replicator:
         log = self.log
         previous = LogIndex(progress.next - 1)
         last = log.last_index()
-        if empty_use == EMPTY_NOTHING and previous >= last:
+        if empty_use == EMPTY_SKIP and previous >= last:
             return False
         bytes_max = self.config.max_message_bytes
         if progress.next <= log.committed:
@@ -255,10 +255,10 @@ class Replicator:
                 entries = log.entries(progress.next, LogIndex(last + 1), bytes_max)
         except LogCompacted:
             return self._maybe_send_snapshot(peer, progress)
-        if not entries and empty_use == EMPTY_NOTHING:
+        if not entries and empty_use == EMPTY_SKIP:
             return False
         # What is in flight has answers of its own. If they get lost, a heartbeat's answer shows it, and this one asks.
-        is_told_only = not entries and empty_use == EMPTY_TELLS and progress.state == REPLICATE
+        is_commit_only = not entries and empty_use == EMPTY_COMMIT and progress.state == REPLICATE
         self._send_as_leader(
             Message(
                 MSG_APPEND,
@@ -269,7 +269,7 @@ class Replicator:
                 previous_term,
                 log.committed,
                 entries,
-                reject=is_told_only,
+                reject=is_commit_only,
             )
         )
         progress.sent(len(entries), size_of(entries))
@@ -343,11 +343,11 @@ class Replicator:
             if progress.maybe_back_up(message.index, next_match):
                 if progress.state == REPLICATE:
                     progress.become_probe()
-                self._maybe_send_append(peer, progress, EMPTY_ASKS)
+                self._maybe_send_append(peer, progress, EMPTY_PROBE)
             return
         was_paused = progress.is_paused()
-        is_news = progress.maybe_update(message.index)
-        if not is_news and not (progress.match == message.index and progress.state == PROBE):
+        is_new = progress.maybe_update(message.index)
+        if not is_new and not (progress.match == message.index and progress.state == PROBE):
             return
         if progress.state == PROBE:
             progress.become_replicate()
@@ -358,7 +358,7 @@ class Replicator:
             progress.free_up_to(message.index)
         if not self._maybe_commit() and was_paused:
             # It may have missed a commit index while nothing could be sent.
-            self._maybe_send_append(peer, progress, EMPTY_TELLS)
+            self._maybe_send_append(peer, progress, EMPTY_COMMIT)
         self._send_more(peer, progress)
         self._maybe_send_timeout_now(peer, progress)
 
@@ -371,7 +371,7 @@ class Replicator:
         progress.is_sending_paused = False
         if progress.match < self.log.last_index() or progress.state == PROBE:
             # A lost append shows here: an empty one is refused, and the probe starts.
-            self._maybe_send_append(message.sender, progress, EMPTY_ASKS)
+            self._maybe_send_append(message.sender, progress, EMPTY_PROBE)
         if self.reads.acknowledge(message.sender, message.context):
             self._maybe_finish_reads()
 
@@ -461,7 +461,7 @@ class Replicator:
         if progress.match == self.log.last_index():
             self._maybe_send_timeout_now(target, progress)
         else:
-            self._maybe_send_append(target, progress, EMPTY_ASKS)
+            self._maybe_send_append(target, progress, EMPTY_PROBE)
 
     def _maybe_send_timeout_now(self, peer: MemberId, progress: Progress) -> None:
         if peer == self.transfer_target and progress.match == self.log.last_index():

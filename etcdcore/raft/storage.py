@@ -140,15 +140,15 @@ class MemoryStorage(Storage):
         del self._entries[position:]
         self._entries.extend(entries)
 
-    def cut_keeping(self, index: LogIndex, entries_max: int, bytes_max: int) -> LogIndex:
+    def compaction_index(self, index: LogIndex, entries_max: int, bytes_max: int) -> LogIndex:
         """Where to compact so that, of the entries up to and with the index, the latest stay within both bounds."""
-        cut: int = index
-        while cut > max(self._offset, index - entries_max):
-            bytes_max -= len(self._entries[cut - self._offset - 1].data)
+        boundary: int = index
+        while boundary > max(self._offset, index - entries_max):
+            bytes_max -= len(self._entries[boundary - self._offset - 1].data)
             if bytes_max < 0:
                 break
-            cut -= 1
-        return LogIndex(cut)
+            boundary -= 1
+        return LogIndex(boundary)
 
     def compact(self, index: LogIndex) -> None:
         """Forgets the entries up to and with the index, which must have been applied. Older calls change nothing."""

@@ -22,13 +22,13 @@ from etcdcore.types import LogIndex, Term
 class _Write:
     """One Ready's entries (or snapshot) on their way to the disk: its last position, and up to where it vouches."""
 
-    __slots__ = ("index", "is_snapshot", "term", "vouched")
+    __slots__ = ("index", "is_snapshot", "term", "valid_index")
 
     def __init__(self, index: LogIndex, term: Term, is_snapshot: bool) -> None:
         self.index: Final = index
         self.term: Final = term
         self.is_snapshot: Final = is_snapshot
-        self.vouched = index
+        self.valid_index = index
 
 
 @final
@@ -118,16 +118,16 @@ class Unstable:
                 break
         if position < 0:
             return False
-        vouched = self._writes[position].vouched
+        valid_index = self._writes[position].valid_index
         for i in range(position + 1):
             if self._writes[i].is_snapshot:
                 self._snapshot_written(self._writes[i].index)
         del self._writes[: position + 1]
-        if vouched < self.offset or self.snapshot is not None:
+        if valid_index < self.offset or self.snapshot is not None:
             return False
-        assert vouched < self.in_progress, f"{vouched} is durable, handed out up to {self.in_progress - 1}"
-        del self.entries[: vouched - self.offset + 1]
-        self.offset = LogIndex(vouched + 1)
+        assert valid_index < self.in_progress, f"{valid_index} is durable, handed out up to {self.in_progress - 1}"
+        del self.entries[: valid_index - self.offset + 1]
+        self.offset = LogIndex(valid_index + 1)
         return True
 
     def snapshot_applied(self, index: LogIndex) -> None:
@@ -152,5 +152,5 @@ class Unstable:
 
     def _clip_writes(self, index: LogIndex) -> None:
         for write in self._writes:
-            if write.vouched > index:
-                write.vouched = index
+            if write.valid_index > index:
+                write.valid_index = index

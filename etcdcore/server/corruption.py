@@ -19,7 +19,7 @@ from etcdcore.member.member import Member
 from etcdcore.mvcc.hashing import KvHash
 from etcdcore.rpc.listening import peer_tls_of
 from etcdcore.transport.dialer import Dialer
-from etcdcore.transport.pages import HASH_PATH, NoPage, get_page
+from etcdcore.transport.pages import HASH_PATH, PeerRequestFailed, request_peer
 
 _log = get_logger()
 
@@ -119,10 +119,10 @@ class CorruptionCheck:
 async def _ask(dialer: Dialer, urls: tuple[str, ...], revision: int, timeout_s: float) -> KvHash | None:
     for url in urls:
         try:
-            _, body = await get_page(dialer, url, f"{HASH_PATH}?revision={revision}", timeout_s)
+            _, body = await request_peer(dialer, url, f"{HASH_PATH}?revision={revision}", timeout_s)
             fields = json.loads(body)
             return KvHash(int(fields["hash"]), int(fields["hash_revision"]), int(fields["compact_revision"]))
-        except (NoPage, ValueError, KeyError, TypeError) as error:
+        except (PeerRequestFailed, ValueError, KeyError, TypeError) as error:
             about = {"requested-revision": revision, "remote-peer-endpoint": url}
             _log.warning("failed hash kv request", **about, error=str(error))
     return None

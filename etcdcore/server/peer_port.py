@@ -12,7 +12,7 @@ from random import Random
 from typing import Final, final
 
 from etcdcore.bootstrap.admission import Admission
-from etcdcore.bootstrap.messages import PLACE_PATH, answer
+from etcdcore.bootstrap.messages import MEMBER_ID_PATH, answer
 from etcdcore.config.initial_cluster import Roster
 from etcdcore.config.settings import PEER_URLS_DEFAULT, ConfigError, ServerConfig
 from etcdcore.errors import CoreError, EngineError, ServerStopped
@@ -166,8 +166,8 @@ class _PeerPages(HttpHandler):
             return HttpResponse(200, headers, self._members().encode())
         if request.path == HASH_PATH and request.method == "GET":
             return await self._hash(request)
-        if request.path == PLACE_PATH and request.method == "POST" and self._admission is not None:
-            return await answer(request, self._admission.give_place)
+        if request.path == MEMBER_ID_PATH and request.method == "POST" and self._admission is not None:
+            return await answer(request, self._admission.assign_member_id)
         return await NotFoundHandler().handle(request)
 
     async def _hash(self, request: HttpRequest) -> HttpResponse:

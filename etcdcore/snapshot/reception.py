@@ -26,9 +26,9 @@ class Reception:
     __slots__ = (
         "_engine",
         "_failure",
-        "_former",
         "_free_bytes",
         "_incoming",
+        "_previous",
         "_reader",
         "_reserve_bytes",
         "_work",
@@ -43,14 +43,14 @@ class Reception:
         engine: Engine,
         free_bytes: Callable[[], int],
         reserve_bytes: int,
-        former: "Reception | None" = None,
+        previous: "Reception | None" = None,
     ) -> None:
         """`former` is given up first: an engine has one successor at a time."""
         self.snapshot: Final = snapshot
         self.offset = 0
         """So many bytes are here."""
         self.last_used_s = 0.0
-        self._former = former
+        self._previous = previous
         self._engine: Final = engine
         self._free_bytes: Final = free_bytes
         self._reserve_bytes: Final = reserve_bytes
@@ -66,9 +66,9 @@ class Reception:
 
     async def write(self, data: bytes) -> None:
         """The next piece. Raises SnapshotBroken."""
-        if self._former is not None:
-            former, self._former = self._former, None
-            await former.abandon()
+        if self._previous is not None:
+            previous, self._previous = self._previous, None
+            await previous.abandon()
         await self._wait_idle()
         self.offset += len(data)  # I2
         await self._run(self._take, data)

@@ -114,7 +114,7 @@ class StateCopy:
                 write_bytes = WRITE_BYTES_BEHIND if is_behind else WRITE_BYTES_MIN
                 if self._copied_bytes - self._size >= write_bytes or self._table == len(TABLE_NAMES):
                     await self._wait(loop.run_in_executor(None, self._write_blocks))
-                    self._tell()
+                    self._wake_readers()
             self._is_complete = not self._failure
         except (EngineError, OSError) as error:
             self._failure = str(error)
@@ -123,7 +123,7 @@ class StateCopy:
             raise
         finally:
             self._view.engine.close()  # I1
-            self._tell()
+            self._wake_readers()
 
     async def read(self, offset: int, bytes_max: int) -> bytes:
         """What the file has from there on; nothing at the end. Raises SnapshotBroken."""
@@ -153,7 +153,7 @@ class StateCopy:
             # Freeing the room of a large file takes long.
             await asyncio.get_running_loop().run_in_executor(None, self._ops.unlink, self._path)
 
-    def _tell(self) -> None:
+    def _wake_readers(self) -> None:
         """Readers that wait look again."""
         self._grown.set()
         self._grown.clear()

@@ -68,18 +68,18 @@ class _Lane:
             self.byte_count = 0
             return data
         taken: list[bytes] = []
-        room = bytes_max
-        while room and pieces:
+        remaining = bytes_max
+        while remaining and pieces:
             piece = pieces[0]
-            end = min(len(piece), self._offset + room)
+            end = min(len(piece), self._offset + remaining)
             part = piece[self._offset : end]
             taken.append(part)
-            room -= len(part)
+            remaining -= len(part)
             if end == len(piece):
                 pieces.popleft()
                 end = 0
             self._offset = end
-        self.byte_count -= bytes_max - room
+        self.byte_count -= bytes_max - remaining
         return b"".join(taken)
 
 

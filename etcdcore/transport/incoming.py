@@ -15,7 +15,7 @@ from etcdcore.transport.hello import FOR_SNAPSHOT, PREFACE, Answer, Hello, decod
 HELLO_TIMEOUT_S: Final = 10.0
 
 
-class Doorman(Protocol):
+class LinkAcceptor(Protocol):
     """Decides who comes in, and is told what they bring."""
 
     def greet(self, hello: Hello, address: str) -> Answer:
@@ -54,8 +54,8 @@ class IncomingLink:
     """Takes over a connection that began with PREFACE: see `begin`. The loop takes it for an `asyncio.Protocol` by its
     methods: the compiler allows no base of Python's own."""
 
-    def __init__(self, doorman: Doorman) -> None:
-        self._doorman: Final = doorman
+    def __init__(self, acceptor: LinkAcceptor) -> None:
+        self._acceptor: Final = acceptor
         self._transport: asyncio.Transport | None = None
         self._receiver: LinkReceiver | None = None
         self._reader: Final = FrameReader()
@@ -119,15 +119,15 @@ class IncomingLink:
         self._early = b""
         self._is_answered = True
         self._end_timer()
-        answer = self._doorman.greet(hello, peer_of(transport))
+        answer = self._acceptor.greet(hello, peer_of(transport))
         if answer.refusal:
             self._refuse(answer)
             return
         transport.write(encode_answer(answer))
         if hello.purpose == FOR_SNAPSHOT:
-            self._doorman.take_snapshot(transport, hello, found[1])
+            self._acceptor.take_snapshot(transport, hello, found[1])
             return
-        self._receiver = self._doorman.take_link(self, hello)
+        self._receiver = self._acceptor.take_link(self, hello)
         if found[1]:
             self.data_received(found[1])
 

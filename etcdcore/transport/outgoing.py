@@ -43,7 +43,7 @@ class OutgoingLink:
         loop = asyncio.get_running_loop()
         self.answer: Final[asyncio.Future[Answer]] = loop.create_future()
         """Raises OSError if the connection ends before it."""
-        self.heard_at_s = loop.time()
+        self.received_at_s = loop.time()
         self._owner: Final = owner
         self._counts: Final = counts
         self._loop: Final = loop
@@ -62,7 +62,7 @@ class OutgoingLink:
         self._transport.write(encode_hello(self.hello))
 
     def data_received(self, data: bytes) -> None:
-        self.heard_at_s = self._loop.time()
+        self.received_at_s = self._loop.time()
         self._counts.received_bytes += len(data)
         try:
             if not self.answer.done():
@@ -74,7 +74,7 @@ class OutgoingLink:
                 data = found[1]
             for kind, body in self._reader.receive_bytes(data):
                 if kind == PONG and len(body) == _TIME.size:
-                    self._counts.round_trip_s.observe(self.heard_at_s - _TIME.unpack(body)[0])
+                    self._counts.round_trip_s.observe(self.received_at_s - _TIME.unpack(body)[0])
         except DecodeError as error:
             self.abort(str(error))
 

@@ -16,11 +16,11 @@ REASON_BYTES_MAX: Final = 400
 """So much of a refusal's body goes into the log."""
 
 
-class NoPage(Exception):
+class PeerRequestFailed(Exception):
     """There was no answer, or none of status 200; the text says why."""
 
 
-async def get_page(
+async def request_peer(
     dialer: Dialer, url: str, path: str, timeout_s: float = ANSWER_TIMEOUT_S, posted: bytes = b""
 ) -> tuple[Message, bytes]:
     """Returns headers and body. With `posted` the request is a POST. Raises NoPage."""
@@ -28,7 +28,7 @@ async def get_page(
         async with asyncio.timeout(timeout_s):
             return await _get(dialer, url, path, posted)
     except (OSError, HTTPException, ValueError) as error:  # a timeout is an OSError
-        raise NoPage(str(error) or type(error).__name__) from error
+        raise PeerRequestFailed(str(error) or type(error).__name__) from error
 
 
 async def _get(dialer: Dialer, url: str, path: str, posted: bytes) -> tuple[Message, bytes]:

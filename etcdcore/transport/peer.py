@@ -52,7 +52,7 @@ class Peer(LinkReceiver, LinkOwner):
         self._incoming: IncomingLink | None = None
         self.incoming_hello: Hello | None = None
         """What the process said that is connected as this member now."""
-        self._is_joined = False
+        self._is_paired = False
         self._early: list[bytes] = []
         """Data for a link of ours whose answer is still on its way."""
         self._link = 0
@@ -60,7 +60,7 @@ class Peer(LinkReceiver, LinkOwner):
         self._connected_at_s = 0.0
         self._wanted: Final = asyncio.Event()
         """Set to cut a pause between two attempts short."""
-        self._told = ""
+        self._logged_reason = ""
         self.transfers: Final[set[asyncio.WriteTransport]] = set()
         """The connections of the snapshots that go to this peer or come from it (I3)."""
 
@@ -106,10 +106,10 @@ class Peer(LinkReceiver, LinkOwner):
 
     # --- receiving ---
 
-    def greeted(self, link: IncomingLink, hello: Hello) -> None:
+    def accept_incoming(self, link: IncomingLink, hello: Hello) -> None:
         """The peer has made another connection: the one before is over, whether or not that was seen here."""
         old, self._incoming = self._incoming, link
-        self._lose()
+        self._unpair()
         if old is not None:
             old.abort()
         self.incoming_hello = hello
@@ -117,7 +117,7 @@ class Peer(LinkReceiver, LinkOwner):
         if outgoing is not None and outgoing.answer.result().started < hello.started:
             outgoing.abort("the peer has started anew")  # its machine may have gone without a word
         self._wanted.set()
-        self._join()
+        self._pair()
 
     def messages_received(self, messages: list[Message]) -> None:
         self._own.messages_received(messages)
@@ -126,7 +126,7 @@ class Peer(LinkReceiver, LinkOwner):
         if len(body) < LINK.size or LINK.unpack_from(body)[0] != self._link:
             return
         data = body[LINK.size :]
-        if self._is_joined:
+        if self._is_paired:
             self._own.peer_data_received(self.member_id, data)
         elif len(self._early) < EARLY_MAX:
             self._early.append(data)
@@ -136,7 +136,7 @@ class Peer(LinkReceiver, LinkOwner):
     def incoming_lost(self, link: IncomingLink) -> None:
         if link is self._incoming:
             self._incoming = self.incoming_hello = None
-            self._lose()
+            self._unpair()
 
     def outgoing_lost(self, link: OutgoingLink, reason: str) -> None:
         if link is self._outgoing:
@@ -146,7 +146,7 @@ class Peer(LinkReceiver, LinkOwner):
             _log.warning("peer became inactive", **self._names(), error=reason)
             self._own.peer_unreachable(self.member_id)
             self._link += 1  # what still comes for the old one is late
-            self._lose()
+            self._unpair()
             self._abort_transfers()
             self._wanted.set()
 
@@ -155,18 +155,18 @@ class Peer(LinkReceiver, LinkOwner):
             transport.abort()
         self.transfers.clear()
 
-    def _join(self) -> None:
-        if self._outgoing is None or self._incoming is None or self._is_joined:
+    def _pair(self) -> None:
+        if self._outgoing is None or self._incoming is None or self._is_paired:
             return
-        self._is_joined = True
+        self._is_paired = True
         early, self._early = self._early, []
         for data in early:
             self._own.peer_data_received(self.member_id, data)
 
-    def _lose(self) -> None:
+    def _unpair(self) -> None:
         self._early.clear()
-        if self._is_joined:
-            self._is_joined = False
+        if self._is_paired:
+            self._is_paired = False
             self._own.peer_lost(self.member_id)
 
     # --- the connection to it ---
@@ -209,19 +209,19 @@ class Peer(LinkReceiver, LinkOwner):
             raise
         except OSError as error:  # a timeout is one
             link.abort("it did not answer the hello")
-            self._tell(url, str(error) or "no answer to the hello")
+            self._log_failure(url, str(error) or "no answer to the hello")
             return None
         if answer.refusal:
-            self._tell(url, answer.refusal)
+            self._log_failure(url, answer.refusal)
             link.abort("refused")
             if answer.kind == REMOVED:
                 self._own.was_removed()
         elif link.is_open:
-            self._outgoing, self._link_url, self._told = link, url, ""
+            self._outgoing, self._link_url, self._logged_reason = link, url, ""
             self._connected_at_s = asyncio.get_running_loop().time()
             _log.info("peer connection established", **self._names(), url=url)
             _log.info("peer became active", **{"peer-id": f"{self.member_id:x}"})
-            self._join()
+            self._pair()
         return answer
 
     def hello(self, link: int, purpose: str = "messages") -> Hello:
@@ -229,10 +229,10 @@ class Peer(LinkReceiver, LinkOwner):
         own = self._identity
         return Hello(own.cluster_id, own.member_id, self.member_id, own.started, link, own.peer_urls, purpose)
 
-    def _tell(self, url: str, reason: str) -> None:
+    def _log_failure(self, url: str, reason: str) -> None:
         """Each cause once, until there was a connection again."""
-        if reason != self._told:
-            self._told = reason
+        if reason != self._logged_reason:
+            self._logged_reason = reason
             _log.warning("cannot connect to peer", **self._names(), url=url, error=reason)
 
     def _names(self) -> dict[str, str]:
@@ -246,12 +246,12 @@ class Peer(LinkReceiver, LinkOwner):
             self.urls = urls
             self._wanted.set()
 
-    def beat(self, silence_s: float) -> None:
+    def check_alive(self, silence_s: float) -> None:
         """Called a few times in an election timeout: asks whether the peer is there, and gives up on a silent one."""
         link = self._outgoing
         if link is None:
             return
-        if asyncio.get_running_loop().time() - link.heard_at_s > silence_s and not self._own.excuses_silence():
+        if asyncio.get_running_loop().time() - link.received_at_s > silence_s and not self._own.excuses_silence():
             link.abort(f"nothing heard for {silence_s:g} s")
         else:
             link.ping()
@@ -262,7 +262,7 @@ class Peer(LinkReceiver, LinkOwner):
         outgoing, self._outgoing = self._outgoing, None
         incoming, self._incoming = self._incoming, None
         self.incoming_hello = None
-        self._lose()
+        self._unpair()
         if outgoing is not None:
             outgoing.abort("this member stops")
         if incoming is not None:

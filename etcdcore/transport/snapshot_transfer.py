@@ -38,7 +38,7 @@ FINISH_TIMEOUT_S: Final = 600.0
 """What checking and syncing the whole state may take."""
 _STATUS: Final = Struct(">BQI")
 _PIECE: Final = Struct(">II")
-_FINE: Final = 0
+_OK: Final = 0
 _REFUSED: Final = 1
 
 
@@ -125,13 +125,13 @@ class SnapshotTransfers:
         _log.info("receiving database snapshot", **names)
         started_s = asyncio.get_running_loop().time()
         try:
-            _write_status(writer, _FINE, sink.offset, "")
+            _write_status(writer, _OK, sink.offset, "")
             received_bytes = await _fill(sink, reader, peer)
             await sink.finish()
             took_ms = int((asyncio.get_running_loop().time() - started_s) * 1000)
             _log.info("received and saved database snapshot", **names, bytes=received_bytes, took_ms=took_ms)
             self._own.messages_received([message])
-            _write_status(writer, _FINE, sink.offset, "")
+            _write_status(writer, _OK, sink.offset, "")
         finally:
             sink.close()
 
@@ -188,11 +188,11 @@ async def _read_status(reader: asyncio.StreamReader, timeout_s: float) -> int:
     """Bytes that the receiver has. Raises SnapshotBroken with its words."""
     async with asyncio.timeout(timeout_s):
         status, offset, length = _STATUS.unpack(await reader.readexactly(_STATUS.size))
-        if status not in (_FINE, _REFUSED) or length > PIECE_BYTES:
+        if status not in (_OK, _REFUSED) or length > PIECE_BYTES:
             # A receiver of release 501a52c may answer a hello twice; the text of that length would never come.
             raise DecodeError(f"expected the receiver's status, got status {status} with a text of {length} bytes")
         text = await reader.readexactly(length)
-    if status != _FINE:
+    if status != _OK:
         raise SnapshotBroken(f"the receiver says: {text.decode(errors='replace')}")
     return int(offset)
 

@@ -27,7 +27,7 @@ _log = get_logger()
 
 PEERS_MAX: Final = 64
 """Strangers with the right cluster id are peers until the log tells of them; more than so many are not."""
-BEATS: Final = 4
+PINGS_PER_TIMEOUT: Final = 4
 """Pings in the time after which a silent peer's connection is given up."""
 _REASONS: Final = {
     REMOVED: "refused a connection from a removed member",
@@ -120,7 +120,7 @@ class PeerTransport(PeersPort):
                 self._identity = self._own.identity()
                 self.members_changed()
                 try:
-                    await self._serve_beats()
+                    await self._serve_pings()
                 finally:
                     self._group = None  # A group that waits for its cancelled tasks accepts no new one.
         finally:
@@ -129,13 +129,13 @@ class PeerTransport(PeersPort):
                 peer.close()
             self._peers.clear()
 
-    async def _serve_beats(self) -> None:
+    async def _serve_pings(self) -> None:
         while True:
-            await asyncio.sleep(self._silence_s / BEATS)
+            await asyncio.sleep(self._silence_s / PINGS_PER_TIMEOUT)
             # A member's name comes with no membership change, and a roster may have more URLs for that name.
             self.members_changed()
             for peer in self._peers.values():
-                peer.beat(self._silence_s)
+                peer.check_alive(self._silence_s)
 
     def _add(self, member_id: int, urls: Sequence[str]) -> None:
         peer = Peer(MemberId(member_id), tuple(urls), self._identity, self._own)
@@ -158,10 +158,10 @@ class PeerTransport(PeersPort):
     def _lost(self, member_id: MemberId) -> None:
         """Told in a later turn: raft is in the middle of something."""
         if not self._unreachable:
-            asyncio.get_running_loop().call_soon(self._tell_lost)
+            asyncio.get_running_loop().call_soon(self._report_unreachable)
         self._unreachable[member_id] = None
 
-    def _tell_lost(self) -> None:
+    def _report_unreachable(self) -> None:
         lost = list(self._unreachable)
         self._unreachable.clear()
         for member_id in lost:
@@ -209,7 +209,7 @@ class PeerTransport(PeersPort):
 
     def take_link(self, link: IncomingLink, hello: Hello) -> LinkReceiver:
         peer = self._peers[hello.sender]
-        peer.greeted(link, hello)
+        peer.accept_incoming(link, hello)
         return peer
 
     def take_snapshot(self, transport: asyncio.Transport, hello: Hello, data: bytes) -> None:

@@ -239,7 +239,7 @@ class Administration:
         """Refuses MemberNotFound, NotEnoughStartedMembers, UnhealthyCluster."""
         async with self._changes.changing:
             self.check_removal(member_id)
-            await self._change(MemberChange(CHANGE_REMOVE, _named(member_id)))
+            await self._change(MemberChange(CHANGE_REMOVE, _member_with_id(member_id)))
 
     def check_removal(self, member_id: int) -> None:
         """The strict check of `remove_member`, where it is on. Refuses NotEnoughStartedMembers, UnhealthyCluster."""
@@ -263,7 +263,7 @@ class Administration:
     async def promote_member(self, member_id: int) -> None:
         """A learner becomes a voter. Refuses MemberNotFound, LearnerNotReady, NotLearner, ..."""
         async with self._changes.changing:
-            await self._changes.make(MemberChange(CHANGE_PROMOTE, _named(member_id)))
+            await self._changes.make(MemberChange(CHANGE_PROMOTE, _member_with_id(member_id)))
 
     async def _change(self, change: MemberChange) -> None:
         error = self.state.check_change(change)
@@ -329,7 +329,7 @@ class Administration:
             raise DowngradeVersionInvalid
         if members.downgrade_target:
             raise DowngradeInProgress
-        return _shown(members.cluster_version)
+        return _format_minor(members.cluster_version)
 
     async def enable_downgrade(self, version: str) -> str:
         """Announces it; refuses as `validate_downgrade`."""
@@ -344,7 +344,7 @@ class Administration:
         await self.read_index()
         if self.state.members.downgrade_target:
             await self.decide(downgrade_info(""))
-        return _shown(self.state.members.cluster_version)
+        return _format_minor(self.state.members.cluster_version)
 
     # The store.
 
@@ -408,7 +408,7 @@ class Administration:
         await self._rewrite_engine()
 
 
-def _named(member_id: int) -> ClusterMember:
+def _member_with_id(member_id: int) -> ClusterMember:
     return ClusterMember(member_id, "", (), (), False)
 
 
@@ -423,6 +423,6 @@ def _minor_of(version: str) -> tuple[int, int] | None:
     return None if found is None else (int(found[1]), int(found[2]))
 
 
-def _shown(version: str) -> str:
+def _format_minor(version: str) -> str:
     """Major and minor, as answers have it."""
     return ".".join(version.split(".")[:2])

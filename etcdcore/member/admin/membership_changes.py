@@ -94,7 +94,7 @@ class MembershipChanges(MembershipHandler):
         try:
             async with asyncio.timeout(self._timeout_s) as limit:
                 self._leaving = limit if is_own_removal else None
-                while not await self._is_made(numbered):  # noqa: ASYNC110  # raft tells nobody of a leader
+                while not await self._try_change(numbered):  # noqa: ASYNC110  # raft tells nobody of a leader
                     await asyncio.sleep(PAUSE_S)
         except TimeoutError as error:
             if is_own_removal and self._is_removed:
@@ -125,11 +125,11 @@ class MembershipChanges(MembershipHandler):
         while self._leaving is not None:  # noqa: ASYNC110  # once in a member's life
             await asyncio.sleep(0)
 
-    async def _is_made(self, change: MemberChange) -> bool:
+    async def _try_change(self, change: MemberChange) -> bool:
         """False if the leader was lost meanwhile."""
         try:
             if self._driver.raft.is_leader:
-                await self._make_here(change)
+                await self._make_as_leader(change)
             else:
                 await self._ask_leader(change)
         except (LeaderChanged, NoLeader, NotLeader):
@@ -147,9 +147,9 @@ class MembershipChanges(MembershipHandler):
 
     async def make_change(self, encoded: bytes) -> None:
         async with self.changing:
-            await self._make_here(decode_change(encoded))
+            await self._make_as_leader(decode_change(encoded))
 
-    async def _make_here(self, change: MemberChange) -> None:
+    async def _make_as_leader(self, change: MemberChange) -> None:
         """As the leader, who counts promotions."""
         counts = self._driver.state.counts
         try:

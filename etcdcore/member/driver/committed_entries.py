@@ -16,7 +16,7 @@ from etcdcore.member.driver.membership import Membership
 from etcdcore.member.driver.reads import ReadBarriers
 from etcdcore.member.driver.submissions import Submissions
 from etcdcore.member.driver.write_state import WriteState
-from etcdcore.member.lifecycle import Life
+from etcdcore.member.lifecycle import Lifecycle
 from etcdcore.member.ports import Clock, Host
 from etcdcore.member.proposals import RevisionListener
 from etcdcore.member.state.applied_state import AppliedState
@@ -38,9 +38,9 @@ class CommittedEntries:
         "_entries",
         "_grace",
         "_host",
-        "_is_turn_due",
+        "_is_apply_scheduled",
         "_leadership",
-        "_life",
+        "_lifecycle",
         "_listeners",
         "_membership",
         "_raft",
@@ -61,7 +61,7 @@ class CommittedEntries:
         leadership: Leadership,
         write_state: WriteState,
         listeners: list[RevisionListener],
-        life: Life,
+        lifecycle: Lifecycle,
         clock: Clock,
         host: Host,
         grace: Grace,
@@ -75,23 +75,23 @@ class CommittedEntries:
         self._leadership: Final = leadership
         self._write_state: Final = write_state
         self._listeners: Final = listeners
-        self._life: Final = life
+        self._lifecycle: Final = lifecycle
         self._clock: Final = clock
         self._host: Final = host
         self._grace: Final = grace
         self._entries: Final[deque[Entry]] = deque()
         self._decoder: Final = BatchDecoder()
-        self._is_turn_due = False
+        self._is_apply_scheduled = False
 
     def apply_soon(self) -> None:
         """Asks for a turn, once until it has come."""
-        if not self._is_turn_due:
-            self._is_turn_due = True
+        if not self._is_apply_scheduled:
+            self._is_apply_scheduled = True
             self._host.want_apply()
 
-    def begin_turn(self) -> None:
+    def begin_apply(self) -> None:
         """The turn has come; the next one may be asked for."""
-        self._is_turn_due = False
+        self._is_apply_scheduled = False
 
     def add(self, entries: Sequence[Entry]) -> None:
         """These follow those that wait."""
@@ -120,7 +120,7 @@ class CommittedEntries:
             if counts.observe_apply(now_s - started_s):
                 self._host.apply_was_slow(entry.index, now_s - started_s)
             started_s = now_s
-            if not self._life.does_work:
+            if not self._lifecycle.is_running:
                 return False
             raft.applied(entry.index)
             if reads.is_waiting:

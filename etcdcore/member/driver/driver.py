@@ -23,10 +23,10 @@ from etcdcore.member.driver.leadership import Leadership
 from etcdcore.member.driver.log_writes import LogWrites
 from etcdcore.member.driver.membership import Membership
 from etcdcore.member.driver.reads import ReadBarriers
-from etcdcore.member.driver.stall import NO_ROOM, StallWatch
+from etcdcore.member.driver.stall import DISK_FULL, StallWatch
 from etcdcore.member.driver.submissions import Submissions
 from etcdcore.member.driver.write_state import WriteState
-from etcdcore.member.lifecycle import Life
+from etcdcore.member.lifecycle import Lifecycle
 from etcdcore.member.ports import Clock, Host, LogPort, PeersPort
 from etcdcore.member.proposals import Proposal, RevisionListener
 from etcdcore.member.state.applied_state import AppliedState
@@ -63,7 +63,7 @@ class Driver:
         raft: RawNode,
         log: MemoryStorage,
         state: AppliedState,
-        life: Life,
+        lifecycle: Lifecycle,
         disk: LogPort,
         peers: PeersPort,
         clock: Clock,
@@ -74,7 +74,7 @@ class Driver:
         self.raft: Final = raft
         self._log: Final = log
         self.state: Final = state
-        self._life: Final = life
+        self._lifecycle: Final = lifecycle
         self._peers: Final = peers
         self._clock: Final = clock
         self._host: Final = host
@@ -110,7 +110,7 @@ class Driver:
             self._leadership,
             self.write_state,
             self.listeners,
-            life,
+            lifecycle,
             clock,
             host,
             self.grace,
@@ -132,7 +132,7 @@ class Driver:
 
     def read_index(self, proposal: Proposal) -> None:
         """A linearizable barrier: the proposal is applied with the revision, once all that is committed now is."""
-        if not self._life.takes_requests:
+        if not self._lifecycle.accepts_requests:
             proposal.dropped(ServerStopped(), True)
             return
         self.submissions.flush_soon()
@@ -145,7 +145,7 @@ class Driver:
         `read_index` finds out when it is.
         """
         index = self.raft.lone_read_index()
-        return NO_INDEX < index <= self.state.applied_index and self._life.takes_requests
+        return NO_INDEX < index <= self.state.applied_index and self._lifecycle.accepts_requests
 
     def propose_conf_change(self, change: ConfChangeV2, proposal: Proposal) -> None:
         """A membership change, answered when it is applied; its context is a `MemberChange`.
@@ -167,7 +167,7 @@ class Driver:
     def start(self) -> None:
         """The only voter need not wait for a leader that might still be there."""
         # What was asked for before the host could give a turn is asked for again.
-        self._committed.begin_turn()
+        self._committed.begin_apply()
         self.submissions.begin_flush()
         self.submissions.flush_soon()
         if self._log.initial_state()[1].voters == (self.raft.member_id,):
@@ -183,15 +183,15 @@ class Driver:
             self._log.create_snapshot(self.state.applied_index, self.membership.conf_state)
         self.submissions.tick()
         self._reads.tick(self.raft)
-        if self._stall.has_stalled(self._held_up_by()):
+        if self._stall.has_stalled(self._blocking_token()):
             self.hand_over()
         self.state.tokens.advance(self.now_ms())
 
-    def _held_up_by(self) -> int:
+    def _blocking_token(self) -> int:
         """What a leader's disk makes all others wait for: the oldest write under way, or room. 0: nothing."""
         if not self.raft.is_leader:
             return 0
-        return self.log_writes.oldest or (NO_ROOM if self.write_state.is_full else 0)
+        return self.log_writes.oldest or (DISK_FULL if self.write_state.is_full else 0)
 
     def hand_over(self) -> MemberId:
         """Begins to make the most up-to-date connected voter the leader, and returns its id.
@@ -227,30 +227,30 @@ class Driver:
         """What became of a snapshot message."""
         self.raft.report_snapshot(member_id, is_delivered)
 
-    def flush_turn(self) -> None:
+    def run_flush(self) -> None:
         """The turn that `Host.want_flush` asked for."""
         submissions = self.submissions
         submissions.begin_flush()
-        has_news = False
-        if self._reads.gathers():
+        has_work = False
+        if self._reads.is_delaying():
             submissions.flush_soon()
             if submissions.is_idle:
                 return
         elif self._reads.asked:
             self._reads.propose(self.raft)
-            has_news = True
+            has_work = True
         # While a group is being synced the log's thread would not take another one; what comes meanwhile becomes
         # one entry and one write when that one is done (see durable), instead of one for each turn of the loop.
         is_log_busy = self.log_writes.is_syncing and self.raft.is_leader
-        if not (is_log_busy or submissions.gathers()):
+        if not (is_log_busy or submissions.is_delaying()):
             submissions.flush()
-            has_news = True
-        if has_news:
+            has_work = True
+        if has_work:
             self.process_ready()
 
-    def apply_turn(self) -> None:
+    def run_apply(self) -> None:
         """The turn that `Host.want_apply` asked for."""
-        self._committed.begin_turn()
+        self._committed.begin_apply()
         self.process_ready()
 
     def durable(self, token: int) -> None:
@@ -366,7 +366,7 @@ class Driver:
                 self._log.append(entries)
             self.log_writes.append(entries, hard_state, ready.must_sync, ready.messages_after_persist)
         elif ready.messages_after_persist:
-            self.log_writes.send_behind(ready.messages_after_persist)
+            self.log_writes.send_when_durable(ready.messages_after_persist)
         if ready.read_states:
             self._reads.take_states(ready.read_states)
         self._committed.add(ready.committed_entries)

@@ -19,10 +19,10 @@ from etcdcore.member.proposals import Proposal
 class InFlight:
     """`position` is that of the head in what the leader of this term is given, counted from 0."""
 
-    __slots__ = ("_given", "_waiting", "count", "position")
+    __slots__ = ("_sent", "_waiting", "count", "position")
 
     def __init__(self) -> None:
-        self._given: deque[Batch] = deque()
+        self._sent: deque[Batch] = deque()
         self._waiting: deque[Batch] = deque()
         self.count = 0
         """Commands."""
@@ -31,11 +31,11 @@ class InFlight:
     @property
     def end_position(self) -> int:
         """The position that the next batch will be given at."""
-        return self.position + len(self._given)
+        return self.position + len(self._sent)
 
-    def has_given(self) -> bool:
+    def has_sent(self) -> bool:
         """Whether the leader was given something that is not applied yet."""
-        return len(self._given) > 0
+        return len(self._sent) > 0
 
     def add(self, batch: Batch, now_s: float) -> None:
         batch.proposed_s = now_s
@@ -46,25 +46,25 @@ class InFlight:
         """The next one to give."""
         return self._waiting[0] if self._waiting else None
 
-    def give(self) -> None:
+    def mark_sent(self) -> None:
         """The leader was given what `next_waiting` says."""
         batch = self._waiting.popleft()
-        batch.was_given = True
-        self._given.append(batch)
+        batch.was_sent = True
+        self._sent.append(batch)
 
-    def take_back(self, position: int) -> None:
+    def resend_from(self, position: int) -> None:
         """The leader lacks what it was given from this position on, or did when it said so: it is given again."""
-        while self._given and self.end_position > position:
-            self._waiting.appendleft(self._given.pop())
+        while self._sent and self.end_position > position:
+            self._waiting.appendleft(self._sent.pop())
 
     def begin_term(self) -> list[Batch]:
         """What is left was given to earlier leaders, and never will be applied. Returns a leader's own, now out."""
-        self.take_back(0)
+        self.resend_from(0)
         self.position = 0
         own: list[Batch] = []
         others: deque[Batch] = deque()
         for batch in self._waiting:
-            batch.was_given = False
+            batch.was_sent = False
             if batch.is_leader_only:
                 own.append(batch)
                 self.count -= len(batch.commands)
@@ -75,42 +75,42 @@ class InFlight:
 
     def head(self) -> Batch | None:
         """The oldest one. It may be applied although it is to be given again."""
-        if self._given:
-            return self._given[0]
+        if self._sent:
+            return self._sent[0]
         return self._waiting[0] if self._waiting else None
 
     def remove_head(self) -> None:
         """It was applied."""
-        batch = self._given.popleft() if self._given else self._waiting.popleft()
+        batch = self._sent.popleft() if self._sent else self._waiting.popleft()
         self.count -= len(batch.commands)
         self.position += 1
 
     def proposed_before(self, time_s: float) -> list[Proposal | None]:
         """Those who have waited since before then."""
         proposals: list[Proposal | None] = []
-        for batches in (self._given, self._waiting):
+        for batches in (self._sent, self._waiting):
             for batch in batches:
                 if batch.proposed_s >= time_s:
                     return proposals
                 proposals.extend(batch.proposals)
         return proposals
 
-    def drop_given(self, error: CoreError) -> None:
+    def drop_sent(self, error: CoreError) -> None:
         """Nobody will be told of their fate here, though they may be applied, or have been."""
-        batches = [*self._given, *self._waiting]
-        self._given.clear()
-        self._waiting = deque(batch for batch in batches if not batch.was_given)
+        batches = [*self._sent, *self._waiting]
+        self._sent.clear()
+        self._waiting = deque(batch for batch in batches if not batch.was_sent)
         self.position = 0
-        given = [batch for batch in batches if batch.was_given]
-        for batch in given:
+        sent = [batch for batch in batches if batch.was_sent]
+        for batch in sent:
             self.count -= len(batch.commands)
-        for batch in given:
+        for batch in sent:
             proposals, batch.proposals = batch.proposals, []
             drop_proposals(proposals, error, False)
 
     def drop_all(self, error: CoreError) -> None:
         """Those that no leader was given are surely without effect."""
-        self.drop_given(error)
+        self.drop_sent(error)
         batches, self._waiting = self._waiting, deque()
         self.count = 0
         for batch in batches:

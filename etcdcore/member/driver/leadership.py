@@ -30,9 +30,9 @@ class Leadership:
         "_membership",
         "_raft",
         "_reads",
+        "_reported",
         "_state",
         "_submissions",
-        "_told",
         "_write_state",
     )
 
@@ -61,7 +61,7 @@ class Leadership:
         self._lease_extension_ms: Final = config.tick_ms * config.election_ticks
         """Clients may have renewed their leases for so long while nobody led."""
         self._leader_seen = NO_MEMBER
-        self._told = (NO_MEMBER, Term(0), False)
+        self._reported = (NO_MEMBER, Term(0), False)
 
     def role_changed(self, soft_state: SoftState) -> None:
         """Raft has another leader or role."""
@@ -80,7 +80,7 @@ class Leadership:
 
     def term_changed(self, term: Term) -> None:
         """The hard state has been set, with this term or the one of before."""
-        if term != self._told[1]:
+        if term != self._reported[1]:
             self.update()
 
     def update(self) -> None:
@@ -91,8 +91,8 @@ class Leadership:
         is_open = self._submissions.is_open
         self._write_state.set_role(None if is_open else NoLeader(), is_open and self._raft.is_leader)
         leadership = (self._raft.leader_id, self._raft.term, self._write_state.is_writer)
-        if leadership != self._told:
-            self._told = leadership
+        if leadership != self._reported:
+            self._reported = leadership
             for listener in list(self._listeners):
                 listener.leadership_changed(*leadership)
             self._host.progressed()

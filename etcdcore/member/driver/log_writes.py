@@ -35,13 +35,13 @@ class _Write:
 class LogWrites:
     """Those of one driver, oldest first."""
 
-    __slots__ = ("_disk", "_peers", "_raft", "_syncing_count", "_token", "_under_way", "growth")
+    __slots__ = ("_disk", "_in_flight", "_peers", "_raft", "_syncing_count", "_token", "growth")
 
     def __init__(self, raft: RawNode, disk: LogPort, peers: PeersPort) -> None:
         self._raft: Final = raft
         self._disk: Final = disk
         self._peers: Final = peers
-        self._under_way: Final[deque[_Write]] = deque()
+        self._in_flight: Final[deque[_Write]] = deque()
         self._syncing_count = 0
         """Counts the writes under way that carry entries."""
         self._token = 0
@@ -55,7 +55,7 @@ class LogWrites:
     @property
     def oldest(self) -> int:
         """The token of the oldest write under way; 0 if there is none."""
-        return self._under_way[0].token if self._under_way else 0
+        return self._in_flight[0].token if self._in_flight else 0
 
     def append(
         self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, messages: list[Message]
@@ -66,14 +66,14 @@ class LogWrites:
         if entries:
             index, term = entries[-1].index, entries[-1].term
             self._syncing_count += 1
-        self._under_way.append(_Write(self._token, index, term, messages))
+        self._in_flight.append(_Write(self._token, index, term, messages))
         self._disk.append(entries, hard_state, must_sync, self._token)
         self.growth.note(entries)
 
-    def send_behind(self, messages: list[Message]) -> None:
+    def send_when_durable(self, messages: list[Message]) -> None:
         """Sends once all that was appended so far is durable."""
-        if self._under_way:
-            self._under_way[-1].messages.extend(messages)
+        if self._in_flight:
+            self._in_flight[-1].messages.extend(messages)
         else:
             self._peers.send(messages)
 
@@ -83,16 +83,16 @@ class LogWrites:
         self._disk.append_snapshot(meta, is_installed, self._token)
         return self._token
 
-    def cut(self, meta: SnapshotMeta) -> None:
+    def truncate(self, meta: SnapshotMeta) -> None:
         """The engine is on the disk up to there: the log is not needed below."""
         self.append_snapshot(meta, False)
         self._disk.release_before(LogIndex(meta.index + 1))
 
     def durable(self, token: int) -> None:
         """Everything up to this token is on the disk."""
-        under_way = self._under_way
-        while under_way and under_way[0].token <= token:
-            done = under_way.popleft()
+        in_flight = self._in_flight
+        while in_flight and in_flight[0].token <= token:
+            done = in_flight.popleft()
             if done.index:
                 self._syncing_count -= 1
                 self._raft.persisted(done.index, done.term)

@@ -42,7 +42,7 @@ class Membership:
             change = ConfChangeV2((ConfChange(CHANGE_UPDATE, NO_MEMBER),))
         self.conf_state = self._raft.apply_conf_change(change)
         self._state.set_conf_state(self.conf_state)
-        self._tell(wanted, error)
+        self._notify(wanted, error)
         proposal = self._waiting.pop(entry.index, None)
         if proposal is not None:
             proposal.applied(AdminResult(self._state.store.current_revision) if error is None else error)
@@ -50,9 +50,9 @@ class Membership:
     def replaced(self, conf_state: ConfState) -> None:
         """A snapshot brought another table of members."""
         self.conf_state = conf_state
-        self._tell(b"", None)
+        self._notify(b"", None)
 
-    def _tell(self, change: bytes, error: CoreError | None) -> None:
+    def _notify(self, change: bytes, error: CoreError | None) -> None:
         self._host.membership_changed(change, error)
         self._peers.members_changed()
 

@@ -19,7 +19,7 @@ PROBE_TICKS: Final = 3
 class MajorityContact:
     """Knows when each member was heard last. A leader stands for a majority, since it steps down without one."""
 
-    __slots__ = ("_heard", "_member_id", "_membership", "_peers", "_reached_tick", "_tick")
+    __slots__ = ("_contact_ticks", "_member_id", "_membership", "_peers", "_reached_tick", "_tick")
 
     def __init__(self, member_id: MemberId, membership: Membership, peers: PeersPort) -> None:
         self._member_id: Final = member_id
@@ -27,17 +27,17 @@ class MajorityContact:
         self._peers: Final = peers
         self._tick = 0
         self._reached_tick = 0
-        self._heard: Final[dict[MemberId, int]] = {}
+        self._contact_ticks: Final[dict[MemberId, int]] = {}
 
-    def hear(self, message: Message) -> None:
-        self._heard[message.sender] = self._tick
+    def record_message(self, message: Message) -> None:
+        self._contact_ticks[message.sender] = self._tick
         if message.kind in (MSG_APPEND, MSG_HEARTBEAT):
             self._reached_tick = self._tick
 
     def tick(self) -> list[MemberId]:
         """Returns the voters that are to be probed now."""
         self._tick += 1
-        self._heard[self._member_id] = self._tick
+        self._contact_ticks[self._member_id] = self._tick
         # A change of the members must not make the past silent.
         self._reached_tick = self._tick - self.silent_ticks()
         if self._tick - self._reached_tick < PROBE_TICKS:
@@ -48,8 +48,8 @@ class MajorityContact:
     def silent_ticks(self) -> int:
         """Counts the ticks since a leader or a majority was heard."""
         conf_state = self._membership.conf_state
-        heard_tick = min(self._majority_tick(conf_state.voters), self._majority_tick(conf_state.voters_outgoing))
-        return self._tick - max(self._reached_tick, heard_tick)
+        majority_tick = min(self._majority_tick(conf_state.voters), self._majority_tick(conf_state.voters_outgoing))
+        return self._tick - max(self._reached_tick, majority_tick)
 
     def relies_on_survivors(self) -> bool:
         """Whether a voter's connection has ended, and those that stand still make a majority.
@@ -73,4 +73,4 @@ class MajorityContact:
     def _majority_tick(self, voters: tuple[MemberId, ...]) -> int:
         if not voters:
             return self._tick
-        return sorted([self._heard.get(voter, 0) for voter in voters])[(len(voters) - 1) // 2]
+        return sorted([self._contact_ticks.get(voter, 0) for voter in voters])[(len(voters) - 1) // 2]

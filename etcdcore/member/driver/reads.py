@@ -14,7 +14,7 @@ from struct import Struct
 from typing import Final, final
 
 from etcdcore.errors import CoreError, RequestTimedOut
-from etcdcore.member.driver.batch_delay import Gathering
+from etcdcore.member.driver.batch_delay import BatchDelay
 from etcdcore.member.proposals import Proposal
 from etcdcore.raft.messages import NO_MEMBER
 from etcdcore.raft.raw_node import RawNode
@@ -46,7 +46,7 @@ class ReadBarriers:
 
     __slots__ = (
         "_counts",
-        "_gathering",
+        "_delay",
         "_groups",
         "_is_round_due",
         "_last_round",
@@ -65,7 +65,7 @@ class ReadBarriers:
         self._ticks_max: Final = ticks_max
         self._tick = 0
         self.asked: list[Proposal] = []
-        self._gathering: Final = Gathering()
+        self._delay: Final = BatchDelay()
         self._groups: Final[deque[_Group]] = deque()
         """Those without an index yet, the oldest first."""
         self._last_round = 0
@@ -77,14 +77,14 @@ class ReadBarriers:
         """Whether an index is waited for."""
         return len(self._waiting) > 0
 
-    def gathers(self) -> bool:
+    def is_delaying(self) -> bool:
         """Whether the index is asked for only in a later turn."""
-        return self._gathering.waits(len(self.asked))
+        return self._delay.should_wait(len(self.asked))
 
     def propose(self, raft: RawNode) -> None:
         """Asks for the index, if there is a leader to be asked."""
         if self.asked:
-            self._gathering.sent(len(self.asked))
+            self._delay.sent(len(self.asked))
             self._groups.append(_Group(self.asked, self._tick, self._last_round + 1))
             self.asked = []
             self._is_round_due = True

@@ -2,7 +2,7 @@
 
 from typing import Final, final
 
-NO_ROOM: Final = -1
+DISK_FULL: Final = -1
 """In a write's place: there is none, since the disk is full."""
 
 

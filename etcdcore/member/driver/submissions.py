@@ -21,8 +21,8 @@ from etcdcore.apply.commands import Command, Compaction, encode_batch
 from etcdcore.apply.decoding import decode_batch
 from etcdcore.config.settings import MemberConfig
 from etcdcore.errors import CoreError, NotLeader, ProposalDropped, TooManyRequests
-from etcdcore.member.batches import Batch, Origin, drop_proposals, pack_batches
-from etcdcore.member.driver.batch_delay import Gathering
+from etcdcore.member.batches import Batch, BatchNumbering, drop_proposals, pack_batches
+from etcdcore.member.driver.batch_delay import BatchDelay
 from etcdcore.member.driver.in_flight import InFlight
 from etcdcore.member.driver.write_state import WriteState
 from etcdcore.member.ports import Clock, Host, PeersPort
@@ -77,13 +77,13 @@ class Submissions:
         "_config",
         "_counts",
         "_credit_bytes",
-        "_gathering",
+        "_delay",
         "_host",
         "_is_flush_due",
         "_is_leader_only",
         "_nonce",
+        "_numbering",
         "_order_listeners",
-        "_origin",
         "_peers",
         "_proposals",
         "_quiet_ticks",
@@ -116,7 +116,7 @@ class Submissions:
         self._host: Final = host
         self._write_state: Final = write_state
         self._counts: Final = counts
-        self._origin: Final = Origin(raft.member_id, nonce)
+        self._numbering: Final = BatchNumbering(raft.member_id, nonce)
         self._nonce = nonce >> SNAPSHOT_BITS << SNAPSHOT_BITS
         """Marks what is forwarded, which begins anew when a snapshot has hidden what became of the batches before."""
         self.applied_term = applied_term
@@ -128,7 +128,7 @@ class Submissions:
         self._waiting_since_s = 0.0
         """When the first of them came."""
         self._is_flush_due = False
-        self._gathering: Final = Gathering()
+        self._delay: Final = BatchDelay()
         self._quiet_ticks = 0
         self._credit_bytes = _UNLIMITED_BYTES
         """Batches go to the leader while this is positive. See `grant`."""
@@ -159,13 +159,13 @@ class Submissions:
         self._commands.append(command)
         self._proposals.append(proposal)
         if not leader_only and write_state.is_writer:
-            self._tell_ordered(command)
+            self._notify_ordered(command)
 
     def subscribe(self, listener: OrderListener) -> None:
         """It hears from now on."""
         self._order_listeners.append(listener)
 
-    def _tell_ordered(self, command: Command) -> None:
+    def _notify_ordered(self, command: Command) -> None:
         for listener in self._order_listeners:
             listener.command_ordered(command)
 
@@ -214,9 +214,9 @@ class Submissions:
         """The turn has come; the next one may be asked for."""
         self._is_flush_due = False
 
-    def gathers(self) -> bool:
+    def is_delaying(self) -> bool:
         """Whether the log gets its next entry only in a later turn, which is asked for."""
-        if not self._gathering.waits(len(self._commands)):
+        if not self._delay.should_wait(len(self._commands)):
             return False
         self.flush_soon()
         return True
@@ -229,9 +229,9 @@ class Submissions:
             if excess > 0:
                 self._refuse_last(min(excess, count))
         if self.is_open:
-            self._gathering.sent(count)
+            self._delay.sent(count)
             self._pack()
-            self._give()
+            self._send()
 
     @property
     def is_open(self) -> bool:
@@ -253,11 +253,13 @@ class Submissions:
         self._commands, self._proposals = [], []
         config = self._config
         now_s = self._clock.now_s()
-        for batch in pack_batches(commands, proposals, config.entry_bytes_max, config.entry_commands_max, self._origin):
+        for batch in pack_batches(
+            commands, proposals, config.entry_bytes_max, config.entry_commands_max, self._numbering
+        ):
             batch.is_leader_only = self._is_leader_only
             self.in_flight.add(batch, now_s)
 
-    def _give(self) -> None:
+    def _send(self) -> None:
         in_flight = self.in_flight
         if not self._raft.is_leader:
             self._forward()
@@ -269,7 +271,7 @@ class Submissions:
             except ProposalDropped:
                 return  # it hands its leadership over; what comes of that is known within an election timeout
             self._credit_bytes -= len(batch.data)
-            in_flight.give()
+            in_flight.mark_sent()
             batch = in_flight.next_waiting()
 
     def _forward(self) -> None:
@@ -284,7 +286,7 @@ class Submissions:
             while batch is not None and (not entries or size + len(batch.data) <= FORWARD_BYTES_MAX):
                 entries.append(Entry(LogIndex(in_flight.end_position + 1), term, ENTRY_NORMAL, batch.data))
                 size += len(batch.data)
-                in_flight.give()
+                in_flight.mark_sent()
                 batch = in_flight.next_waiting()
             self._credit_bytes -= size
             messages.append(self._to_leader(position, entries))
@@ -304,7 +306,7 @@ class Submissions:
             return
         if self._commands or self.in_flight.next_waiting() is not None:
             self.flush_soon()
-        if self._raft.is_leader or not self.in_flight.has_given():
+        if self._raft.is_leader or not self.in_flight.has_sent():
             self._quiet_ticks = 0
             return
         self._quiet_ticks += 1
@@ -316,7 +318,7 @@ class Submissions:
         """The leader says how many of the batches it has."""
         is_current = message.term == self._raft.term and message.context == _NONCE.pack(self._nonce)
         if is_current and message.index < self.in_flight.end_position:
-            self.in_flight.take_back(message.index)
+            self.in_flight.resend_from(message.index)
             self.flush_soon()
 
     # --- the leader's side ---
@@ -366,7 +368,7 @@ class Submissions:
         self._credit_bytes -= _UNLIMITED_BYTES
         self._raft.propose(data)
         for command in decode_batch(data):
-            self._tell_ordered(command)
+            self._notify_ordered(command)
 
     def _stream_of(self, message: Message) -> _Stream | None:
         """None if the leader takes nothing of it: the process has begun a later one, or there are too many."""
@@ -405,7 +407,7 @@ class Submissions:
 
     def state_replaced(self, term: Term, error: CoreError) -> None:
         """A snapshot skipped entries: what is in flight may be among them."""
-        self.in_flight.drop_given(error)
+        self.in_flight.drop_sent(error)
         self._nonce = (self._nonce + 1) % (1 << 64)
         self.term_applied(term)
 

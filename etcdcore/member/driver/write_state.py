@@ -19,13 +19,13 @@ class WriteState:
 
     __slots__ = (
         "_alarm",
-        "_hindrance",
         "_host",
         "_is_engine_full",
         "_is_log_full",
         "_listeners",
+        "_obstacle",
+        "_reported",
         "_stopped",
-        "_told",
         "_wait",
         "is_writer",
         "refusal",
@@ -41,9 +41,9 @@ class WriteState:
         self._is_engine_full = False
         self._stopped: CoreError | None = None
         self.refusal: CoreError | None = None
-        self._hindrance: CoreError | None = self._wait
+        self._obstacle: CoreError | None = self._wait
         self._alarm: CoreError | None = None
-        self._told: CoreError | None = self._wait
+        self._reported: CoreError | None = self._wait
 
     @property
     def is_alarmed(self) -> bool:
@@ -90,12 +90,12 @@ class WriteState:
 
     def _update(self) -> None:
         self.refusal = self._stopped or (NoSpace() if self.is_full else None)
-        hindrance = self.refusal or self._wait
-        if hindrance != self._hindrance:
-            self._hindrance = hindrance
+        obstacle = self.refusal or self._wait
+        if obstacle != self._obstacle:
+            self._obstacle = obstacle
             self._host.refusal_changed()
-        told = hindrance or self._alarm
-        if told != self._told:
-            self._told = told
+        reported = obstacle or self._alarm
+        if reported != self._reported:
+            self._reported = reported
             for listener in self._listeners:
-                listener.write_state_changed(told)
+                listener.write_state_changed(reported)

@@ -55,12 +55,12 @@ class LoadedState:
 
     __slots__ = ("applied_index", "applier", "engine", "lessor", "store")
 
-    def __init__(self, engine: Engine, tokens: SimpleTokens, founders: Sequence[ClusterMember]) -> None:
+    def __init__(self, engine: Engine, tokens: SimpleTokens, initial_members: Sequence[ClusterMember]) -> None:
         self.engine: Final = engine
         self.applied_index: Final = read_applied_index(engine)
         self.store: Final = Store(engine)
         self.lessor: Final = Lessor(engine)
-        self.applier: Final = Applier(self.store, self.lessor, AdminState(engine, tokens, founders))
+        self.applier: Final = Applier(self.store, self.lessor, AdminState(engine, tokens, initial_members))
 
 
 @final
@@ -71,7 +71,7 @@ class AppliedState:
     """
 
     __slots__ = (
-        "_founders",
+        "_initial_members",
         "_is_conf_state_new",
         "_log",
         "_size",
@@ -96,10 +96,10 @@ class AppliedState:
         engine: Engine,
         log: MemoryStorage,
         tokens: SimpleTokens | None = None,
-        founders: Sequence[ClusterMember] = (),
+        initial_members: Sequence[ClusterMember] = (),
     ) -> None:
         self._log: Final = log
-        self._founders: Final = founders
+        self._initial_members: Final = initial_members
         self.engine = engine
         self.tokens: Final = SimpleTokens() if tokens is None else tokens
         self.is_full = False
@@ -116,7 +116,7 @@ class AppliedState:
 
     def load(self, engine: Engine) -> LoadedState:
         """What this state would be over the engine. In another thread, if nobody else is at that engine."""
-        return LoadedState(engine, self.tokens, self._founders)
+        return LoadedState(engine, self.tokens, self._initial_members)
 
     def _take(self, loaded: LoadedState, counts: StoreCounts) -> None:
         self.applied_index = self.committed_index = loaded.applied_index
@@ -174,7 +174,7 @@ class AppliedState:
                 if events is not None:
                     has_succeeded = plain_revision != 0 or (isinstance(result, TxnResult) and result.succeeded)
                     note = command.note if has_succeeded and isinstance(command, Txn) else b""
-                    self._tell(listeners, events, proposal, note)
+                    self._notify(listeners, events, proposal, note)
                 if is_local:
                     proposals[position] = None
                 position += 1
@@ -184,7 +184,7 @@ class AppliedState:
             batch.proposals = proposals[position:]  # these get to hear that the member failed
             raise
 
-    def _tell(
+    def _notify(
         self, listeners: list[RevisionListener], events: list[KeyEvent], proposal: Proposal | None, note: bytes
     ) -> None:
         revision = self.store.current_revision
@@ -228,7 +228,7 @@ class AppliedState:
             raise
         except (EngineFull, EngineCommitFailed):
             self.is_full = True
-            self._build_anew()
+            self._rebuild()
             return False
         self.is_full = False
         self._is_conf_state_new = False
@@ -254,7 +254,7 @@ class AppliedState:
             self.store.step_compaction(budget)
             self.uncommitted_count += 1
 
-    def _build_anew(self) -> None:
+    def _rebuild(self) -> None:
         """From the engine's last commit, by the log, to where we were."""
         reached = self.applied_index
         revision = self.store.current_revision

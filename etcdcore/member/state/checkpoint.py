@@ -95,12 +95,12 @@ class Checkpoints:
         state.is_paused = True
         work = self._syncing = asyncio.get_running_loop().run_in_executor(None, self._rewrite_engine)
         try:
-            has_room = await asyncio.shield(work)
+            has_space = await asyncio.shield(work)
             while state.engine.has_open_view and self._syncing is not None:  # noqa: ASYNC110  # one opened meanwhile
                 await asyncio.sleep(REWRITE_PAUSE_S)
             if self._syncing is None:
                 raise ServerStopped
-            if has_room:
+            if has_space:
                 state.engine.swap()
         except asyncio.CancelledError:
             work.add_done_callback(self._resume)
@@ -109,7 +109,7 @@ class Checkpoints:
             self._resume(work)
             raise
         self._resume(work)
-        if not has_room:
+        if not has_space:
             raise NoSpace
 
     async def wait_free(self) -> None:
@@ -133,15 +133,15 @@ class Checkpoints:
             return False
         return True
 
-    def cut_memory(self, meta: SnapshotMeta, retained: LogIndex | None) -> None:
+    def truncate_memory(self, meta: SnapshotMeta, retained: LogIndex | None) -> None:
         """Forgets the entries in memory, but for those behind `retained`, the index of a snapshot that is being sent,
         and those that a member close behind may still want."""
         log = self._parts.log
         conf_state = meta.conf_state
         kept = 0 if len(conf_state.voters) + len(conf_state.learners) == 1 else self._config.kept_entries
         log.create_snapshot(meta.index, conf_state)
-        cut = log.cut_keeping(meta.index, kept, KEPT_BYTES_MAX)
-        log.compact(LogIndex(cut if retained is None else min(cut, retained)))
+        index = log.compaction_index(meta.index, kept, KEPT_BYTES_MAX)
+        log.compact(LogIndex(index if retained is None else min(index, retained)))
 
     async def wait_idle(self) -> None:
         """Until no thread is at the engine. Raises what made a sync fail whose caller has gone: the system tells of
@@ -153,9 +153,9 @@ class Checkpoints:
             if not is_rewrite:  # whose failure leaves the old file as it was
                 work.result()
 
-    def has_room(self) -> bool:
+    def has_space(self) -> bool:
         """Whether it is worth trying to commit again after the disk was full."""
-        return self._parts.data_dir.free_bytes() >= ROOM_BYTES_MIN
+        return self._parts.data_dir.free_bytes() >= FREE_BYTES_MIN
 
     def _sync_engine(self, meta: SnapshotMeta) -> bool:
         """In a thread. False when there was no room for one of the small files, which a later call writes again."""
@@ -179,5 +179,5 @@ KEPT_BYTES_MAX: Final = 128 << 20
 """Of the entries that are kept for members close behind. Their number alone would allow gigabytes."""
 REWRITE_PAUSE_S: Final = 0.01
 """How often a rewrite that waits for a sync looks again."""
-ROOM_BYTES_MIN: Final = 1 << 20
+FREE_BYTES_MIN: Final = 1 << 20
 """With less room than this a commit is not tried again."""

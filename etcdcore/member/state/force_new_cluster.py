@@ -27,7 +27,7 @@ from etcdcore.storage.wal import WalGroup
 from etcdcore.types import LogIndex, MemberId, Term
 
 
-def go_on_alone(parts: OpenedParts, applied_index: LogIndex) -> None:
+def force_single_member(parts: OpenedParts, applied_index: LogIndex) -> None:
     """Writes the changes that leave this member as the only one; without others it writes nothing.
 
     Raises DataDirUnusable if the member has never had a place in a cluster.

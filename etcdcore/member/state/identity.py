@@ -19,7 +19,7 @@ from etcdcore.types import MemberId
 
 METADATA: Final = struct.Struct("<QQ")
 """Member id, cluster id."""
-_FOUNDED: Final = 0
+_INITIAL: Final = 0
 _JOINED: Final = 1
 
 
@@ -50,7 +50,7 @@ class Identity:
         ids = METADATA.pack(self.member_id, self.cluster_id)
         if len(self.members) == 1 and not self.is_joining:
             return ids
-        kind = _JOINED if self.is_joining else _FOUNDED
+        kind = _JOINED if self.is_joining else _INITIAL
         return ids + bytes((kind,)) + b"\n".join(encode_member(member) for member in self.members)
 
 
@@ -64,17 +64,21 @@ def new_identity(config: MemberConfig) -> Identity:
         ]
         return Identity(joined.member_id, joined.cluster_id, _sorted(known), True)
     if not config.founders:
-        founder = _founder(config.name, config.peer_urls, config)
-        return Identity(founder.member_id, derive_cluster_id([founder.member_id]), (founder,))
-    founders = [_founder(founder.name, founder.peer_urls, config, founder.is_learner) for founder in config.founders]
-    member_ids = {founder.member_id: founder.name for founder in founders}
-    if len(member_ids) < len(founders):
+        initial = _initial_member(config.name, config.peer_urls, config)
+        return Identity(initial.member_id, derive_cluster_id([initial.member_id]), (initial,))
+    initial_members = [
+        _initial_member(initial.name, initial.peer_urls, config, initial.is_learner) for initial in config.founders
+    ]
+    member_ids = {initial.member_id: initial.name for initial in initial_members}
+    if len(member_ids) < len(initial_members):
         raise ConfigError("two members of the initial cluster have the same peer URLs; each needs its own")
-    own = [founder for founder in founders if founder.name == config.name]
+    own = [initial for initial in initial_members if initial.name == config.name]
     if len(own) != 1:
-        names = ", ".join(founder.name for founder in founders)
+        names = ", ".join(initial.name for initial in initial_members)
         raise ConfigError(f"the initial cluster must name {config.name!r}, this member, once; it has {names}")
-    return Identity(own[0].member_id, derive_cluster_id(list(member_ids)) ^ config.founders[0].salt, _sorted(founders))
+    return Identity(
+        own[0].member_id, derive_cluster_id(list(member_ids)) ^ config.founders[0].salt, _sorted(initial_members)
+    )
 
 
 def read_identity(metadata: bytes, config: MemberConfig) -> Identity:
@@ -87,7 +91,9 @@ def read_identity(metadata: bytes, config: MemberConfig) -> Identity:
     return Identity(member_id, cluster_id, members, metadata[METADATA.size] == _JOINED)
 
 
-def _founder(name: str, peer_urls: tuple[str, ...], config: MemberConfig, is_learner: bool = False) -> ClusterMember:
+def _initial_member(
+    name: str, peer_urls: tuple[str, ...], config: MemberConfig, is_learner: bool = False
+) -> ClusterMember:
     return ClusterMember(derive_member_id(peer_urls, config.cluster_token), name, peer_urls, (), is_learner)
 
 

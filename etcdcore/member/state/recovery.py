@@ -94,13 +94,13 @@ def check_applied(parts: OpenedParts, applied_index: int) -> None:
             raise DataDirUnusable(
                 f"{parts.data_dir.db_path} has applied the log up to {applied_index}, but the log ends at {last}"
             )
-        _start_log_behind(parts, LogIndex(applied_index))
+        _start_log_after(parts, LogIndex(applied_index))
         last = parts.log.last_index()
     parts.report.applied_index = applied_index
     parts.report.replayed_entries = last - applied_index
 
 
-def _start_log_behind(parts: OpenedParts, applied_index: LogIndex) -> None:
+def _start_log_after(parts: OpenedParts, applied_index: LogIndex) -> None:
     """Makes the engine's state the snapshot that the log begins with. A crash in between finds the same to do."""
     log, wal = parts.log, parts.wal
     hard_state, conf_state = log.initial_state()

@@ -29,10 +29,10 @@ class WalLog(LogPort):
         self,
         loop: asyncio.AbstractEventLoop,
         on_durable: Callable[[int], None],
-        on_fact: Callable[[WalEvent], None],
+        on_event: Callable[[WalEvent], None],
     ) -> None:
         """Both are called on the loop from now on."""
-        self._writer = WalWriter(self._wal, loop, on_durable, on_fact)
+        self._writer = WalWriter(self._wal, loop, on_durable, on_event)
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
         self.writer.append(entries, hard_state, must_sync, token)

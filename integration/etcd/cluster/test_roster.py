@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from etcdcore import Member, PeerPort, ServerConfig, find_place, roster_of
-from etcdcore.bootstrap.messages import PLACE_PATH, Refused, ask
-from etcdcore.bootstrap.previous_id import read_former_place, write_former_place
+from etcdcore.bootstrap.messages import MEMBER_ID_PATH, Refused, ask
+from etcdcore.bootstrap.previous_id import read_previous_member, write_previous_member
 from etcdcore.bootstrap.static import LOG_PATH
 from etcdcore.config.initial_cluster import KnownMember
 from etcdcore.errors import MemberNotFound, RequestTimedOut
@@ -120,7 +120,7 @@ async def a_stranger_gets_no_place(three: Three) -> None:
     former = {"member_id": old.member_id, "name": "c", "peer_urls": old.peer_urls, "is_learner": False}
     dialer = Dialer(peer_tls_of(three.config("c")))
     with pytest.raises(Refused):
-        await ask(dialer, three.urls["a"], PLACE_PATH, {"name": "c", "nonce": "stranger", "former": former}, 60)
+        await ask(dialer, three.urls["a"], MEMBER_ID_PATH, {"name": "c", "nonce": "stranger", "former": former}, 60)
     assert old.member_id in served_ids(three.members["a"])
     assert (await three.start("c")).member_id != old.member_id
 
@@ -132,7 +132,7 @@ async def a_crash_interrupts_the_replacement(three: Three) -> None:
         name = max(three.members, key=lambda one: three.members[one].is_leader)
         old = await three.erase(name)
         admin = next(iter(three.members.values())).admin
-        write_former_place(three.folder / name, old)
+        write_previous_member(three.folder / name, old)
         while old.member_id in admin.state.members.members:
             with suppress(RequestTimedOut, MemberNotFound):
                 await admin.remove_member(old.member_id)
@@ -140,14 +140,14 @@ async def a_crash_interrupts_the_replacement(three: Three) -> None:
             with suppress(RequestTimedOut):
                 await admin.add_member(old.peer_urls, False, 1)
         assert (await three.start(name)).member_id != old.member_id
-        assert read_former_place(three.folder / name) is None
+        assert read_previous_member(three.folder / name) is None
 
 
 async def two_wait_for_a_majority(three: Three) -> None:
     """They found no second cluster, and join once the survivor goes on alone."""
     old_ids = {(await three.erase(name)).member_id for name in "bc"}
     starts = [three.group.create_task(three.start(name)) for name in "bc"]
-    await until(lambda: all(read_former_place(three.folder / name) for name in "bc"))
+    await until(lambda: all(read_previous_member(three.folder / name) for name in "bc"))
     assert old_ids < served_ids(three.members["a"])
     await three.stop("a")
     await three.start("a", is_forced=True)

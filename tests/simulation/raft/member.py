@@ -13,7 +13,7 @@ from etcdcore.apply.reads import read_range
 from etcdcore.config.settings import MemberConfig
 from etcdcore.errors import CoreError
 from etcdcore.member.driver.driver import Driver
-from etcdcore.member.lifecycle import Life, LifeState
+from etcdcore.member.lifecycle import Lifecycle, LifecycleState
 from etcdcore.member.ports import Clock, Host, PeersPort
 from etcdcore.member.proposals import Proposal, RevisionListener
 from etcdcore.member.state.applied_state import AppliedState
@@ -80,8 +80,8 @@ class Member(PeersPort, Host, Clock):
         state = AppliedState(self.disk.engine, log)
         if state.conf_state is not None:
             log.set_conf_state(state.conf_state)
-        life = Life()
-        life.move(LifeState.SERVING)
+        life = Lifecycle()
+        life.move(LifecycleState.SERVING)
         raft = RawNode(settings(applied=state.applied_index), log, rng)
         self._is_flush_due = self._is_apply_due = False
         self._installing = None
@@ -118,10 +118,10 @@ class Member(PeersPort, Host, Clock):
                 self._install(driver, self._installing)
             elif self._is_flush_due:
                 self._is_flush_due = False
-                driver.flush_turn()
+                driver.run_flush()
             elif self._is_apply_due:
                 self._is_apply_due = False
-                driver.apply_turn()
+                driver.run_apply()
             else:
                 break
             self._look(driver)
@@ -142,7 +142,7 @@ class Member(PeersPort, Host, Clock):
         assert state.commit()
         self.disk.engine.sync()
         index, conf_state = state.applied_index, driver.membership.conf_state
-        driver.log_writes.cut(SnapshotMeta(index, log.term(index), conf_state))
+        driver.log_writes.truncate(SnapshotMeta(index, log.term(index), conf_state))
         log.create_snapshot(index, conf_state)
         log.compact(LogIndex(index - KEEP))
         self._checkpoint_index = index

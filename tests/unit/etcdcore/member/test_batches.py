@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from etcdcore.apply.commands import Command, Put, Txn, encode_batch
 from etcdcore.apply.decoding import decode_batch
-from etcdcore.member.batches import Batch, Origin, pack_batches
+from etcdcore.member.batches import Batch, BatchNumbering, pack_batches
 from etcdcore.member.proposals import Proposal
 from etcdcore.types import MemberId
 
@@ -17,7 +17,7 @@ def _puts(sizes: list[int]) -> list[Command]:
 
 def _pack(sizes: list[int], bytes_max: int, commands_max: int) -> list[Batch]:
     proposals: list[Proposal | None] = [None] * len(sizes)
-    return pack_batches(_puts(sizes), proposals, bytes_max, commands_max, Origin(MemberId(7), 9))
+    return pack_batches(_puts(sizes), proposals, bytes_max, commands_max, BatchNumbering(MemberId(7), 9))
 
 
 def _keys(batch: Batch) -> list[bytes]:
@@ -43,7 +43,7 @@ def test_the_data_of_an_entry_decodes_to_its_commands() -> None:
 
 
 def test_no_two_batches_are_the_same_bytes() -> None:
-    origin = Origin(MemberId(7), 9)
+    origin = BatchNumbering(MemberId(7), 9)
     batches = [batch for _ in range(3) for batch in pack_batches(_puts([5, 5]), [None, None], 1000, 1, origin)]
     assert len({batch.data for batch in batches}) == 6
 

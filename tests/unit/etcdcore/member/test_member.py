@@ -28,7 +28,7 @@ from etcdcore import (
     TxnResult,
 )
 from etcdcore.errors import LeaseNotFound
-from etcdcore.member.lifecycle import LifeState
+from etcdcore.member.lifecycle import LifecycleState
 from etcdcore.storage.errors import WalWriteFailed
 from etcdcore.storage.file_ops import OsFileOps
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME
@@ -315,7 +315,7 @@ async def test_a_checkpoint_that_fails_while_the_member_stops_is_not_tried_again
             assert isinstance(await decide(member, Put(b"a", b"1")), PutResult)
             await until(lambda: file_ops.marker_count == 1)
             stopping = group.create_task(member.stop())
-            await until(lambda: member._life.state is LifeState.CLOSED)
+            await until(lambda: member._lifecycle.state is LifecycleState.CLOSED)
             file_ops.goes_on.set()
             await stopping
     assert "injected" in str(raised.value.exceptions[0])

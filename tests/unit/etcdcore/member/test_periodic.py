@@ -41,7 +41,7 @@ async def test_a_huge_batch_ends_while_a_reader_holds_the_compaction_back(tmp_pa
         member.store.pins[1] = 2
         await decide(member, Compaction(4))
         run = member.store.compaction
-        await asyncio.sleep(routine.ROUTINE_S + 0.2)
+        await asyncio.sleep(routine.MAINTENANCE_INTERVAL_S + 0.2)
         assert run.removed_count == 0
         del member.store.pins[1]
         await until(lambda: run.done)

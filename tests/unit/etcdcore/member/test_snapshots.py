@@ -257,7 +257,7 @@ async def test_a_copy_that_nobody_reads_makes_room_for_a_newcomer_s(tmp_path: Pa
         assert await done.read(0, 1)
         done.close()
         assert leader.snapshots.open_source(last) is None
-        await leader.snapshots._tidy()
+        await leader.snapshots._remove_unused()
         assert await slow.read(0, 1)
         # The one who was refused has to pause, so another one asks.
         assert leader.snapshots.open_source(earlier[0]) is not None

@@ -101,4 +101,4 @@ def test_what_is_kept_is_bound_in_entries_and_in_bytes(entries_max: int, bytes_m
     log = MemoryStorage()
     log.append([Entry(LogIndex(index), Term(1), data=bytes(100)) for index in range(1, 11)])
     log.compact(LogIndex(2))
-    assert log.cut_keeping(LogIndex(8), entries_max, bytes_max) == cut
+    assert log.compaction_index(LogIndex(8), entries_max, bytes_max) == cut

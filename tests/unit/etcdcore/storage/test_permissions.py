@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.bootstrap.previous_id import write_former_place
+from etcdcore.bootstrap.previous_id import write_previous_member
 from etcdcore.config.initial_cluster import KnownMember
 from etcdcore.config.settings import TlsConfig
 from etcdcore.mvcc.engine import META
@@ -37,7 +37,7 @@ def _shared(top: Path) -> list[Path]:
         lambda data: DataDir.open(data).close(),
         lambda data: DataDir.open(data / "stand-in").close(),
         lambda data: self_signed(data / "fixtures" / "client", ["localhost"], TlsConfig()),
-        lambda data: write_former_place(data, KnownMember(1, "a", ("http://a:2380",), (), False)),
+        lambda data: write_previous_member(data, KnownMember(1, "a", ("http://a:2380",), (), False)),
     ],
     ids=["member", "stand-in", "certificate", "former place"],
 )

@@ -262,7 +262,7 @@ async def test_long_responses_survive_another_store_if_it_has_their_revision(tmp
         if is_compacted:
             await decide(member, Compaction(3))
         member._state.commit()
-        member._state._build_anew()
+        member._state._rebuild()
         read.is_reading = write.is_reading = True
         found = await response_of(read, pb.RangeResponse)
         assert (found.header.revision, len(found.kvs[1].value)) == ((3, 0) if is_compacted else (2, 100_000))

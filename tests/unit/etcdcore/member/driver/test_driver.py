@@ -18,7 +18,7 @@ from etcdcore import (
 )
 from etcdcore.errors import NotLeader
 from etcdcore.member.driver.driver import Driver
-from etcdcore.member.lifecycle import Life, LifeState
+from etcdcore.member.lifecycle import Lifecycle, LifecycleState
 from etcdcore.member.ports import Clock, LogPort, PeersPort
 from etcdcore.member.state.applied_state import AppliedState
 from etcdcore.raft.messages import ConfState, Entry, HardState, Message, SnapshotMeta
@@ -135,8 +135,8 @@ class Scene:
         self.log: Final = RecordingLog(self.told)
         self.peers: Final = RecordingPeers(self.told)
         self.clock: Final = HandClock()
-        self.life: Final = Life()
-        self.life.move(LifeState.SERVING)
+        self.life: Final = Lifecycle()
+        self.life.move(LifecycleState.SERVING)
         self.driver: Final = Driver(
             MemberConfig(Path("nowhere")),
             RawNode(RaftConfig(MemberId(1)), storage, Random(1)),
@@ -172,7 +172,7 @@ def test_a_put_is_logged_durable_applied_told_and_answered_in_this_order() -> No
     scene.lead()
     put = scene.submit("a")
     assert scene.told.lines == [] and scene.driver.state.store.current_revision == 1
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     assert scene.told.lines == ["log [2]"]
     assert put.result is None and scene.driver.state.store.current_revision == 1, "nothing before it is on the disk"
     scene.driver.durable(scene.log.token)
@@ -190,13 +190,13 @@ def test_what_comes_during_a_sync_is_one_entry_behind_it() -> None:
     scene = Scene()
     scene.lead()
     scene.submit("a")
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     token = scene.log.token
     others = [scene.submit(name) for name in "bc"]
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     assert scene.told.lines == ["log [2]"]
     scene.driver.durable(token)
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     assert [line for line in scene.told.lines if line.startswith("log [3")] == ["log [3]"]
     assert all(other.result is None for other in others)
     scene.driver.durable(scene.log.token)
@@ -207,10 +207,10 @@ def test_a_barrier_is_asked_for_at_once_while_commands_wait_for_the_log() -> Non
     scene = Scene()
     scene.lead()
     scene.submit("a")
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     command, barrier = scene.submit("b"), Waiting(scene.told, "barrier")
     scene.driver.read_index(barrier)
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     assert scene.told.lines == ["log [2]", "answer barrier"]
     assert command.result is None
 
@@ -225,7 +225,7 @@ def test_a_vote_is_asked_for_only_when_the_term_is_on_the_disk() -> None:
     assert scene.told.lines == ["send 1"] or scene.told.lines == ["send 2"]
     assert not scene.driver.raft.is_leader
     waiting = scene.submit("a")
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     assert waiting.result is None, "it waits for a leader"
 
 
@@ -243,9 +243,9 @@ def test_a_failure_drops_what_is_in_flight_undecided_and_what_waits_decided() ->
     scene = Scene()
     scene.lead()
     logged = scene.submit("a")
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     waiting = scene.submit("b")
-    scene.life.move(LifeState.FAILED)
+    scene.life.move(LifecycleState.FAILED)
     scene.driver.fail(RuntimeError("injected"))
     assert (logged.result, logged.is_decided) == (ServerStopped(), False)
     assert (waiting.result, waiting.is_decided) == (ServerStopped(), True)
@@ -256,7 +256,7 @@ def test_proposals_are_overdue_by_the_port_s_clock() -> None:
     scene = Scene()
     scene.lead()
     logged = scene.submit("a")
-    scene.driver.flush_turn()
+    scene.driver.run_flush()
     scene.clock.time_s += 5
     waiting = scene.submit("b")
     assert scene.driver.submissions.overdue(4) == [logged]
@@ -265,14 +265,14 @@ def test_proposals_are_overdue_by_the_port_s_clock() -> None:
 
 
 def test_a_life_makes_only_legal_moves() -> None:
-    life = Life()
-    assert (life.takes_requests, life.does_work) == (True, True)
-    life.move(LifeState.SERVING)
-    life.move(LifeState.STOPPING)
-    assert (life.takes_requests, life.does_work) == (False, True)
-    life.move(LifeState.CLOSED)
-    assert (life.takes_requests, life.does_work) == (False, False)
-    for state in LifeState:
+    life = Lifecycle()
+    assert (life.accepts_requests, life.is_running) == (True, True)
+    life.move(LifecycleState.SERVING)
+    life.move(LifecycleState.STOPPING)
+    assert (life.accepts_requests, life.is_running) == (False, True)
+    life.move(LifecycleState.CLOSED)
+    assert (life.accepts_requests, life.is_running) == (False, False)
+    for state in LifecycleState:
         try:
             life.move(state)
         except AssertionError:

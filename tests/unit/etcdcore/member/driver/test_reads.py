@@ -114,8 +114,8 @@ def test_those_who_were_answered_together_ask_together_again() -> None:
     barriers.asked.extend([Note(), Note()])
     barriers.propose(raft)
     barriers.asked.append(Note())
-    assert barriers.gathers()
+    assert barriers.is_delaying()
     barriers.asked.append(Note())
-    assert not barriers.gathers()
+    assert not barriers.is_delaying()
     barriers.propose(raft)
     assert len(raft.ready().read_states) == 2

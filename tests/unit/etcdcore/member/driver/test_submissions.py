@@ -5,7 +5,7 @@ from pathlib import Path
 
 from etcdcore import Put, PutResult, Txn
 from etcdcore.errors import NotLeader
-from etcdcore.member.batches import Origin, pack_batches
+from etcdcore.member.batches import BatchNumbering, pack_batches
 from etcdcore.raft.messages import ENTRY_NORMAL, MSG_FORWARD, MSG_FORWARD_RESPONSE, NO_MEMBER, Entry, Message
 from etcdcore.types import LogIndex
 from tests.unit.etcdcore.member.ensemble import ensemble
@@ -75,7 +75,7 @@ async def test_what_a_follower_gave_before_a_snapshot_is_not_taken_after_what_it
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
-        origin = Origin(follower.member_id, 1)
+        origin = BatchNumbering(follower.member_id, 1)
 
         def given(value: bytes, snapshots: int) -> Message:
             (batch,) = pack_batches([Put(b"k", value)], [None], 1000, 10, origin)
