@@ -1,7 +1,10 @@
-"""Clusters whose members each have a roster: a list of all members by name, with addresses that may differ by list.
+"""Decides how a member without data enters a cluster: as an initial member, or by joining a running one.
 
-Nobody tells such a member whether its cluster is new. `newcomer` (read it first) finds that out for a member without
-data. Newcomers meet in `founders` and agree by `ballots`. In `admission` a running member gives a newcomer its place,
-and `former_place` remembers a place while it is replaced. `questions` carries what they ask each other. `differences`
-compares a roster with the stored members.
+There are three ways. `static` follows etcd's `--initial-cluster` flags, and `discovery` follows etcd's v3 discovery.
+`join` starts from a roster: a list of all members by name, which does not say whether the cluster is new.
+
+For a roster, start with `join`. Empty members agree on a new cluster in `initial_members` and `ballots`. A running
+member assigns ids in `admission`, and `previous_id` records an id that is being replaced. `messages` has the requests,
+and `differences` compares a roster with the stored members. May import client, transport, member and the layers below
+them.
 """

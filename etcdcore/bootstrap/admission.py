@@ -1,12 +1,12 @@
-"""A running member gives a newcomer its place. If the newcomer has served before, the place gets a new member id.
+"""Assigns a member id to a joining member. A member that has served before and lost its data gets a new id.
 
-    remove the old id -> add a member with the same URLs and role -> give it the name
+    remove the old id -> add a member with the same URLs and role -> publish its name
 
 Invariants:
-1. A newcomer gets a place only if it answers at that place's address. So the old process is gone, and a server of
+1. A joining member gets an id only if it answers at that id's address. So the old process is gone, and a server of
    another cluster that asks by mistake gets nothing.
-2. An id that has served is never given out: its votes and its log are forgotten.
-3. Each step is skipped if the table of members shows it as done, so any member can finish what another has begun.
+2. An id that has served is never assigned again, because its votes and its log are lost.
+3. Each step is skipped if the member table shows it as done, so any member can finish what another has begun.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ _log = get_logger()
 
 @final
 class Admission:
-    """Answers PLACE_PATH for a member that has a roster."""
+    """Serves MEMBER_ID_PATH on a running member that has a roster."""
 
     def __init__(self, member: Member, roster: Roster, dialer: Dialer) -> None:
         self._member: Final = member
@@ -37,11 +37,11 @@ class Admission:
         self._replacing: Final = asyncio.Lock()
 
     async def assign_member_id(self, request: Fields) -> Fields:
-        """Raises Refused."""
+        """Returns the id for the requesting member, replacing its previous id if it names one. Raises Refused."""
         name, nonce = str(request["name"]), str(request["nonce"])
         previous = None if request["former"] is None else decode_known_member(request["former"])
         member_id = None
-        # A place that is there is given without a majority: the cluster may need this newcomer to have one.
+        # An unused id is assigned without a majority, because the cluster may need this member to form one.
         if previous is None or previous.member_id in self._member.admin_state.members.removed:
             member_id = await self._unused_id(name, nonce)
         if member_id is None and previous is not None:
@@ -52,7 +52,7 @@ class Admission:
                 raise Refused(error.text) from error
             member_id = await self._unused_id(name, nonce)
         if member_id is None:
-            raise Refused(f"no unused place of the cluster has an address at which this {name} answers")
+            raise Refused(f"no unused member id of the cluster has an address at which this {name} answers")
         return {"member_id": member_id}
 
     async def _unused_id(self, name: str, nonce: str) -> int | None:
@@ -64,11 +64,11 @@ class Admission:
 
     async def _replace(self, previous: KnownMember, name: str, nonce: str) -> None:
         admin = self._member.admin
-        # This proves that the others have a majority, and brings the table of members up to date.
+        # This proves that the others have a majority, and brings the member table up to date.
         await admin.read_index()
         old = admin.state.members.members.get(previous.member_id)
         if old is None and previous.member_id not in admin.state.members.removed:
-            return  # the place was one of another cluster
+            return  # The previous id belongs to another cluster.
         template = old or previous
         urls = self._roster.urls_of(template.name, template.peer_urls)
         if not await self._answers_at(urls, nonce):  # I1
@@ -83,7 +83,7 @@ class Admission:
         new = next((one for one in admin.members() if one.peer_urls == template.peer_urls or one.name == name), None)
         if new is None:
             new = await admin.add_server(template.peer_urls, template.is_learner, int(time.time()))
-        # The others need the name to look the member up in their rosters. One of two voters can't decide it alone.
+        # The others need the name to find the member in their rosters. One of two voters cannot commit it alone.
         if not new.name and (new.is_learner or len(admin.state.members.voters()) > 2):
             await admin.decide(member_attributes(new.member_id, name, ()))
 

@@ -1,7 +1,7 @@
-"""Newcomers agree on one table of founders, from which all derive the same ids. Source: Lamport, Paxos Made Simple.
+"""Single-decree Paxos, by which empty members agree on the initial members. Source: Lamport, Paxos Made Simple.
 
-Nothing is kept on disk. A newcomer that restarts and forgets can let a second table be chosen. That loses no data: the
-two clusters refuse each other, and only one of them can have a majority.
+Nothing is kept on disk, so a member that restarts can let a second list be chosen. That loses no data: the two clusters
+refuse each other, and only one of them can have a majority.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -11,13 +11,13 @@ from typing import final
 from etcdcore.config.initial_cluster import InitialMember
 
 Ballot = tuple[int, str]
-"""A round, and the nonce of the process that proposes."""
+"""A Paxos ballot: the round number and the proposing process's nonce."""
 InitialMembers = tuple[InitialMember, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """The highest ballot that a voter has seen, and the last one whose founders it has accepted."""
+    """An acceptor's state: its highest promised ballot, and the last ballot and members that it accepted."""
 
     promised: Ballot = (0, "")
     accepted: Ballot = (0, "")
@@ -26,14 +26,14 @@ class Vote:
 
 @final
 class Voter:
-    """One newcomer's part in the agreement."""
+    """The Paxos acceptor and proposer of one empty member."""
 
     def __init__(self) -> None:
         self._vote = Vote()
         self._round = 0
 
     def vote(self, ballot: Ballot, members: InitialMembers) -> Vote:
-        """Accepts the founders unless a higher ballot was seen. A ballot without founders asks only for the promise."""
+        """Accepts `members` unless a higher ballot was promised. Empty `members` only asks for the promise."""
         last = self._vote
         if ballot >= last.promised:
             self._vote = Vote(ballot, ballot, members) if members else Vote(ballot, last.accepted, last.members)
@@ -46,7 +46,7 @@ class Voter:
         majority: int,
         poll: Callable[[Ballot, InitialMembers], Awaitable[Sequence[Vote]]],
     ) -> InitialMembers:
-        """Returns the chosen founders, or none if this ballot has failed. `poll` asks all voters that it can reach."""
+        """Runs one ballot and returns the chosen members, or () if it failed. `poll` asks all reachable voters."""
         self._round = max(self._round, self._vote.promised[0]) + 1
         ballot = (self._round, nonce)
         votes = await poll(ballot, ())

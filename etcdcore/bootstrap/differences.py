@@ -7,9 +7,9 @@ from etcdcore.config.initial_cluster import Roster
 
 
 def roster_differences(roster: Roster, stored: Sequence[ClusterMember], own_id: int) -> list[str]:
-    """Returns a sentence for each difference."""
+    """Returns a sentence for each difference between the roster and the stored members."""
     if len(stored) == 1 and not roster.others:
-        return []  # a member that is alone takes its name and address from the roster
+        return []  # A single member takes its name and address from the roster.
     found = []
     listed = {one.name: one for one in roster.members}
     for member in stored:

@@ -1,13 +1,12 @@
-"""etcd's v3 discovery: a new cluster is put together through another etcd, the discovery cluster.
+"""etcd's v3 discovery: the members of a new cluster find each other through another etcd, the discovery cluster.
 
-Who made the token has put the cluster's size there; each member puts its name and peer URLs beside it and waits for the
-others. Keys, below `/_etcd/registry/<token>`:
+The token's creator stores the cluster's size there. Each member adds its name and peer URLs and waits for the others.
+The keys are below `/_etcd/registry/<token>`:
 
-    _config/size          the number of members, decimal
-    members/<member id>   name=peer URL, with commas between several; the id in hex
+    _config/size          the number of members, in decimal
+    members/<member id>   name=peer URL, with commas between several; the id is in hex
 
-The cluster is complete once so many have registered; the first ones count.
-Source: etcd server/etcdserver/api/v3discovery/discovery.go.
+The first `size` members that register form the cluster. Source: etcd server/etcdserver/api/v3discovery/discovery.go.
 """
 
 import asyncio
@@ -36,20 +35,20 @@ _log = get_logger()
 
 PREFIX: Final = "/_etcd/registry"
 DOUBLINGS_MAX: Final = 8
-"""Pauses between attempts double from 2 s up to 256 s, as etcd's; attempts go on until somebody stops the server."""
+"""The pause between retries doubles from 2 s up to 256 s, as in etcd. Retries continue until the server is stopped."""
 WAIT_PAUSE_S: Final = 0.5
-"""Between two looks at who has come."""
+"""The interval at which the list of registered members is polled."""
 _SIZE_MAX: Final = (1 << 63) - 1
 
 T = TypeVar("T")
 
 
 class DiscoveryRefused(Exception):
-    """No further attempt can help; the text names the cause, and the cure where there is one."""
+    """Discovery has failed and a retry cannot help. The text names the cause and, if there is one, the remedy."""
 
 
 def parse_size(text: str) -> int:
-    """Raises DiscoveryRefused."""
+    """Parses the value of the size key. Raises DiscoveryRefused."""
     size = int(text) if re.fullmatch(r"[+-]?[0-9]+", text) else 0
     if not 0 < size <= _SIZE_MAX:
         raise DiscoveryRefused("discovery: size key is bad")
@@ -57,19 +56,19 @@ def parse_size(text: str) -> int:
 
 
 def registered(pairs: Sequence[KeyValue]) -> list[tuple[str, str]]:
-    """(key, peer URLs) of the members in the order in which they came; what is no member's line is passed over."""
+    """Returns each member's key and `name=URL` line, in registration order. Malformed values are skipped."""
     members = [pair for pair in pairs if b"=" in pair.value]
     members.sort(key=lambda pair: pair.create_revision)
     return [(_text(pair.key), _text(pair.value)) for pair in members]
 
 
 def initial_cluster(members: Sequence[tuple[str, str]], size: int) -> str:
-    """As in --initial-cluster; empty while places are free."""
+    """Returns the cluster in the format of --initial-cluster, or "" while fewer than `size` members have registered."""
     return ",".join(line for _, line in members[:size]) if len(members) >= size else ""
 
 
 def is_full(members: Sequence[tuple[str, str]], own_key: str, size: int) -> bool:
-    """Whether others have all the places."""
+    """Returns whether `size` other members registered before this one."""
     return own_key not in [key for key, _ in members[:size]] and len(members) >= size
 
 
@@ -78,7 +77,9 @@ def _text(data: bytes) -> str:
 
 
 async def join_cluster(config: ServerConfig) -> str:
-    """Registers this member and waits for the others: the cluster, as in --initial-cluster. Raises DiscoveryRefused."""
+    """Registers this member, waits for the others, and returns the value for --initial-cluster. Raises
+    DiscoveryRefused.
+    """
     asked = config.discovery
     log = _log.bind(**{"discovery-token": asked.token, "discovery-endpoints": ",".join(asked.endpoints)})
     log.info("discovery started")
@@ -95,7 +96,7 @@ async def join_cluster(config: ServerConfig) -> str:
 
 
 class _Registration:
-    """One member at the discovery cluster."""
+    """One member's registration at the discovery cluster."""
 
     def __init__(self, asked: DiscoveryConfig, member_id: str, log: structlog.stdlib.BoundLogger) -> None:
         folder = posixpath.normpath(f"{PREFIX}/{asked.token}")
@@ -113,7 +114,7 @@ class _Registration:
             raise DiscoveryRefused(f"the files of --discovery-cert, -key and -cacert can't be used: {error}") from error
 
     async def join(self, own_line: str) -> str:
-        """The cluster, as in --initial-cluster."""
+        """Registers `own_line`, waits for the other members and returns the value for --initial-cluster."""
         await self._retry("cluster status check", self._check)
         await self._retry("register member itself", lambda client: self._register(client, own_line))
         while True:
@@ -136,11 +137,11 @@ class _Registration:
             await asyncio.sleep(pause_s)
 
     async def _check(self, client: Client) -> None:
-        """Whether there is a place for this member. Raises DiscoveryRefused."""
+        """Raises DiscoveryRefused if the token has no valid size or the cluster is already full."""
         await self._read_cluster(client)
 
     async def _read_cluster(self, client: Client) -> str:
-        """The cluster, once it is complete. Raises DiscoveryRefused."""
+        """Returns the cluster if it is complete, else "". Raises DiscoveryRefused."""
         found = (await client.get(self._size_key)).kvs
         if not found:
             raise DiscoveryRefused(
@@ -163,7 +164,7 @@ class _Registration:
 
 
 class _Connector:
-    """How the discovery cluster is reached. Raises OSError for TLS files."""
+    """Creates clients of the discovery cluster. Raises OSError if a TLS file cannot be read."""
 
     def __init__(self, asked: DiscoveryConfig) -> None:
         self._asked: Final = asked
@@ -176,13 +177,15 @@ class _Connector:
             self._unverified_context.set_alpn_protocols(["h2"])
 
     async def connect(self) -> Client:
-        """Raises EtcdError."""
+        """Returns a client of the discovery cluster. Raises EtcdError."""
         if self._unverified_context is not None:
             return await self._connect_unverified(self._unverified_context)
         return self._client(self._asked.endpoints, self._tls)
 
     async def _connect_unverified(self, context: ssl.SSLContext) -> Client:
-        """grpcio always verifies: so it is told to trust the very certificate that the server shows."""
+        """Connects without verifying the server. grpcio always verifies, so this trusts the certificate that it
+        presents.
+        """
         cause: Exception = OSError("no endpoint")
         for endpoint in self._asked.endpoints:
             parts = urlsplit(endpoint if "://" in endpoint else f"https://{endpoint}")
@@ -193,7 +196,7 @@ class _Connector:
                     _, writer = await asyncio.open_connection(parts.hostname, parts.port, ssl=context)
                     encoded = writer.get_extra_info("ssl_object").getpeercert(True)
                     writer.close()
-            except OSError as error:  # a timeout is one
+            except OSError as error:  # A timeout is an OSError.
                 cause = error
                 continue
             certificate = x509.load_der_x509_certificate(encoded)
@@ -208,7 +211,7 @@ class _Connector:
 
     def _client(self, endpoints: Sequence[str], tls: ClientTls | None) -> Client:
         asked = self._asked
-        # As clientv3, a user without a password is nobody.
+        # As in clientv3, a user without a password is not authenticated.
         user = asked.user if asked.password else ""
         return connect(
             endpoints,

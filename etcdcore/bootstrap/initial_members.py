@@ -1,4 +1,4 @@
-"""A newcomer among other newcomers: it tells them who it is, and founds a cluster with a majority of them."""
+"""Forms a new cluster from a roster: empty members find each other, and a majority agrees on the initial members."""
 
 import asyncio
 import secrets
@@ -25,7 +25,7 @@ from etcdcore.transport.dialer import Dialer
 
 @dataclass(frozen=True, slots=True)
 class _EmptyVoter:
-    """Another voter that has no data either."""
+    """Another voter of the roster that is running and also has no data."""
 
     url: str
     nonce: str
@@ -34,11 +34,11 @@ class _EmptyVoter:
 
 @final
 class ClusterFormation(HttpHandler):
-    """Serves the peer port of a member that has no data yet."""
+    """Serves the peer port of a member without data, and runs its part in forming a new cluster."""
 
     def __init__(self, roster: Roster, token: str, dialer: Dialer, may_bootstrap: bool) -> None:
         self.nonce: Final = secrets.token_hex(16)
-        """Tells this process from any other of the same name."""
+        """Distinguishes this process from any other with the same name."""
         self.may_bootstrap = may_bootstrap
         """False once the cluster is known to exist."""
         self._roster: Final = roster
@@ -66,7 +66,7 @@ class ClusterFormation(HttpHandler):
         return {"promised": vote.promised, "accepted": vote.accepted, "founders": [asdict(one) for one in vote.members]}
 
     async def discover_voters(self) -> None:
-        """Finds the other voters that have no data."""
+        """Polls the roster's other voters and records those that run without data and agree with this roster."""
         if self.may_bootstrap:
             async with asyncio.TaskGroup() as group:
                 for one in self._roster.others:
@@ -90,11 +90,11 @@ class ClusterFormation(HttpHandler):
         return self._roster.voter_names
 
     async def agree(self) -> InitialMembers:
-        """Returns the founders on which a majority has agreed. Raises Refused."""
+        """Runs one ballot and returns the initial members that a majority has agreed on. Raises Refused."""
         own_name, majority = self._roster.own_name, len(self._voters) // 2 + 1
         if not self.may_bootstrap or own_name not in self._voters:
             raise Refused("no member of the cluster answers")
-        # The others know better than this member where they reach it.
+        # Prefer another member's roster for this member's URLs, since its own may be a wildcard address.
         view = next((voter.roster for voter in self._empty_voters.values()), self._roster)
         salt = secrets.randbits(SALT_BITS)
         wanted = tuple(

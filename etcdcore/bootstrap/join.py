@@ -1,14 +1,14 @@
-"""A member without data finds its place. It listens on its peer port meanwhile, and takes no part in raft.
+"""Bootstraps a member without data from a roster. It listens on its peer port meanwhile, but takes no part in Raft.
 
-    nobody runs                        it waits for a majority of newcomers, and they found the cluster
-    the cluster has an unused place    it takes that place
-    its place has been used            it asks for a new member id in that place
-    the cluster has no place for it    it waits until somebody adds it
+    no cluster is running                 it forms one with a majority of empty members
+    the cluster lists it, never started   it takes the listed id
+    its listed id has served before       it asks the others to replace that id
+    the cluster does not list it          it waits until an operator adds it
 
 Invariants:
-1. A newcomer never founds a cluster without a majority, nor after it has seen the cluster run.
-2. It takes no id of which any member has said that it has served.
-3. It asks for nothing unless it has locked its data directory and found no data there: a removal is for good.
+1. A member never forms a cluster without a majority, nor after it has seen the cluster running.
+2. It takes no id that any member has reported as having served.
+3. It sends no request before it has locked its data directory and found it empty, because a removal is permanent.
 """
 
 import asyncio
@@ -48,23 +48,23 @@ from etcdcore.transport.hello import PREFACE, refuse_certificate
 _log = get_logger()
 
 PAUSE_S: Final = (0.05, 1.0)
-"""The first and the longest pause between two attempts. Each is shortened at random, so that ballots don't collide."""
+"""The first and the longest pause between two attempts. Each is shortened at random, so that ballots do not collide."""
 PAUSE_GROWTH: Final = 1.2
 MEMBER_ID_TIMEOUT_S: Final = 60.0
-"""A member may need several entries of the log for its answer."""
+"""The timeout of a request for a member id. The other member may have to commit several entries first."""
 
 
 def roster_of(config: ServerConfig, learners: frozenset[str], is_own_url_guessed: bool = False) -> Roster:
-    """Takes the initial cluster as a roster. Raises ConfigError."""
+    """Builds a roster from --initial-cluster, in which the named `learners` have no vote. Raises ConfigError."""
     listed = parse_initial_cluster(config.initial_cluster)
     members = tuple(replace(one, is_learner=one.name in learners) for one in listed)
     return Roster(config.name, members, is_own_url_guessed)
 
 
 async def find_place(config: ServerConfig, roster: Roster) -> MemberConfig:
-    """Returns the member's settings; without data, only once it has a place.
+    """Returns the member's settings. Without data, it first waits until it has formed or joined a cluster.
 
-    Raises ConfigError, OSError, StorageError.
+    Raises ConfigError, OSError or StorageError.
     """
     if has_log(config) or not roster.others:
         return config.member()
@@ -103,7 +103,7 @@ async def _listen_and_wait(config: ServerConfig, roster: Roster) -> MemberConfig
 
 @final
 class _NoRaft:
-    """Hangs up on members that dial this address. They try again."""
+    """Closes the Raft connections of running members while this one is bootstrapping. They retry."""
 
     @property
     def preface(self) -> bytes:
@@ -133,7 +133,7 @@ class _JoiningMember:
         pause_s = PAUSE_S[0]
         while True:
             async with asyncio.TaskGroup() as group:
-                group.create_task(self.formation.discover_voters(), name="look for newcomers")
+                group.create_task(self.formation.discover_voters(), name="discover voters")
                 running = await ask_others(self._dialer, self._roster.others, self._silent_urls)
             settings = await self._join(running) if running else await self._bootstrap()
             if settings is not None:
@@ -162,20 +162,20 @@ class _JoiningMember:
             except Refused as refused:
                 self._log_refusal(refused)
                 continue
-            # An id that was just made is in the next list of members.
+            # A newly created id appears only in the member list of the next attempt.
             if member_id in {one.member_id for one in cluster.members} - self._served_ids:  # I2
                 return self._settings(replace(cluster, member_id=member_id))
         return None
 
     async def _ask_id(self, url: str, cluster: JoinedCluster) -> int:
-        """Raises Refused."""
+        """Returns this member's id, from the cluster's list or by asking the member at `url`. Raises Refused."""
         name = self._roster.own_name
         by_url = [one for one in cluster.members if set(one.peer_urls) == set(self._roster.urls_of(name))]
         listed = next(iter([one for one in cluster.members if one.name == name] + by_url), None)
         if listed is not None and listed.member_id in self._served_ids:
             self._record_previous(listed)
         elif listed is not None and listed in by_url and (self._previous is None or not listed.name):
-            return listed.member_id  # members of an earlier release can't be asked
+            return listed.member_id  # Members of an earlier release do not serve MEMBER_ID_PATH.
         previous = None if self._previous is None else asdict(self._previous)
         question = {"name": name, "nonce": self.formation.nonce, "former": previous}
         member_id = (await ask(self._dialer, url, MEMBER_ID_PATH, question, MEMBER_ID_TIMEOUT_S)).get("member_id")
@@ -190,7 +190,10 @@ class _JoiningMember:
             _log.warning("member_data_lost", member_id=f"{listed.member_id:x}", cure="it asks the others for a new id")
 
     def _settings(self, cluster: JoinedCluster) -> MemberConfig:
-        """While the members are still the founders, this member begins as they did. Otherwise it needs a snapshot."""
+        """Returns the settings of an initial member if the membership is still the initial one, else of a joining one.
+
+        A joining member needs a snapshot before it can follow the log.
+        """
         initial_members = tuple(InitialMember(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
         ids = {one.name: derive_member_id(one.peer_urls, self._config.cluster_token) for one in initial_members}
         salt = derive_cluster_id(list(ids.values())) ^ cluster.cluster_id

@@ -1,4 +1,4 @@
-"""What newcomers and members ask each other on the peer port: a POST of a JSON object, answered by another."""
+"""The requests of a bootstrap from a roster. Each is a POST of a JSON object to the peer port, answered by another."""
 
 import json
 from collections.abc import Awaitable, Callable, Mapping
@@ -10,24 +10,24 @@ from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.pages import ANSWER_TIMEOUT_S, PeerRequestFailed, request_peer
 
 IDENTITY_PATH: Final = "/roster/newcomer"
-"""A newcomer tells its name, its nonce and its roster."""
+"""The route on which a member without data returns its name, nonce, cluster token and roster."""
 BALLOT_PATH: Final = "/roster/ballot"
-"""A newcomer votes on the founders."""
+"""The route on which a member without data votes on the initial members."""
 MEMBER_ID_PATH: Final = "/roster/place"
-"""A running member tells a newcomer its member id."""
+"""The route on which a running member assigns an id to a joining member."""
 QUESTION_BYTES_MAX: Final = 1 << 20
 MALFORMED: Final = (ValueError, LookupError, TypeError, OverflowError, RecursionError)
-"""Reading another program's JSON raises these."""
+"""The exceptions that reading malformed JSON from another program can raise."""
 
-Fields = Mapping[str, Any]  # Any: whatever another program says
+Fields = Mapping[str, Any]  # Any: the JSON comes from another program.
 
 
 class Refused(Exception):
-    """A question got no answer, or a refusal. The text says why."""
+    """A bootstrap request failed or was refused. The text gives the cause."""
 
 
 async def ask(dialer: Dialer, url: str, path: str, question: Fields, timeout_s: float = ANSWER_TIMEOUT_S) -> Fields:
-    """Raises Refused."""
+    """Posts a JSON object to a peer and returns the object in its response. Raises Refused."""
     try:
         _, body = await request_peer(dialer, url, path, timeout_s, json.dumps(question).encode())
         fields = dict(json.loads(body))
@@ -39,7 +39,7 @@ async def ask(dialer: Dialer, url: str, path: str, question: Fields, timeout_s: 
 
 
 async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fields]]) -> HttpResponse:
-    """Answers with what `decide` returns, or with the Refused that it raises."""
+    """Serves one request: passes its JSON object to `decide`, and returns the result or the raised refusal as JSON."""
     body = bytearray()
     async for piece in request.body:
         body += piece
@@ -55,12 +55,12 @@ async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fiel
 
 
 def decode_initial_member(fields: Fields) -> InitialMember:
-    """Reads what `asdict` has made. Raises one of MALFORMED."""
+    """Decodes an `InitialMember` from its `asdict` form. Raises one of MALFORMED."""
     salt = int(fields["salt"]) % (1 << SALT_BITS) if "salt" in fields else 0
     return InitialMember(str(fields["name"]), tuple(map(str, fields["peer_urls"])), bool(fields["is_learner"]), salt)
 
 
 def decode_known_member(fields: Fields) -> KnownMember:
-    """Reads what `asdict` has made, but for the client URLs. Raises one of MALFORMED."""
+    """Decodes a `KnownMember` from its `asdict` form, without the client URLs. Raises one of MALFORMED."""
     initial = decode_initial_member(fields)
     return KnownMember(int(fields["member_id"]), initial.name, initial.peer_urls, (), initial.is_learner)

@@ -1,7 +1,7 @@
-"""The place that a member had before it lost its data, in a file of its data directory.
+"""Records in a file the id, URLs and role that a member had before it lost its data.
 
 Between the removal of the old id and the addition of the new one, the cluster does not list the member at all. The file
-lets a newcomer go on after a crash at that point. A member that an operator has removed has no such file.
+lets the member continue after a crash at that point. A member that an operator has removed has no such file.
 """
 
 import json
@@ -18,7 +18,7 @@ FILE_NAME: Final = "former-place"
 
 
 def read_previous_member(data_path: Path) -> KnownMember | None:
-    """A torn file counts as none: nothing is asked of the cluster before the file is whole."""
+    """Returns the recorded member, or None. A torn file is ignored, since no request precedes a complete one."""
     try:
         return decode_known_member(json.loads((data_path / FILE_NAME).read_bytes()))
     except (FileNotFoundError, *MALFORMED):
@@ -26,7 +26,7 @@ def read_previous_member(data_path: Path) -> KnownMember | None:
 
 
 def write_previous_member(data_path: Path, member: KnownMember) -> None:
-    """Returns once the file is durable. Raises OSError."""
+    """Writes the file and returns once it is durable. Raises OSError."""
     make_private_directory(data_path)
     replace_file(OsFileOps(), data_path / FILE_NAME, json.dumps(asdict(member)).encode())
 

@@ -1,11 +1,10 @@
-"""How a member's data directory comes to be: with whom it begins, as etcd's flags called initial say and its peers
-confirm.
+"""Bootstraps a member from etcd's `--initial-cluster` and `--initial-cluster-state` flags.
 
-    new        the members of --initial-cluster found a cluster; all derive the same ids from the same flags
-    existing   `member add` has given this member a place; its id and the cluster's are asked of the others
+    new        the listed members form a cluster; all derive the same ids from the same flags
+    existing   `member add` has added this member; it asks the others for its id and the cluster's
 
-A founder whose data directory was lost would come back as somebody who has promised nothing, under an id that has: the
-others are asked whether they know this member already. Source: etcd server/etcdserver/bootstrap.go, cluster_util.go.
+An initial member that lost its data directory would return under its old id, without its votes and its log. So it first
+asks the others whether that id has already served. Source: etcd server/etcdserver/bootstrap.go, cluster_util.go.
 """
 
 import asyncio
@@ -34,19 +33,22 @@ from etcdcore.transport.pages import PeerRequestFailed, request_peer
 _log = get_logger()
 
 LOG_PATH: Final = Path("member") / "wal"
-"""Below the data directory."""
+"""The log's directory, relative to the data directory."""
 
 
 def has_log(config: ServerConfig) -> bool:
-    """With a log, the flags called initial are ignored. A crash in the first start can leave its directory empty."""
+    """Returns whether the data directory has a log, in which case the `--initial-*` flags are ignored.
+
+    A crash during the first start can leave the log's directory empty, which counts as no log.
+    """
     try:
         return Wal.exists(config.data_path / LOG_PATH)
     except (OSError, StorageError):
-        return True  # opening the directory tells what is wrong with it
+        return True  # Opening the directory will report the problem.
 
 
 def member_settings(of_flags: MemberConfig, settings: MemberConfig) -> MemberConfig:
-    """Adds what `of_flags` says of the cluster, for programs that have settings of their own for the store."""
+    """Returns `settings` with the cluster fields of `of_flags`, for programs that configure the store themselves."""
     return replace(
         settings,
         name=of_flags.name,
@@ -61,12 +63,12 @@ def member_settings(of_flags: MemberConfig, settings: MemberConfig) -> MemberCon
 
 
 async def own_settings(config: ServerConfig) -> MemberConfig:
-    """A member's, from the flags; if there is no data yet, also with whom it begins. Raises ConfigError."""
+    """Returns the member's settings from the flags, and bootstraps it first if it has no log. Raises ConfigError."""
     return config.member() if has_log(config) else await begin(config)
 
 
 async def begin(config: ServerConfig) -> MemberConfig:
-    """The settings of a member that has no log yet. Raises ConfigError, which says what to do."""
+    """Returns the settings of a member that has no log yet, after asking its peers. Raises ConfigError."""
     initial_members = parse_initial_cluster(config.initial_cluster)
     own = check_initial_members(config, initial_members)
     others = [one for one in initial_members if one.name != config.name]
@@ -88,7 +90,7 @@ async def begin(config: ServerConfig) -> MemberConfig:
 def _join(
     config: ServerConfig, initial_members: Sequence[InitialMember], own: InitialMember, known: Sequence[JoinedCluster]
 ) -> JoinedCluster:
-    """The cluster, from the first of the others that tells of the same members as the flag. Raises ConfigError."""
+    """Returns the first reported cluster whose peer URLs match the flag, with this member's id. Raises ConfigError."""
     if not known:
         raise ConfigError(
             "no peer returned the cluster's member list; "
@@ -108,16 +110,16 @@ def _join(
 
 
 async def _ask(config: ServerConfig, others: Sequence[InitialMember]) -> list[JoinedCluster]:
-    """Raises ConfigError for our own TLS files."""
+    """Returns the cluster as each reachable peer reports it. Raises ConfigError if our TLS files are unusable."""
     return list((await ask_others(Dialer(peer_tls_of(config)), others, set())).values())
 
 
 async def ask_others(
     dialer: Dialer, others: Sequence[InitialMember], logged_urls: set[str]
 ) -> dict[str, JoinedCluster]:
-    """Returns what the others know of the cluster, by the URLs that have answered.
+    """Fetches `/members` from all URLs of `others`, and returns the reported cluster for each URL that answered.
 
-    `told`: URLs that the log has said to be without an answer, for who asks again and again.
+    A failure is logged only if its URL is not yet in `logged_urls`, so that a caller that polls logs it once.
     """
     async with asyncio.TaskGroup() as group:
         urls = [url for one in others for url in one.peer_urls]
@@ -140,7 +142,7 @@ async def _ask_one(dialer: Dialer, url: str, logged_urls: set[str]) -> JoinedClu
         )
         return JoinedCluster(int(headers["X-Etcd-Cluster-ID"], 16), 0, members)
     except (PeerRequestFailed, ValueError, KeyError, TypeError) as error:
-        # Founders that start together find each other not there yet.
+        # This is normal while initial members start at the same time.
         if url not in logged_urls:
             _log.info(
                 "peer did not return its member list", **{"peer-url": url}, error=str(error) or type(error).__name__

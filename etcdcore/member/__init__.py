@@ -1,7 +1,12 @@
-"""The member: the loop that owns raft, apply and store, and performs each Ready in its documented order (shell).
+"""One Raft member: it owns Raft, the write-ahead log and the store, and runs them on an asyncio loop.
 
-May import everything below it: raft, apply, mvcc, lease, storage, transport, types, errors, config.
-Invariants: an entry is applied only once it is durable here (the single member's quorum) and each exactly once;
-every revision reaches the listeners in order, before the proposal that caused it is answered; each proposal gets
-exactly one answer; the applied index is committed to the engine in the same batch as the effects up to it.
+Start with `member`. `driver` is the pure core that it runs, `state` holds the stored state, and `admin` serves
+operators' requests. docs/replication.md has the design. May import snapshot, storage, apply, mvcc, lease, auth, raft
+and the layers below them.
+
+Invariants:
+1. Each entry is applied exactly once, and only after it is durable on this member.
+2. Listeners receive every revision in order, before the proposal that caused it is answered.
+3. Each proposal is answered exactly once.
+4. The applied index is committed to the engine in the same batch as the effects of the entries up to it.
 """

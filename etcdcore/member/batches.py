@@ -1,7 +1,7 @@
 """Packs commands that arrived together into log entries.
 
-A batch is both the payload of its entry, so that nothing is decoded again where it was proposed, and the record of
-who waits for it until it is applied.
+A batch is the payload of its entry, so the proposing member need not decode the entry again. It also holds the
+proposals that wait for the entry to be applied.
 """
 
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ from etcdcore.types import MemberId
 
 @final
 class BatchNumbering:
-    """Numbers the batches of one process; `nonce` tells it from others of the same member."""
+    """Numbers the batches of one process. `nonce` distinguishes the process from earlier starts of the member."""
 
     __slots__ = ("_member_id", "_nonce", "_number")
 
@@ -25,14 +25,14 @@ class BatchNumbering:
         self._number = 0
 
     def next_head(self, count: int) -> bytes:
-        """What the next batch begins with."""
+        """Returns the header of the next batch, which has `count` commands."""
         self._number += 1
         return encode_stamped_head(self._member_id, self._nonce, self._number, count)
 
 
 @final
 class Batch:
-    """The commands of one entry with their proposals, one for one. `proposals` is emptied once they were answered."""
+    """The commands of one log entry, each with its proposal. Answered proposals are cleared from `proposals`."""
 
     __slots__ = ("commands", "data", "is_leader_only", "proposals", "proposed_s", "was_sent")
 
@@ -41,10 +41,10 @@ class Batch:
         self.proposals = proposals
         self.data: Final = data
         self.proposed_s = 0.0
-        """When it went on its way, by the loop's clock."""
+        """The time at which the batch was packed, on the driver's clock."""
         self.is_leader_only = False
         self.was_sent = False
-        """Whether some leader may have it in its log, to be committed yet."""
+        """True if a leader may have the batch in its log and may still commit it."""
 
 
 def pack_batches(
@@ -54,7 +54,7 @@ def pack_batches(
     commands_max: int,
     numbering: BatchNumbering,
 ) -> list[Batch]:
-    """In order, as few as possible, each within both bounds; one command past the bytes has its own."""
+    """Packs the commands, in order, into as few batches as both limits allow. An oversized command gets its own."""
     batches: list[Batch] = []
     parts: list[bytes] = [b""]
     start = 0

@@ -1,4 +1,4 @@
-"""Time as a member knows it: a monotonic clock, and when periodic work is due by it."""
+"""The member's monotonic clock, and a timer for periodic work."""
 
 from time import monotonic
 from typing import Final, final
@@ -8,7 +8,7 @@ from etcdcore.member.ports import Clock
 
 @final
 class MonotonicClock(Clock):
-    """The system's. The loop's own time stands still within a turn, so it can't tell how long one takes."""
+    """The system's monotonic clock. The loop's own clock stands still within an iteration, so it cannot time one."""
 
     __slots__ = ()
 
@@ -18,10 +18,12 @@ class MonotonicClock(Clock):
 
 @final
 class Interval:
-    """Due once a period. Periods missed in a stall count as one: nobody else's answers could be heard meanwhile, and
-    several ticks in a row would depose a healthy leader.
+    """A timer that is due once per period.
 
-    Example, period 0.1 s: asked at 0.05 no, 0.10 yes, 0.19 no, 0.20 yes, 0.95 (a stall) yes, 1.04 no, 1.05 yes.
+    Periods missed in a stall count as one. No peer's message could be received meanwhile, so several ticks in a row
+    would depose a healthy leader.
+
+    Example, period 0.1 s: due at 0.05 no, 0.10 yes, 0.19 no, 0.20 yes, 0.95 (a stall) yes, 1.04 no, 1.05 yes.
     """
 
     __slots__ = ("_next_s", "_period_s")

@@ -1,4 +1,4 @@
-"""What the way to the other members tells this one, on its loop. What goes the other way is `ports.PeersPort`."""
+"""Delivers the transport's events to the member, on its loop. The opposite direction is `ports.PeersPort`."""
 
 from collections.abc import Sequence
 from typing import Final, final
@@ -14,7 +14,7 @@ from etcdcore.types import MemberId
 
 @final
 class PeerInbox:
-    """One for each member, as `member.inbox`. Each call is an outer boundary: what it raises makes the member fail."""
+    """Receives messages and data from peers (`member.inbox`). An exception while handling them fails the member."""
 
     __slots__ = ("_calls", "_contact", "_driver", "_lifecycle", "_work")
 
@@ -28,7 +28,7 @@ class PeerInbox:
         self._work: Final = work
 
     def messages_received(self, messages: Sequence[Message]) -> None:
-        """In any order, late, or more than once."""
+        """Dispatches peers' messages to Raft or to the leader calls. They may be out of order, late or repeated."""
         if not self._lifecycle.is_running:
             return
         try:
@@ -43,17 +43,17 @@ class PeerInbox:
             self._work.fail(error)
 
     def peer_unreachable(self, member_id: MemberId) -> None:
-        """Messages to the member were not delivered."""
+        """Reports that messages to the member were not delivered."""
         if self._lifecycle.is_running:
             self._driver.peer_unreachable(member_id)
 
     def snapshot_sent(self, member_id: MemberId, is_delivered: bool) -> None:
-        """What became of a snapshot; to be told once for every message that carries one."""
+        """Reports whether a snapshot was delivered. Call it once for every snapshot message."""
         if self._lifecycle.is_running:
             self._driver.snapshot_sent(member_id, is_delivered)
 
     def data_received(self, member_id: MemberId, data: bytes) -> None:
-        """What `send_data` was given over there: in order and once, between two `peer_lost`."""
+        """Passes a peer's application data to the listeners. Between two `peer_lost` it arrives in order and once."""
         if not self._lifecycle.is_running:
             return
         try:
@@ -63,7 +63,7 @@ class PeerInbox:
             self._work.fail(error)
 
     def peer_lost(self, member_id: MemberId) -> None:
-        """Data to and from the member may be lost. Both sides are told before any data of a new connection comes."""
+        """Notifies the listeners that data to and from the member may be lost, before any data of a new connection."""
         if not self._lifecycle.is_running:
             return
         try:

@@ -1,17 +1,19 @@
-"""What only the leader knows or does, asked by other members for their clients: leases' times, membership changes.
+"""Calls from a member to its leader: lease renewals, remaining lease times and membership changes.
 
-question: MSG_CALL, index: its number, context: kind u8 | body              to the leader of now
-          commit: what the asking member has applied; the leader may be behind that, and answers once it is not
-answer:   MSG_CALL_RESPONSE, the same number, context: status u8 | body     or the name of the refusal
+    call      MSG_CALL            index: the call's number   context: kind u8 | body
+    response  MSG_CALL_RESPONSE   index: the same number     context: status u8 | body, or the error's class name
 
-Messages may be lost, so a question is asked again after some ticks, of whoever leads then, until it is answered. A
-membership change has a number by which it is known again: see `member.membership`.
+`commit` carries the sender's applied index. The leader answers only after it has applied as much as the caller, since
+the caller may already know a lease that the leader does not.
+
+Messages may be lost, so a call is repeated to the current leader until it is answered. A membership change has its own
+number, by which the leader recognizes a repeat (`admin.membership_changes`).
 
 Invariants:
-1. Each question is answered once: by the leader, by the end of its time, or by that of the member.
-2. A leader makes membership changes one after the other; of those that wait for it there is a bound.
-3. A leader that was paused, is in a grace period, or does not know a lease, answers about it only behind a read
-   barrier. For that it puts its own clients' questions to itself.
+1. Each call ends exactly once: by the leader's response, by timeout, or when the member stops.
+2. A leader makes membership changes one at a time, from a bounded queue.
+3. A leader that was paused, is in a grace period, or does not know a lease answers about that lease only after a read
+   barrier. For that it sends its own clients' calls to itself.
 """
 
 import asyncio
@@ -40,22 +42,25 @@ from etcdcore.member.proposals import Proposal
 from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE, NO_INDEX, NO_MEMBER, Message
 from etcdcore.types import LogIndex, MemberId
 
-# Kinds of questions.
+# Kinds of calls, each with the layout of its request and its response.
 RENEW: Final = 1
-"""ids i64 | ... -> seconds i64 | ...: as granted, 0 for a lease that is gone, -1 for one that is being revoked."""
+"""Renews leases: ids i64... -> granted seconds i64..., 0 for a missing lease, -1 for one that is being revoked."""
 LEASE_TIMES: Final = 2
-"""ids i64 | ... -> seconds left i64 | seconds granted i64 | ..."""
+"""Reads the times of leases: ids i64... -> (seconds left i64, seconds granted i64)..."""
 CHANGE: Final = 3
-"""An encoded MemberChange -> nothing"""
+"""Makes a membership change: an encoded MemberChange -> an empty body."""
 
 REPEAT_TICKS: Final = 5
 PENDING_CALLS_MAX: Final = 65_536
-"""Questions of one member that wait for their answers."""
+"""The limit on one member's unanswered calls."""
 CHANGES_WAITING_MAX: Final = 64
 PAUSE_TICKS: Final = 3
-"""A member that has not ticked for so long was paused, and another may lead. Source: etcd's ensureLeadership."""
+"""A member that has missed this many ticks was paused, and another may lead now. Source: etcd's ensureLeadership."""
 CONFIRM_ELECTIONS: Final = 3
-"""The doubt lasts so many election timeouts. Within two, raft deposes a leader whom no quorum answers."""
+"""After a pause, lease calls need a read barrier for this many election timeouts.
+
+Raft deposes a leader without a quorum within two.
+"""
 
 _DONE: Final = 0
 _REFUSED: Final = 1
@@ -65,25 +70,25 @@ NUMBER: Final = Struct(">q")
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Reply(ABC):
-    """Who has asked. One of the two is called, once, in a later turn than the question's."""
+    """Receives the outcome of a call to the leader. Exactly one of its methods is called, once."""
 
     __slots__ = ()
 
     @abstractmethod
     def answered(self, body: bytes) -> None:
-        """As the kind of the question says."""
+        """Receives the leader's response, whose layout depends on the kind of call."""
 
     @abstractmethod
     def refused(self, error: CoreError) -> None:
-        """By the leader, or since there was no answer."""
+        """Receives the leader's refusal, or the reason why no response came."""
 
 
 class MembershipHandler(ABC):
-    """Where a leader has the changes made that others ask for."""
+    """Makes the membership changes that followers send to the leader."""
 
     @abstractmethod
     async def make_change(self, encoded: bytes) -> None:
-        """A MemberChange that the asking member has checked. Raises CoreError."""
+        """Makes an encoded MemberChange that the calling member has checked. Raises CoreError."""
 
 
 @final
@@ -99,7 +104,7 @@ class _Call:
 
 @final
 class LeaderCalls:
-    """Both sides, for one member. `serve` is a task; all else is called on the loop."""
+    """Sends this member's calls to the leader, and answers calls while it leads. Used on the member's loop."""
 
     __slots__ = (
         "_asked",
@@ -119,7 +124,7 @@ class LeaderCalls:
     )
 
     def __init__(self, driver: Driver, peers: PeersPort, config: MemberConfig, first_number: int) -> None:
-        """`first_number`: another one at each start, so that no late answer is taken for one of now."""
+        """`first_number` must differ for each start, so that a late response cannot match a new call."""
         self._driver: Final = driver
         self._peers: Final = peers
         self._ticks_max: Final = int(config.request_timeout_s * 1000) // config.tick_ms
@@ -128,20 +133,20 @@ class LeaderCalls:
         self._ticked_at_ms = driver.now_ms()
         self._confirm_until_tick = 0
         self._confirming_count = 0
-        """Counts the questions that wait for a read barrier."""
+        """The number of calls that wait for a read barrier."""
         self._number = first_number
         self._tick = 0
         self._asked: Final[dict[int, _Call]] = {}
         self._early: list[Message] = []
-        """Questions of members that have applied more than this one, and answers of such."""
+        """Calls and responses that are held until this member has applied as much as their sender."""
         self._changes: Final[asyncio.Queue[Message]] = asyncio.Queue(CHANGES_WAITING_MAX)
         self._making: Final[set[int]] = set()
-        """The numbers of those questions."""
+        """The numbers of the membership calls that are queued or in progress."""
 
-    # --- asking ---
+    # --- calling ---
 
     def ask(self, kind: int, body: bytes, reply: Reply) -> int:
-        """Asks the leader, once there is one. Returns the question's number."""
+        """Sends a call to the leader as soon as there is one. Returns the call's number."""
         number = self.new_number()
         if len(self._asked) >= PENDING_CALLS_MAX:
             asyncio.get_running_loop().call_soon(reply.refused, TooManyRequests())
@@ -152,22 +157,22 @@ class LeaderCalls:
         return number
 
     def probe(self, member_ids: list[MemberId]) -> None:
-        """Makes these members say something. It asks about no lease at all, which members of every release answer."""
+        """Prompts these members to reply, with a LEASE_TIMES call for no lease. Members of every release answer it."""
         if member_ids:
             raft, context = self._driver.raft, bytes((LEASE_TIMES,))
             self._peers.send([Message(MSG_CALL, one, raft.member_id, raft.term, context=context) for one in member_ids])
 
     def new_number(self) -> int:
-        """One that nobody else has."""
+        """Returns an unused number for a call or a membership change."""
         self._number += 1
         return self._number
 
     def withdraw(self, number: int) -> None:
-        """Nobody waits for the answer any more."""
+        """Cancels a call. Its response will be ignored."""
         self._asked.pop(number, None)
 
     def tick(self) -> None:
-        """Ends what has waited too long, and asks again for what may be lost."""
+        """Detects a pause of this process, times out old calls and repeats the unanswered ones."""
         self._tick += 1
         now_ms = self._driver.now_ms()
         if now_ms - self._ticked_at_ms > self._pause_ms or self._driver.grace.is_active:
@@ -200,7 +205,7 @@ class LeaderCalls:
     def _call_locally(self, call: _Call) -> None:
         if call.context[0] == CHANGE:
             self.withdraw(call.number)
-            call.reply.refused(LeaderChanged())  # who asks again is answered here
+            call.reply.refused(LeaderChanged())  # The caller retries, and then makes the change locally.
         else:
             self._confirm(self._message(MSG_CALL, self._driver.raft.member_id, call.number, call.context))
 
@@ -212,7 +217,7 @@ class LeaderCalls:
     # --- answering ---
 
     def is_sure_of(self, lease_id: int) -> bool:
-        """Whether this member may answer about the lease at once (I3); otherwise `ask` finds the answer."""
+        """Returns whether this member may answer about the lease at once (I3). Otherwise the caller must use `ask`."""
         driver = self._driver
         if driver.raft.lone_read_index() != NO_INDEX:
             return True
@@ -221,7 +226,7 @@ class LeaderCalls:
         return self._tick >= self._confirm_until_tick and driver.now_ms() - self._ticked_at_ms <= self._pause_ms
 
     def received(self, message: Message) -> None:
-        """One of the two kinds of messages."""
+        """Handles a MSG_CALL or a MSG_CALL_RESPONSE."""
         if message.kind == MSG_CALL_RESPONSE:
             self._take_answer(message)
         elif not self._driver.raft.is_leader:
@@ -239,14 +244,14 @@ class LeaderCalls:
             self._changes.put_nowait(message)
 
     def progressed(self) -> None:
-        """More was applied here."""
+        """Retries the messages that were held until more entries are applied here."""
         if self._early:
             early, self._early = self._early, []
             for message in early:
                 self.received(message)
 
     async def serve(self, handler: MembershipHandler) -> None:
-        """Long-lived: the membership changes that others ask for."""
+        """Makes the membership changes that followers request, one at a time, until it is cancelled."""
         while True:
             message = await self._changes.get()
             try:
@@ -262,13 +267,13 @@ class LeaderCalls:
 
     def _confirm(self, call: Message) -> None:
         if call.context[0] == RENEW:
-            self._renew(call.context[1:])  # No lease shall run out while its renewal waits.
+            self._renew(call.context[1:])  # The lease must not expire while its renewal waits for the barrier.
         if self._confirming_count < PENDING_CALLS_MAX:
             self._confirming_count += 1
             self._driver.read_index(_Confirmation(self, call))
 
     def barrier_ended(self, call: Message, is_reached: bool) -> None:
-        """A question that gets no answer here is asked again, of whoever leads then."""
+        """Answers a lease call after its read barrier. If that failed, the caller will repeat the call."""
         self._confirming_count -= 1
         if is_reached and self._driver.raft.is_leader:
             self._answer_leases(call)
@@ -302,9 +307,9 @@ class LeaderCalls:
             return
         status, body = message.context[0], message.context[1:]
         if status == _NOT_LEADER:
-            return  # it is asked again
+            return  # The call will be repeated.
         if call.context[0] == CHANGE and message.commit > self._driver.state.applied_index:
-            self._early.append(message)  # whoever has asked finds the change made here, too
+            self._early.append(message)  # The caller must find the change applied on this member too.
             return
         del self._asked[call.number]
         if status == _DONE:
@@ -315,7 +320,7 @@ class LeaderCalls:
 
 @final
 class _Confirmation(Proposal):
-    """The read barrier of one question."""
+    """The read barrier that a lease call waits for."""
 
     __slots__ = ("_calls", "_question")
 
@@ -332,7 +337,7 @@ class _Confirmation(Proposal):
 
 @final
 class LeaderReply(Reply):
-    """For those who have the time: a future of the answer."""
+    """A `Reply` that resolves a future, for callers off the hot path."""
 
     __slots__ = ("future",)
 
@@ -349,7 +354,7 @@ class LeaderReply(Reply):
 
 
 def pack_numbers(numbers: Sequence[int]) -> bytes:
-    """For RENEW and LEASE_TIMES."""
+    """Encodes lease ids or seconds for RENEW and LEASE_TIMES, as big-endian i64."""
     return b"".join([NUMBER.pack(number) for number in numbers])
 
 
@@ -359,6 +364,6 @@ def unpack_numbers(body: bytes) -> list[int]:
 
 
 def _error_named(name: str) -> CoreError:
-    """The refusal of another member, whose release may know others."""
+    """Returns the error with this class name. An unknown name, from another release, becomes ServerStopped."""
     kind = getattr(errors, name, None)
     return kind() if isinstance(kind, type) and issubclass(kind, CoreError) else ServerStopped()

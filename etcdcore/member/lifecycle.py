@@ -1,9 +1,9 @@
-"""The life of a member: one state, and the moves between states that may be made.
+"""The lifecycle states of a member, and the legal transitions between them.
 
-OPENED --serve--> SERVING --stop--> STOPPING --all applied--> CLOSED
-   |                 |  \\               |                       ^
-   |                 |   `--failure--> FAILED ------------------|
-   `-----stop--------`------------cancelled---------------------'
+    OPENED --serve--> SERVING --stop--> STOPPING --all applied--> CLOSED
+
+A failure moves any of the first three states to FAILED, and from there to CLOSED. `stop` before `serve`, or a
+cancellation of `serve`, moves directly to CLOSED.
 """
 
 from enum import Enum
@@ -11,15 +11,15 @@ from typing import Final, final
 
 
 class LifecycleState(Enum):
-    """Where a member is in its life."""
+    """A stage in a member's lifecycle."""
 
     OPENED = "opened"
-    """The directory is locked, log and store are read; nothing is proposed yet."""
+    """The data directory is locked and the log and the store are read. Nothing is proposed yet."""
     SERVING = "serving"
     STOPPING = "stopping"
-    """No new requests; what is in flight is still applied."""
+    """The member is shutting down. It still applies the commands in flight."""
     FAILED = "failed"
-    """Nothing is written any more; what was in flight has been dropped."""
+    """The member writes nothing more and has dropped everything in flight."""
     CLOSED = "closed"
 
 
@@ -34,19 +34,19 @@ TRANSITIONS: Final = {
 
 @final
 class Lifecycle:
-    """The state of one member. The two booleans are derived from it at each move, since every request asks them."""
+    """The lifecycle state of one member, with two derived flags that every request checks."""
 
     __slots__ = ("accepts_requests", "is_running", "state")
 
     def __init__(self) -> None:
         self.state = LifecycleState.OPENED
         self.accepts_requests = True
-        """Barriers and reads may be asked for."""
+        """Whether new read barriers are accepted."""
         self.is_running = True
-        """What is under way is carried on."""
+        """Whether the member still processes messages and entries."""
 
     def move(self, state: LifecycleState) -> None:
-        """Asserts that the move is legal."""
+        """Moves to `state`, and asserts that the transition is legal."""
         assert state in TRANSITIONS[self.state], f"a member that is {self.state.value} cannot become {state.value}"
         self.state = state
         self.accepts_requests = state in (LifecycleState.OPENED, LifecycleState.SERVING)

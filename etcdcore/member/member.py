@@ -1,9 +1,9 @@
-"""One member of a cluster: the asyncio shell around its `driver`, and what its services ask it.
+"""`Member`: runs one Raft member's driver on an asyncio loop, and is the facade through which services use it.
 
 Invariants:
-1. Driver, store and lessor are touched on the loop only. Other threads write the log and sync the engine.
-2. After a failure nothing is written any more: the member stops, `serve` raises, a restart recovers from the log.
-3. The log is cut only below what the engine has synced.
+1. Only the loop touches the driver, the store and the lessor. Other threads write the log and sync the engine.
+2. After a failure nothing more is written. The member stops, `serve` raises, and a restart recovers from the log.
+3. The log is truncated only below the index up to which the engine is synced.
 """
 
 import asyncio
@@ -48,7 +48,7 @@ _log = get_logger()
 
 @final
 class NoPeers(PeersPort):
-    """Stands in where a member was given no way to its peers: whoever is added is unreachable."""
+    """The peers port of a member without a transport. It reports every peer as unreachable."""
 
     def __init__(self, member: "Member") -> None:
         self._member: Final = member
@@ -72,7 +72,7 @@ class NoPeers(PeersPort):
 
 @final
 class MemberHost(Host):
-    """The driver's turns are the member's, on its loop."""
+    """Implements the driver's `Host` port on the member and its event loop."""
 
     def __init__(self, member: "Member") -> None:
         self._member: Final = member
@@ -111,7 +111,13 @@ class MemberHost(Host):
 
 @final
 class Member(MemberView, TaskOwner):
-    """Life: `open`, `serve` in a task of the caller's group, `wait_writable`, ..., `stop`, which ends `serve`."""
+    """One member of a Raft cluster, with its log and its store.
+
+    Call `open`, run `serve` in a task, await `wait_writable`, and finally call `stop`, which ends `serve`.
+
+    A snapshot or a failed commit of the engine replaces `store`, `lessor`, `admin_state` and `permissions`. Read these
+    properties each time; do not keep their values.
+    """
 
     def __init__(
         self, config: MemberConfig, parts: OpenedParts, rng: Random, connect: "Callable[[Member], PeersPort]" = NoPeers
@@ -144,9 +150,9 @@ class Member(MemberView, TaskOwner):
         self._peers = connect(self)
         self._end_requested: Final = asyncio.Event()
         self.progressed: Final = asyncio.Event()
-        """Set whenever something was applied; whoever waits clears it."""
+        """Set whenever entries are applied or the leader changes. A waiter clears it."""
         self._settled: Final = asyncio.Event()
-        """Set while commands are taken, and once they never will be again."""
+        """Set while writes can proceed, and after the member has stopped for good."""
         self._ended: Final = asyncio.Event()
         self._driver = Driver(
             config,
@@ -161,23 +167,23 @@ class Member(MemberView, TaskOwner):
             rng.getrandbits(64),
         )
         self.leader_calls: Final = LeaderCalls(self._driver, self._peers, config, rng.getrandbits(62))
-        """What this member asks of the leader for its clients."""
+        """Sends lease calls and membership changes to the leader."""
         self._submissions = self._driver.submissions
         self._contact = MajorityContact(parts.identity.member_id, self._driver.membership, self._peers)
         self._shutdown: Final = Shutdown(self, self._driver, self._lifecycle, self.progressed)
         self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._contact, self._lifecycle, self)
-        """For the way to the peers."""
+        """Receives the transport's events."""
         self._checkpoints: Final = Checkpoints(config, parts, self._state, self._driver.log_writes.growth)
         self.snapshots: Final = Snapshots(self, self._driver, parts, self._checkpoints, self.open_view)
-        """For the way to the peers, which carries them."""
+        """The source and the sink of the snapshots that the transport carries."""
         self.changes: Final = MembershipChanges(
             self._driver, self.leader_calls, config.strict_reconfig_check, config.request_timeout_s
         )
-        """Changes the cluster's members for whoever asks here."""
+        """Runs membership changes through the leader."""
         self.admin: Final = Administration(self._driver, self._peers, self.changes, config, self.rewrite_engine)
-        """What operators ask for."""
+        """Serves operators' requests."""
         self.authentication: Final = Authentication(self.admin, config)
-        """Passwords and tokens."""
+        """Checks passwords and tokens."""
         self._periodic = PeriodicTasks(self, config, parts.data_dir, self._state, self._checkpoints, self._driver)
 
     @classmethod
@@ -189,11 +195,11 @@ class Member(MemberView, TaskOwner):
         rng: Random | None = None,
         connect: "Callable[[Member], PeersPort]" = NoPeers,
     ) -> "Member":
-        """Locks the data directory, reads the log and opens the store; blocks meanwhile.
+        """Locks the data directory, reads the log and opens the store. This call blocks.
 
-        `connect` makes the way to the other members, which tells `inbox` what comes; it is called before the member is
-        whole, and may only keep it. `file_ops`, `engine` and `rng` are for tests that inject faults. Raises
-        StorageError (locked, corrupted, unusable) and EngineError.
+        `connect` creates the transport, which reports to `inbox`. It is called while the member is still being built,
+        so it may only store the reference. `file_ops`, `engine` and `rng` let tests inject faults. Raises StorageError
+        (for a locked, corrupted or unusable directory) or EngineError.
         """
         parts = open_parts(config, file_ops, engine)
         try:
@@ -203,14 +209,14 @@ class Member(MemberView, TaskOwner):
             parts.close()
             raise
 
-    # --- life ---
+    # --- lifecycle ---
 
     async def serve(self) -> None:
-        """Long-lived. Returns after `stop`; raises what made the member fail."""
+        """Runs the member until `stop` is called. Raises the error that made the member fail."""
         self._loop = asyncio.get_running_loop()
         self._lifecycle.move(LifecycleState.SERVING)
         self._wal.start(self._loop, self._on_durable, self._on_wal_event)
-        # Before anything is applied: the time of a token begins at the clock's, not at 0.
+        # Set the token clock before any entry is applied, or the first tokens would start at time 0.
         self._state.tokens.advance(self._driver.now_ms())
         try:
             async with asyncio.TaskGroup() as group:
@@ -231,7 +237,7 @@ class Member(MemberView, TaskOwner):
             raise self._failure
 
     async def wait_writable(self) -> None:
-        """Until commands are taken and there is a leader for them. Raises ServerStopped when that will never be."""
+        """Waits until commands are accepted and a leader can take them. Raises ServerStopped if the member stops."""
         write_state = self._driver.write_state
         while not write_state.is_open:
             if write_state.is_stopped:
@@ -240,11 +246,11 @@ class Member(MemberView, TaskOwner):
 
     @property
     def is_out_of_room(self) -> bool:
-        """Whether the last write of the log or of the store found no room on the disk."""
+        """Whether the last write of the log or the store failed because the disk is full."""
         return self._driver.write_state.is_full
 
     def note_refusal(self) -> None:
-        """Called by the host: whoever waits to write looks again, and the log tells of a full disk."""
+        """Handles a change of the write state: logs a full or recovered disk, and wakes `wait_writable`."""
         write_state = self._driver.write_state
         if write_state.is_full != self._is_full_logged and not write_state.is_stopped:
             self._is_full_logged = write_state.is_full
@@ -259,8 +265,7 @@ class Member(MemberView, TaskOwner):
             self._settled.clear()
 
     async def stop(self) -> None:
-        """Hands leadership over, applies what is in flight, syncs, cuts the log so that the next start is quick, and
-        closes."""
+        """Stops the member: transfers leadership, applies the commands in flight, takes a checkpoint and closes."""
         if self._lifecycle.state is LifecycleState.SERVING:
             self._lifecycle.move(LifecycleState.STOPPING)
             await self._shutdown.hand_over_once()
@@ -274,11 +279,11 @@ class Member(MemberView, TaskOwner):
         await self._ended.wait()
 
     async def hand_over(self) -> None:
-        """Makes the most up-to-date follower the leader, if this member leads. Requests are taken meanwhile."""
+        """Transfers leadership to the most up-to-date follower, if this member leads. It still accepts requests."""
         await self._shutdown.hand_over()
 
     def time_out_reads(self) -> None:
-        """Fails the read barriers and the calls to the leader that are waiting now. For a member that stops."""
+        """Fails the waiting read barriers and leader calls with RequestTimedOut. Used during shutdown."""
         self._driver.drop_reads(RequestTimedOut())
         self.leader_calls.drop_all(RequestTimedOut())
 
@@ -300,7 +305,7 @@ class Member(MemberView, TaskOwner):
             self._ended.set()
 
     async def _checkpoint_last(self, has_served: bool) -> None:
-        """What fails here leaves the log as it is, and the log is closed all the same."""
+        """Takes the final checkpoint. A failure is recorded, leaves the log intact and does not prevent closing."""
         try:
             await self._checkpoints.wait_idle()
             if self._failure is None and has_served:
@@ -309,7 +314,7 @@ class Member(MemberView, TaskOwner):
             self._failure = self._failure or error
 
     def fail(self, error: BaseException) -> None:
-        """The outer boundary of everything that the loop calls: say it once, drop what is in flight, stop."""
+        """Stops the member after an unexpected error and drops everything in flight. Only the first call counts."""
         if not self._lifecycle.is_running:
             return
         self._failure = error
@@ -320,7 +325,10 @@ class Member(MemberView, TaskOwner):
         self._end_requested.set()
 
     async def rewrite_engine(self) -> None:
-        """Defragments: reads go on, commands are logged meanwhile and applied after. Refuses NoSpace, ServerStopped."""
+        """Defragments the engine. Reads continue; commands are logged and applied afterwards.
+
+        Raises NoSpace or ServerStopped.
+        """
         try:
             await self._checkpoints.rewrite()
         except EngineSwapFailed as error:
@@ -333,16 +341,16 @@ class Member(MemberView, TaskOwner):
     # --- called by the loop ---
 
     def call_soon(self, turn: Callable[[], None]) -> None:
-        """In the next turn of the loop; before the member serves nothing is due."""
+        """Schedules a callback for the next event-loop iteration. Does nothing before `serve` has started."""
         if self._loop is not None:
             self._loop.call_soon(turn)
 
     def flush_turn(self) -> None:
-        """The driver's, guarded."""
+        """Calls `Driver.run_flush`. An exception fails the member."""
         self._guard(self._driver.run_flush)
 
     def apply_turn(self) -> None:
-        """The driver's, guarded."""
+        """Calls `Driver.run_apply`. An exception fails the member."""
         self._guard(self._driver.run_apply)
 
     def _guard(self, work: Callable[[], None]) -> None:
@@ -350,7 +358,7 @@ class Member(MemberView, TaskOwner):
             return
         try:
             work()
-        except Exception as error:  # an outer boundary: see fail
+        except Exception as error:  # The error must stop the member, not reach the loop.
             self.fail(error)
 
     def _on_durable(self, token: int) -> None:
@@ -358,7 +366,7 @@ class Member(MemberView, TaskOwner):
             return
         try:
             self._driver.durable(token)
-        except Exception as error:  # an outer boundary: see fail
+        except Exception as error:  # The error must stop the member, not reach the loop.
             self.fail(error)
 
     def _on_wal_event(self, event: WalEvent) -> None:
@@ -371,7 +379,7 @@ class Member(MemberView, TaskOwner):
         else:
             self.fail(event)
 
-    # --- called by the tasks of `routine` ---
+    # --- called by the periodic tasks ---
 
     def tick(self) -> None:
         self._driver.tick()
@@ -384,7 +392,7 @@ class Member(MemberView, TaskOwner):
             self._log_leader_change()
 
     def _log_leader_change(self) -> None:
-        """In etcd's words. Who is alone leads, and nobody asks."""
+        """Logs a change of leader in etcd's wording. A single member always leads, so it logs nothing."""
         before, self._leader_logged = self._leader_logged, self._raft.leader_id
         if self.is_alone:
             return

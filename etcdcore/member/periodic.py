@@ -1,8 +1,8 @@
-"""What a member does by time: ticks, commits of the engine, expiry of leases, retention, compaction, cutting the log.
+"""A member's periodic work: ticks, engine commits, lease expiry, retention, compaction and checkpoints.
 
 Invariants:
-1. All of it runs on the member's loop, in pieces of a few milliseconds; what waits for a disk awaits it.
-2. A failure ends the task that met it and goes to the member, which stops.
+1. All of it runs on the member's loop, in steps of a few milliseconds. Disk syncs are awaited.
+2. An exception ends its task and fails the member.
 """
 
 import asyncio
@@ -31,38 +31,41 @@ from etcdcore.storage.datadir import DataDir
 from etcdcore.storage.space import is_store_low_on_space
 
 EXPIRED_LEASES_MAX: Final = 500
-"""Leases reported at a time, as etcd."""
+"""The limit on the leases that expire in one tick, as in etcd."""
 CHECKPOINT_PAUSE_S: Final = 0.1
-"""How often the growth of the log is looked at."""
+"""The interval at which the member checks whether a checkpoint is due."""
 HASH_PAUSE_MAX_S: Final = 0.1
-"""etcd hashes while it removes, so our extra pass must not wait for a long `--compaction-sleep-interval` too."""
+"""The longest pause between two steps of a compaction's hash.
+
+etcd hashes while it removes, so our extra pass must not wait for a long `--compaction-sleep-interval` too.
+"""
 STEP_PIECE: Final = 100
-"""Records of a compaction between two looks at the time."""
+"""The number of records that a compaction processes between two checks of the clock."""
 HASH_PIECE: Final = 1000
-"""The same for its hash, which costs less for each record."""
+"""The number of records that a compaction hashes between two checks of the clock. Hashing is cheaper than removing."""
 MAINTENANCE_INTERVAL_S: Final = 1.0
-"""How often retention is looked at, and a full engine tried again."""
+"""The interval at which retention is checked and the commit of a full engine is retried."""
 LOW_SPACE_WARNING_S: Final = 600.0
-"""How often the log says that history is compacted early."""
+"""The shortest interval between two warnings that history is compacted early."""
 LOW_SPACE_WAIT_S: Final = 1.0
-"""A checkpoint waits at most this long for an early compaction..."""
+"""The longest time that a checkpoint waits for an early compaction."""
 LOW_SPACE_POLL_S: Final = 0.005
-"""...and checks this often whether it is complete."""
+"""The interval at which a waiting checkpoint checks whether the early compaction has finished."""
 
 _log = get_logger()
 
 
 @trait
 class TaskOwner(ABC):
-    """The member, as its tasks see it."""
+    """The operations of a member that its background tasks call."""
 
     @abstractmethod
     def tick(self) -> None:
-        """One tick of raft's clock."""
+        """Advances Raft's clock by one tick."""
 
     @abstractmethod
     def process_ready(self) -> None:
-        """Performs what raft has ready."""
+        """Processes Raft's pending output and applies committed entries."""
 
     @abstractmethod
     def commit(self) -> None:
@@ -70,16 +73,16 @@ class TaskOwner(ABC):
 
     @abstractmethod
     async def cut_log(self) -> None:
-        """Syncs the engine and drops the log below what is synced."""
+        """Takes a checkpoint: syncs the engine and truncates the log below the synced index."""
 
     @abstractmethod
     def fail(self, error: BaseException) -> None:
-        """The outer boundary of every task: the member stops."""
+        """Stops the member because a task has failed."""
 
 
 @final
 class PeriodicTasks:
-    """Three tasks of the member's group."""
+    """The member's three periodic tasks: the clock, checkpoints and compaction."""
 
     def __init__(
         self,
@@ -102,12 +105,12 @@ class PeriodicTasks:
         )
         self._is_compaction_urgent: Final = asyncio.Event()
         self._waiting: list[Proposal] = []
-        """For the end of the compaction in progress."""
+        """The proposals that wait for the running compaction to finish."""
         self._pace: Final = CompactionPace(config.compaction_pause_s)
         self._slice_began_s = 0.0
 
     async def serve_clock(self) -> None:
-        """Everything that is short and due by time."""
+        """Runs the short timed jobs: ticks, lease expiry, engine commits and retention."""
         loop = asyncio.get_running_loop()
         tick_s, commit_s = self._config.tick_ms / 1000, self._config.commit_interval_ms / 1000
         ticks = Interval(tick_s, loop.time())
@@ -131,7 +134,7 @@ class PeriodicTasks:
                 return
 
     async def serve_checkpoints(self) -> None:
-        """Cuts the log when it has grown. On a small volume, writes that outrun the checkpoints wait for them."""
+        """Takes a checkpoint whenever one is due. On a small volume it throttles writes that outrun the checkpoints."""
         loop = asyncio.get_running_loop()
         pause_s = min(CHECKPOINT_PAUSE_S, self._config.checkpoint_interval_s)
         while True:
@@ -149,7 +152,7 @@ class PeriodicTasks:
                 return
 
     async def serve_compaction(self) -> None:
-        """A little at a time, so that nobody waits for it."""
+        """Runs compactions in short, paced steps, so that they do not delay requests."""
         loop = asyncio.get_running_loop()
         while True:
             await self._pause_compaction()
@@ -180,7 +183,7 @@ class PeriodicTasks:
                     proposal.applied(self._state.store.current_revision)
 
     async def _step_compaction(self, run: CompactionRun) -> float:
-        """As many records as the configuration and the time of a step allow. Returns the pause until the next."""
+        """Runs one compaction step, bounded by records and by time. Returns the pause until the next step."""
         state = self._state
         started = self._slice_began_s = perf_counter()
         self._pace.step_begins(started, thread_time(), bool(self._waiting))
@@ -203,7 +206,10 @@ class PeriodicTasks:
         return state.store.compaction is run and not is_held
 
     async def _yield_after_slice(self) -> bool:
-        """Lets the loop run inside a long step (I1), and returns whether it did. The store may have changed then."""
+        """Yields to the loop if a step has used up its slice (I1), and returns whether it did.
+
+        The store may have changed afterwards.
+        """
         if perf_counter() - self._slice_began_s < SLICE_S:
             return False
         await asyncio.sleep(0)
@@ -211,9 +217,9 @@ class PeriodicTasks:
         return True
 
     async def _hash_before(self, revision: int, compacted_before: int) -> None:
-        """Makes the hash of a compaction before its records are removed, also if a later one takes over meanwhile.
+        """Computes a compaction's hash before its records are removed, even if a later compaction supersedes it.
 
-        One that had begun before the store was opened has none: others would find that this member deviates.
+        A compaction that began before the store was opened gets no hash, since it would differ from the other members'.
         """
         store = self._state.store
         hashing = HashRun(store, revision, compacted_before)
@@ -236,7 +242,7 @@ class PeriodicTasks:
                 await asyncio.sleep(min(self._pace.step_ends(perf_counter(), thread_time()), HASH_PAUSE_MAX_S))
 
     def _log_compaction(self, run: CompactionRun, took_s: float) -> None:
-        """Logs etcd's event for each compaction that has finished. The hash is 0 where none was made."""
+        """Logs etcd's event for each finished compaction. The hash is 0 if none was computed."""
         if not self._config.log_maintenance:
             return
         for revision in run.revisions:
@@ -253,7 +259,7 @@ class PeriodicTasks:
             return
 
     def when_compacted(self, proposal: Proposal) -> None:
-        """Applied with the revision once no compaction is in progress; the one that is does not wait any longer."""
+        """Answers `proposal` with the current revision once no compaction is running, and hurries the running one."""
         self._waiting.append(proposal)
         self._is_compaction_urgent.set()
 
@@ -276,13 +282,14 @@ class PeriodicTasks:
             handled.update(listener.leases_expired(expired))
         for lease_id in expired:
             if lease_id not in handled:
-                # Another leader has given the lease its full time again: there this one's word must not count.
+                # A new leader resets every lease to its full TTL, so this revocation must not reach one.
                 self._driver.submit(LeaseRevoke(lease_id), None, leader_only=True)
 
     async def _compact_if_space_is_low(self) -> None:
-        """Gives up the older half of the history when the store is about to fill the volume. A follower only hurries.
+        """Compacts the older half of the history if the store is about to fill the volume.
 
-        It comes before a checkpoint, because only the checkpoint makes the freed pages usable.
+        A follower only hurries its running compaction. This runs before a checkpoint, because only a checkpoint makes
+        the freed pages reusable.
         """
         state, loop = self._state, asyncio.get_running_loop()
         self._work.commit()

@@ -1,6 +1,6 @@
-"""What a driver acts through: log, peers, clock, and the loop that calls it; for product and simulator to implement.
+"""The interfaces through which the driver acts: log, peers, clock and host. The member and simulators implement them.
 
-Every call returns at once. What takes time is reported later, by a call of the driver's.
+Every call returns at once. Slow work reports its completion later, by calling the driver.
 """
 
 from abc import ABC, abstractmethod
@@ -15,107 +15,110 @@ from etcdcore.types import LogIndex, MemberId
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class LogPort(ABC):
-    """The write-ahead log. `Driver.durable` is told of growing tokens, each once all up to it is on the disk."""
+    """The write-ahead log. It calls `Driver.durable` with increasing tokens as the writes become durable."""
 
     __slots__ = ()
 
     @abstractmethod
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
-        """Queues the records. Without `must_sync` they wait for the next that has it."""
+        """Queues entries and hard state. Without `must_sync` they may wait for the next write that has it."""
 
     @abstractmethod
     def append_snapshot(self, meta: SnapshotMeta, is_installed: bool, token: int) -> None:
-        """Queues a snapshot marker; `is_installed`: the snapshot came from the leader and replaces the log."""
+        """Queues a snapshot marker. `is_installed` means that the snapshot is the leader's and replaces the log."""
 
     @abstractmethod
     def release_before(self, index: LogIndex) -> None:
-        """Drops what holds only entries before `index`, once all that was appended so far is durable."""
+        """Deletes the log segments that hold only entries before `index`, once all earlier writes are durable."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PeersPort(ABC):
-    """The other members. Messages may be lost, late or repeated; what arrives is given to `Driver.step`."""
+    """The transport to the other members. Messages may be lost, late or repeated; they arrive at `Driver.step`."""
 
     __slots__ = ()
 
     @abstractmethod
     def send(self, messages: Sequence[Message]) -> None:
-        """Sends, or tells the driver in a later turn that a peer is unreachable or a snapshot did not get there."""
+        """Sends messages. An unreachable peer or an undelivered snapshot is reported to the driver later."""
 
     @abstractmethod
     def send_data(self, member_id: MemberId, data: bytes) -> bool:
-        """For the listeners over there: see `RevisionListener.peer_data_received`. False: nothing was sent."""
+        """Sends data to a peer's `RevisionListener.peer_data_received`. Returns False if nothing was sent."""
 
     def takes_peers(self) -> bool:
-        """Whether other members could reach this one at all."""
+        """Returns whether this member has a port on which peers can connect."""
         return True
 
     def connected_s(self, member_id: MemberId) -> float:
-        """For how long there has been a way to a peer, without a break; below 0: there is none."""
+        """Returns how long the peer has been connected without a break, or a negative number if it is disconnected."""
         return float("inf")
 
     def is_connected(self, member_id: MemberId) -> bool:
-        """Whether there is a way to a peer now."""
+        """Returns whether the peer is connected now."""
         return self.connected_s(member_id) >= 0
 
     def members_changed(self) -> None:
-        """A membership change or a snapshot was applied."""
+        """Called after a membership change or a snapshot was applied."""
         return
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Clock(ABC):
-    """A monotonic clock: it never goes back, and a jump of the wall clock does not move it."""
+    """A monotonic clock. It never goes back, and a jump of the wall clock does not move it."""
 
     __slots__ = ()
 
     @abstractmethod
     def now_s(self) -> float:
-        """Seconds since some fixed moment."""
+        """Returns the seconds since an arbitrary fixed moment."""
 
     def now_ms(self) -> int:
-        """The same in whole milliseconds, as leases and tokens count."""
+        """Returns `now_s` in whole milliseconds, the unit of leases and tokens."""
         return int(self.now_s() * 1000)
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Host(ABC):
-    """Whoever calls the driver, turn by turn. The requests for a turn are made once until it has come."""
+    """The driver's owner, which schedules its work and receives its notifications.
+
+    The driver repeats `want_flush` or `want_apply` only after the requested call has run.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def want_flush(self) -> None:
-        """`Driver.flush_turn` is to be called in the next turn."""
+        """Schedules `Driver.run_flush` for the next event-loop iteration."""
 
     @abstractmethod
     def want_apply(self) -> None:
-        """`Driver.apply_turn` is to be called in the next turn."""
+        """Schedules `Driver.run_apply` for the next event-loop iteration."""
 
     @abstractmethod
     def progressed(self) -> None:
-        """Something was applied, or the log found no room."""
+        """Called when entries were applied, the leader changed, the log's disk filled up or the member failed."""
 
     @abstractmethod
     def refusal_changed(self) -> None:
-        """`WriteState.refusal` is another one."""
+        """Called when `WriteState.refusal` changed, or commands began or ceased to wait for a leader."""
 
     @abstractmethod
     def apply_was_slow(self, index: LogIndex, took_s: float) -> None:
-        """The entry took longer than the configuration calls usual."""
+        """Called when applying an entry took longer than `MemberConfig.slow_apply_s`."""
 
     @abstractmethod
     def committed(self) -> None:
-        """The engine has committed."""
+        """Called after each attempt to commit the engine's batch."""
 
     @abstractmethod
     def has_snapshot(self, snapshot: Snapshot) -> bool:
-        """Whether its state is here, complete and durable."""
+        """Returns whether the snapshot's state has been received completely and is durable."""
 
     @abstractmethod
     def install_snapshot(self, snapshot: Snapshot) -> None:
-        """Its state is to take the place of the applied one. In a later turn: `Driver.snapshot_installed`."""
+        """Starts replacing the applied state with the snapshot's. The host calls `Driver.snapshot_installed` later."""
 
     @abstractmethod
     def membership_changed(self, change: bytes, error: CoreError | None) -> None:
-        """A change was applied, or refused by the table of members. An empty one: a snapshot brought another table."""
+        """Called when a membership change was applied, or refused with `error`. `change` is empty after a snapshot."""

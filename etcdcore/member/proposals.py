@@ -1,4 +1,4 @@
-"""Who is told of a command's fate, and who is told of every revision: the ABCs that a member's user subclasses."""
+"""The callback interfaces that a member's user implements, to learn each command's outcome and each revision."""
 
 from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING
@@ -15,25 +15,32 @@ if TYPE_CHECKING:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Proposal(ABC):
-    """One command in flight. Exactly one of `applied` and `dropped` is called, on the member's loop; it must
-    not raise or await."""
+    """Receives the outcome of one command or read barrier.
+
+    Exactly one of `applied` and `dropped` is called, on the member's loop. It must not raise or await.
+    """
 
     __slots__ = ()
 
     def knows_changes(self) -> bool:
-        """Whether who proposed the command knows from the result what it changed. If no listener wants to hear of such
-        changes either, no events are built. Of a transaction of plain puts and deletes that succeeds, the result is
-        the revision alone."""
+        """Returns whether the proposer can derive the command's changes from its result, and so needs no events.
+
+        If no listener wants them either, no events are built. The result of a successful transaction of plain puts and
+        deletes is just the revision.
+        """
         return False
 
     def wants_pairs(self) -> bool:
-        """Whether the result must hold the pairs of ranges and of `prev_kv`. They are read while the command is
-        applied, in one step and without a size limit."""
+        """Returns whether the result must hold the key-value pairs of ranges and of `prev_kv`.
+
+        They are read while the command is applied, in one step and without a size limit.
+        """
         return True
 
     def is_brief(self) -> bool:
-        """Deprecated: override `knows_changes`. If true, and if no listener wants its events, a transaction of plain
-        puts and deletes that succeeds is answered by `written` instead of `applied`."""
+        """Deprecated: override `knows_changes`. If true, and if no listener wants its events, a successful transaction
+        of plain puts and deletes is answered by `written` instead of `applied`.
+        """
         return False
 
     def written(self, revision: int) -> None:
@@ -42,38 +49,47 @@ class Proposal(ABC):
 
     @abstractmethod
     def applied(self, result: "Outcome | int") -> None:
-        """The command was applied; a CoreError is its answer (such as an unknown lease), not a failure. A read index
-        is answered by the revision."""
+        """Receives the result of the applied command, or the revision of a read barrier.
+
+        A CoreError here is the command's regular answer (an unknown lease, for example), not a failure of the member.
+        """
 
     @abstractmethod
     def dropped(self, error: CoreError, is_decided: bool) -> None:
-        """The command was not applied here. `is_decided`: no member ever will apply it; else its outcome is unknown."""
+        """Reports that the command was not applied here.
+
+        If `is_decided`, no member will ever apply it. Otherwise its outcome is unknown.
+        """
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class OrderListener(ABC):
-    """A user who submits `leader_only` commands that rely on each other, and must know what comes between them."""
+    """Lets a user whose `leader_only` commands depend on each other learn which other commands come between them."""
 
     __slots__ = ()
 
     @abstractmethod
     def command_ordered(self, command: "Command") -> None:
-        """Called on the leader for each command that is not `leader_only`, whichever member took it. The command
-        will be applied behind all that was submitted here so far, and before all that is submitted from now on."""
+        """Called on the leader for each command that is not `leader_only`, whichever member received it.
+
+        The command will be applied after everything submitted here so far, and before everything submitted later.
+        """
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class RevisionListener(ABC):
-    """Told of all that happens to the store, by direct call from the apply loop. An exception stops the member.
+    """Receives the store's revisions and the member's events, by direct calls. An exception stops the member.
 
-    All members tell the same revisions and notes, in the order of the log; the rest is each member's own.
+    All members report the same revisions and notes, in log order. The other events are local to each member.
     """
 
     __slots__ = ()
 
     def wants_known_changes(self) -> bool:
-        """Asked before each log entry is applied: False if this listener need not hear of commands whose proposals know
-        what they change. It may hear of them all the same, since another listener wants to."""
+        """Returns whether this listener needs the events of commands whose proposals know their changes.
+
+        It is asked before each log entry. After False it may still receive them, if another listener wants them.
+        """
         return self.wants_brief()
 
     def wants_brief(self) -> bool:
@@ -84,44 +100,46 @@ class RevisionListener(ABC):
     def revision_applied(
         self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
     ) -> None:
-        """Every revision, in order, before `proposal.applied`; the proposal is the local one that caused it, if any.
+        """Called for every revision, in order and before `proposal.applied`. `proposal` is its local cause, if any.
 
-        `note` is that of a transaction which succeeded, else empty. An override without this parameter is deprecated.
+        `note` is the note of a successful transaction, else empty. An override without this parameter is deprecated.
         """
 
     def note_applied(self, revision: int, note: bytes, proposal: Proposal | None) -> None:
-        """A transaction with a note succeeded and changed nothing: `revision` is still the last one."""
+        """Called when a transaction with a note succeeded without changing a key. `revision` is the current one."""
         return
 
     def leadership_changed(self, leader_id: MemberId, term: Term, is_writer: bool) -> None:
-        """NO_MEMBER: no leader is known. `is_writer` from when this member leads and has applied an entry of its own
-        term, hence all that came before, until it leads no more."""
+        """Called when the leader, the term or `is_writer` changes. `leader_id` is NO_MEMBER if no leader is known.
+
+        `is_writer` holds while this member leads and has applied an entry of its own term, hence all earlier entries.
+        """
         return
 
     def state_replaced(self, revision: int) -> None:
-        """A snapshot took the place of the store: everything may be different, and revisions were skipped."""
+        """Called after a snapshot has replaced the store. Revisions were skipped, and any key may have changed."""
         return
 
     def peer_data_received(self, member_id: MemberId, data: bytes) -> None:
-        """What `Member.send_peer_data` was given there: in order and once between two `peer_lost`."""
+        """Receives data from a peer's `Member.send_peer_data`. Between two `peer_lost` it arrives in order and once."""
         return
 
     def peer_lost(self, member_id: MemberId) -> None:
-        """What was sent to and by the member and not received is lost. Both sides hear it before the next data."""
+        """Called when data in flight to or from the member is lost. Both sides get this call before any more data."""
         return
 
     @abstractmethod
     def batch_applied(self) -> None:
-        """Nothing more comes for now."""
+        """Called at the end of a slice of applied entries, so that the listener can flush its output."""
 
     @abstractmethod
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """Called on the leader. Returns those the listener takes care of; the member revokes the rest."""
+        """Called on the leader with expired leases. Returns those that it handles; the member revokes the rest."""
 
     @abstractmethod
     def write_state_changed(self, error: CoreError | None) -> None:
-        """Commands are dropped with this error from now on; None: they are taken again."""
+        """Called with the reason why writes are refused or must wait, and with None when they proceed again."""
 
     @abstractmethod
     def member_failed(self, error: BaseException) -> None:
-        """The member has stopped and will not come back; what was in flight has been dropped."""
+        """Called when the member has failed for good. Everything in flight has already been dropped."""

@@ -1,8 +1,8 @@
-"""The waits of a member that stops: for its successor, and for the commands in flight.
+"""The waits of a member that shuts down: for the leadership transfer, and for the commands in flight.
 
 Invariants:
-1. No wait outlasts the quorum. When all members stop at once, the last ones have nobody to wait for.
-2. A leadership transfer takes one election timeout at most, and a stop tries it once in a term.
+1. No wait outlasts the quorum. When all members stop at once, the last ones do not wait for the others.
+2. A leadership transfer takes one election timeout at most, and a shutdown tries it once per term.
 """
 
 import asyncio
@@ -17,14 +17,14 @@ from etcdcore.raft.messages import NO_MEMBER
 _log = get_logger()
 
 STOP_DRAIN_S: Final = 5.0
-"""The commands in flight have so long to be applied; after that their outcome is unknown."""
+"""The time allowed for the commands in flight to be applied. After it their outcome is unknown."""
 POLL_S: Final = 0.01
-"""A lost connection or a lost election applies nothing, so the waits also poll."""
+"""The polling interval of the waits. A lost connection or a lost election sets no event."""
 
 
 @final
 class Shutdown:
-    """Used on the member's loop. The member sets `progressed` whenever it applies entries or its leader changes."""
+    """Transfers leadership and drains the commands in flight. The member sets `progressed` to wake its waits."""
 
     def __init__(self, member: MemberView, driver: Driver, lifecycle: Lifecycle, progressed: asyncio.Event) -> None:
         self._member: Final = member
@@ -34,7 +34,7 @@ class Shutdown:
         self._tried_term = 0
 
     async def hand_over(self) -> None:
-        """Transfers the leadership, if this member has it. After a failure the others elect a leader themselves."""
+        """Transfers leadership, if this member leads. If the transfer fails, the others elect a leader themselves."""
         member = self._member
         if not self._driver.raft.is_leader:
             return

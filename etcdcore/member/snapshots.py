@@ -1,19 +1,20 @@
-"""A member's snapshots: the copies that others read, the one that is on its way in, and its installation.
+"""Provides snapshots for other members, and receives and installs the leader's snapshot.
 
-leader:    open_source -> a copy of the state, shared by all who need one -> read at the receiver's pace
-receiver:  open_sink -> pieces -> the engine's successor -> read into memory -> raft's message -> `install`
+    leader:    open_source -> a copy of the state, shared by all receivers -> read at each receiver's speed
+    receiver:  open_sink -> pieces -> a successor engine -> loaded into memory -> Raft's message -> `install`
 
-install, and what a crash behind each step leaves (recovery finds the same):
-1. the successor is complete and durable     the old state: without step 2 the successor is removed
-2. the log says that the snapshot replaces it the successor is moved in at the next start
-3. the successor takes the engine's place    the snapshot's state
-4. the next checkpoint cuts the log          the same
+The steps of an installation, and what recovery does after a crash that follows each:
+
+    1. the successor is complete and durable       keeps the old state and removes the successor
+    2. the log has the snapshot's marker           replaces the engine with the successor
+    3. the successor replaces the engine           opens the snapshot's state
+    4. the next checkpoint truncates the log       the same
 
 Invariants:
-1. At most one snapshot comes in at a time, and COPIES_MAX copies go out.
-2. All that the receiver needs behind a copy stays in the leader's log while the copy is used, within
-   RETAINED_BYTES_MAX: past that the copy is given up, and the receiver begins anew.
-3. Copies and pieces that nobody came back for within KEPT_S are removed; what a crash leaves, at the start.
+1. At most one snapshot is being received, and at most COPIES_MAX copies exist for sending.
+2. The leader keeps the log after a copy's index while the copy is in use, up to RETAINED_BYTES_MAX. Beyond that the
+   receiver needs a new snapshot.
+3. Copies and partial receptions that are unused for KEPT_S are removed. Leftovers of a crash are removed at the start.
 """
 
 import asyncio
@@ -39,15 +40,15 @@ from etcdcore.storage.file_ops import FileOps
 from etcdcore.types import LogIndex, MemberId
 
 COPIES_MAX: Final = 2
-"""One that a slow member still reads, and the one that the log reaches by now. Each needs room on the disk."""
+"""Allows one old copy that a slow member still reads, and one current copy. Each needs disk space."""
 KEPT_S: Final = 30.0
-"""As etcd keeps the log after a snapshot was sent."""
+"""How long an unused copy or partial reception is kept. etcd keeps its log this long after sending a snapshot."""
 RETAINED_BYTES_MAX: Final = 256 << 20
-"""So much of the log stays in the leader's memory for members that are being sent a snapshot."""
+"""The limit on the log that the leader keeps in memory for members that are receiving a snapshot."""
 COPY_GROWTH_BYTES_MAX: Final = RETAINED_BYTES_MAX // 2
-"""So much may be written while a copy is made. The rest is for the time that its receiver takes."""
+"""The log may grow by this much while a copy is made. The other half of the limit is left for the transfer."""
 RETRY_S: Final = 3.0
-"""Raft asks again with the next heartbeat for what a member could not take to the end. Its disk may be full."""
+"""The pause after a failed transfer, since the receiver's disk may be full. Raft would retry with every heartbeat."""
 CLEANUP_INTERVAL_S: Final = 1.0
 _COPY_PREFIX: Final = "outgoing-"
 _NAME_BYTES: Final = 8
@@ -57,10 +58,10 @@ _log = get_logger()
 
 @final
 class CopySource(SnapshotSource):
-    """One receiver's place in a copy."""
+    """One receiver's handle on a shared copy of the state."""
 
     def __init__(self, copy: StateCopy, message: Message, broken_s: dict[MemberId, float]) -> None:
-        """`broken_s` gets to know when this one was closed before it was read to the end."""
+        """If the source is closed before the end of the copy, it records the time in `broken_s`."""
         self._copy: StateCopy | None = copy
         self._message: Final = message
         self._broken_s: Final = broken_s
@@ -91,7 +92,7 @@ class CopySource(SnapshotSource):
 
 @final
 class ReceptionSink(SnapshotSink):
-    """One connection's end at the snapshot that is on its way in. A later connection takes over."""
+    """One connection's handle on the snapshot being received. A later connection supersedes it."""
 
     def __init__(self, snapshots: "Snapshots", reception: Reception) -> None:
         self._snapshots: Final = snapshots
@@ -121,7 +122,7 @@ class ReceptionSink(SnapshotSink):
 
 @final
 class Snapshots(SnapshotPort):
-    """Used on the member's loop, while `serve` runs."""
+    """Manages one member's outgoing and incoming snapshots. Used on the member's loop while `serve` runs."""
 
     def __init__(
         self,
@@ -131,7 +132,7 @@ class Snapshots(SnapshotPort):
         checkpoints: Checkpoints,
         open_view: Callable[[], StateView | CoreError],
     ) -> None:
-        """Removes what a crash has left. Raises OSError."""
+        """Removes the copies that a crash has left behind. Raises OSError."""
         self._work: Final = work
         self._driver: Final = driver
         self._state: Final[AppliedState] = driver.state
@@ -143,29 +144,29 @@ class Snapshots(SnapshotPort):
         self._copies: Final[list[StateCopy]] = []
         self._copy_count = 0
         self._is_slot_needed = False
-        """A member can use none of the copies, and there may be no more: the next one without a reader goes."""
+        """True if a new copy is needed but COPIES_MAX is reached. The next copy without a reader is then removed."""
         self._broken_s: Final[dict[MemberId, float]] = {}
-        """When the last transfer to a member broke off, or could not begin."""
+        """For each member, the time at which its last transfer broke off or could not start."""
         self.sink: ReceptionSink | None = None
         self._reception: Reception | None = None
         self._loading: asyncio.Task[None] | None = None
         self._loaded: LoadedState | None = None
-        """What `_reception` has become."""
+        """The state of `_reception`, once it is loaded into memory."""
         self._is_discarding = False
-        """While a thread removes what is left of successors, no new one may begin."""
+        """True while a thread removes leftover engines. No reception may start meanwhile."""
         for name in self._ops.list_names(parts.data_dir.snapshot_path):
             if name.startswith(_COPY_PREFIX):
                 self._ops.unlink(parts.data_dir.snapshot_path / name)
 
     async def serve(self) -> None:
-        """Long-lived; ends when it is cancelled."""
+        """Runs the snapshot tasks and removes unused files, until it is cancelled."""
         try:
             async with asyncio.TaskGroup() as group:
                 self._tasks = group
                 while True:
                     await asyncio.sleep(CLEANUP_INTERVAL_S)
                     await self._remove_unused()
-        except Exception as error:  # a bug here: the member stops rather than serve half
+        except Exception as error:  # This is a bug, so stop the member.
             self._work.fail(error)
         finally:
             self._tasks = None
@@ -188,7 +189,7 @@ class Snapshots(SnapshotPort):
         return CopySource(copy, travelling, self._broken_s)
 
     def _find_copy(self, message: Message) -> StateCopy | None:
-        """The log goes on from it, and the receiver finds itself in its configuration."""
+        """Returns a copy whose configuration includes the receiver and from whose index the log continues, or None."""
         for copy in reversed(self._copies):
             conf_state = copy.meta.conf_state
             members = (*conf_state.voters, *conf_state.learners, *conf_state.voters_outgoing)
@@ -218,7 +219,7 @@ class Snapshots(SnapshotPort):
         return copy
 
     def retained_index(self) -> LogIndex | None:
-        """The log in memory is needed behind this index; None: for no snapshot."""
+        """Returns the index after which receivers of snapshots still need the log in memory, or None."""
         needed: LogIndex | None = None
         for copy in self._copies:
             if not copy.is_usable or copy.pace.growth_bytes() > RETAINED_BYTES_MAX:  # I2
@@ -236,7 +237,8 @@ class Snapshots(SnapshotPort):
         if self.is_installing or self._is_discarding:
             return None
         if snapshot.meta.index <= self._driver.raft.commit_index:
-            # The leader has missed how far this member is, and would send snapshots for ever: raft's answer says it.
+            # The leader has missed this member's progress and would send snapshots forever. Raft's response corrects
+            # it.
             self._driver.step(message)
             return None
         reception = self._reception
@@ -253,7 +255,7 @@ class Snapshots(SnapshotPort):
         return self.sink
 
     async def finish(self, reception: Reception) -> None:
-        """Goes on to its end though the caller may be cancelled: the next connection finds it done."""
+        """Syncs and loads the received snapshot. The work survives a cancellation, for the next connection to use."""
         if self._loaded is not None:
             return
         if self._loading is None:
@@ -264,7 +266,7 @@ class Snapshots(SnapshotPort):
         reception.check()
 
     async def _load(self, reception: Reception) -> None:
-        """What goes wrong is for whoever brings the snapshot to hear."""
+        """Loads the received engine in a thread. A failure is recorded in `reception`, for the sender."""
         try:
             await reception.finish()
             engine = self._state.engine.open_successor()
@@ -282,27 +284,27 @@ class Snapshots(SnapshotPort):
             self._loading = None
 
     def has_snapshot(self, snapshot: Snapshot) -> bool:
-        """Whether `install` may be called for it."""
+        """Returns whether this snapshot is received and loaded, so that `install` may be called."""
         reception = self._reception
         return self._loaded is not None and reception is not None and reception.snapshot == snapshot
 
     @property
     def is_receiving(self) -> bool:
-        """Whether one is on its way in, or has come."""
+        """Whether a snapshot is being received, or is received and not installed yet."""
         return self._reception is not None
 
     @property
     def is_installing(self) -> bool:
-        """From when raft has taken it over until it is in force: its files are all that the log leads to."""
+        """Whether Raft has accepted a snapshot that is not installed yet. Its files must not be removed meanwhile."""
         return self._driver.raft.is_installing
 
     @property
     def is_complete(self) -> bool:
-        """Whether all of it is here, and is read into memory or was."""
+        """Whether a snapshot has arrived completely and is being loaded or is loaded."""
         return self._loading is not None or self._loaded is not None
 
     def install(self, snapshot: Snapshot) -> None:
-        """Raft has taken it over, and so has the log. The driver is told when it is done."""
+        """Starts installing a snapshot whose marker is in the log. Calls `Driver.snapshot_installed` when done."""
         assert self._tasks is not None and self.has_snapshot(snapshot)
         self._tasks.create_task(self._install(snapshot), name="snapshot_install")
 
@@ -317,10 +319,10 @@ class Snapshots(SnapshotPort):
             self._driver.snapshot_installed()
             _log.info("applied snapshot", snapshot_index=snapshot.meta.index, snapshot_term=snapshot.meta.term)
             await self._discard()
-        except Exception as error:  # the outer boundary: there may be no engine any more
+        except Exception as error:  # The old engine may be gone, so stop the member.
             self._work.fail(error)
 
-    # --- what nobody came back for ---
+    # --- cleanup ---
 
     async def _remove_unused(self) -> None:
         now_s = asyncio.get_running_loop().time()
@@ -339,7 +341,7 @@ class Snapshots(SnapshotPort):
             await self._discard()
 
     async def _discard(self) -> None:
-        """Gives the disk the room of former engines and of what was not installed."""
+        """Deletes the files of replaced engines and of snapshots that were not installed."""
         self._is_discarding = True
         try:
             await asyncio.get_running_loop().run_in_executor(None, self._state.engine.remove_leftovers)
@@ -347,7 +349,7 @@ class Snapshots(SnapshotPort):
             self._is_discarding = False
 
     async def _end_reception(self) -> None:
-        """The files stay: of a snapshot that the log names already, the next start needs them."""
+        """Abandons the reception but keeps its files, which recovery needs if the log already has the marker."""
         reception, self._reception = self._reception, None
         self._drop_loaded()
         if reception is not None:

@@ -61,12 +61,12 @@ class MemberStatus:
 
     @property
     def data_path(self) -> Path:
-        """The data directory, for files without a name."""
+        """The data directory. Services create their unnamed temporary files there."""
         return self._parts.data_dir.path
 
     @property
     def reserve_bytes(self) -> int:
-        """The free space that files without a name must leave to the log."""
+        """The free disk space that temporary files must leave for the log."""
         return self._parts.space.reserve_bytes
 
     @property
@@ -79,13 +79,13 @@ class MemberStatus:
 
     @property
     def is_alone(self) -> bool:
-        """Whether there is no other member, not even a learner. Asked for each write of the bridge."""
+        """Whether the cluster has no other member, not even a learner. The bridge checks this for each write."""
         conf_state = self._driver.membership.conf_state
         return len(conf_state.voters) == 1 and not conf_state.learners and not conf_state.voters_outgoing
 
     @property
     def is_writer(self) -> bool:
-        """Whether this member leads, and has applied all that came before its term."""
+        """Whether this member leads and has applied all entries of earlier terms."""
         return self._driver.write_state.is_writer
 
     @property
@@ -93,25 +93,28 @@ class MemberStatus:
         return self._raft.leader_id != NO_MEMBER
 
     def expiry_delay_ms(self) -> int:
-        """How far the clock by which leases expire is behind. It is above 0 only in the grace period that follows a
-        long apply step. A program that expires sessions of its own subtracts it from its clock."""
+        """Returns how far the clock by which leases expire lags behind.
+
+        It is above 0 only in the grace period after a long apply step. A program that expires its own sessions
+        subtracts it from its clock.
+        """
         return self._driver.grace.expiry_delay_ms(self._driver.now_ms())
 
     def cut_off_ms(self) -> int:
-        """For how long this member has run without hearing a leader or a majority, in whole ticks."""
+        """Returns the time since the last contact with a leader or a majority, counted in whole ticks."""
         return self._contact.silent_ticks() * self._config.tick_ms
 
     def is_stranded(self) -> bool:
-        """Whether waiting for requests in flight is futile: all that is committed is applied, and no quorum is left.
+        """Returns whether waiting for requests is futile: all committed entries are applied and no quorum is left.
 
-        The quorum is gone when too few voters are connected, or none was heard for an election timeout.
+        The quorum is gone when too few voters are connected, or no majority was reached for an election timeout.
         """
         if self._state.applied_index < self._raft.commit_index:
             return False
         return not self._contact.is_majority_connected() or self._contact.silent_ticks() > self._config.election_ticks
 
     def relies_on_survivors(self) -> bool:
-        """Whether a voter's connection has ended, and those that stand still make a majority."""
+        """Returns whether some voter is disconnected while the connected ones still form a majority."""
         return self._contact.relies_on_survivors()
 
     @property
@@ -124,12 +127,12 @@ class MemberStatus:
 
     @property
     def admin_state(self) -> AdminState:
-        """Auth, alarms and members as applied here; not to be kept, since a failed commit makes a new one."""
+        """The auth data, alarms and members as applied here. Do not keep the object: it may be replaced."""
         return self._state.applier.admin
 
     @property
     def permissions(self) -> Permissions:
-        """Who may do what, as applied here; not to be kept either."""
+        """The users' permissions as applied here. Do not keep the object: it may be replaced."""
         return self._state.applier.permissions
 
     @property
@@ -138,11 +141,11 @@ class MemberStatus:
 
     @property
     def known_commit_index(self) -> LogIndex:
-        """As `commit_index`, but also what the leader says that this member's log does not have yet."""
+        """The highest index known to be committed. Unlike `commit_index`, it may be past the end of the local log."""
         return self._raft.known_commit_index
 
     def store_bytes(self) -> tuple[int, int]:
-        """The sizes of the engine's file and of what is in use, as of its last commit."""
+        """Returns the size of the engine's file and the bytes in use, as of the engine's last commit."""
         return self._state.size()
 
     @property
@@ -151,16 +154,16 @@ class MemberStatus:
 
     @property
     def leader_id(self) -> MemberId:
-        """NO_MEMBER when none is known."""
+        """The leader's id, or NO_MEMBER if no leader is known."""
         return self._raft.leader_id
 
     def raft_status(self) -> Status:
-        """A copy, for people and metrics."""
+        """Returns a copy of Raft's state, for status pages and metrics."""
         return self._raft.status()
 
     @property
     def pending_count(self) -> int:
-        """Commands proposed here and not applied yet."""
+        """The number of commands that were proposed here and are not applied yet."""
         return self._submissions.in_flight.count
 
     @property
@@ -169,7 +172,7 @@ class MemberStatus:
 
     @property
     def log_writer(self) -> WalWriter:
-        """For its counts; there is one while the member serves."""
+        """The log's writer, for its statistics. It exists only after `serve` has started."""
         return self._wal.writer
 
     @property
@@ -178,21 +181,21 @@ class MemberStatus:
 
     @property
     def store(self) -> Store:
-        """As it is now: another one after the engine had to be rolled back, so nobody keeps it."""
+        """The MVCC store. Do not keep the object: a snapshot or a failed commit replaces it."""
         return self._state.store
 
     @property
     def lessor(self) -> Lessor:
-        """As it is now: see `store`."""
+        """The lease table. Do not keep the object: a snapshot or a failed commit replaces it."""
         return self._state.lessor
 
     @property
     def watch_hub(self) -> WatchHub:
-        """Whoever opens streams on it also tells it of the revisions, as a listener, and lets it catch up."""
+        """The hub of watchers. A service that opens streams on it must feed it the revisions and run its catch-up."""
         return self._state.watch_hub
 
     def revision(self) -> int:
-        """The last revision applied here."""
+        """Returns the last revision applied here."""
         return self._state.store.current_revision
 
     def compacted_revision(self) -> int:
@@ -208,49 +211,49 @@ class MemberView(MemberStatus):
     _periodic: PeriodicTasks
 
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool = False) -> None:
-        """Commands are decided in the order in which they come here: see `Driver.submit`."""
+        """Queues a command. Commands are applied in submission order, across leader changes. See `Driver.submit`."""
         self._submissions.submit(command, proposal, leader_only)
 
     def set_reluctant(self, is_reluctant: bool) -> None:
-        """Says whether this member would rather leave the lead to another one."""
+        """Sets whether this member prefers that another one leads. See `RawNode.set_reluctant`."""
         self._raft.set_reluctant(is_reluctant)
 
     def send_peer_data(self, member_id: MemberId, data: bytes) -> bool:
-        """To the listeners over there. False: there is no connection or too much waits, and nothing was sent."""
+        """Sends data to another member's listeners. Returns False if it is disconnected or its queue is full."""
         return self._peers.send_data(member_id, data)
 
     def is_connected(self, member_id: MemberId) -> bool:
-        """Whether this member has a connection to that one now, or is that one."""
+        """Returns whether `member_id` is this member or a connected peer."""
         return member_id == self.member_id or self._peers.is_connected(member_id)
 
     def overdue(self, age_s: float) -> list[Proposal | None]:
-        """Those who have waited longer than that for what they proposed: see `Submissions.overdue`."""
+        """Returns the proposals that have waited longer than `age_s`. See `Submissions.overdue`."""
         return self._submissions.overdue(age_s)
 
     def read_index(self, proposal: Proposal) -> None:
-        """A linearizable barrier: the proposal is applied with the revision, once all that is committed now is."""
+        """Starts a read barrier. `proposal` receives the revision once everything committed by now is applied here."""
         self._driver.read_index(proposal)
 
     def is_current(self) -> bool:
-        """Whether a linearizable read may be served at once; otherwise `read_index` finds out when."""
+        """Returns whether a linearizable read may be served at once, without `read_index`."""
         return self._driver.is_current()
 
     def range(self, request: Range) -> RangeResult | CoreError:
-        """From the state applied here, without asking anybody (etcd's serializable read)."""
+        """Reads a range from the state applied here, without contacting the leader (etcd's serializable read)."""
         return read_range(self._state.store, request)
 
     def when_compacted(self, proposal: Proposal) -> None:
-        """The proposal is applied with the revision once the compaction in progress has removed all it removes."""
+        """Answers `proposal` with the current revision once the running compaction has finished."""
         self._periodic.when_compacted(proposal)
 
     def read_page(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue] | CoreError:
-        """The first so many pairs of an interval at a revision. Unlike `range` it does not count those behind them."""
+        """Returns the first `limit` pairs of a key range at a revision. Unlike `range`, it does not count the rest."""
         store = self._state.store
         error = store.check_revision(revision)
         return store.page(key, range_end, revision, limit) if error is None else error
 
     def open_view(self) -> StateView | CoreError:
-        """All that is applied now, for a copy that another thread makes. The caller closes it, soon."""
+        """Commits the engine and opens a read-only view of the applied state, for a copy. Close it promptly."""
         if not self._lifecycle.is_running:
             return ServerStopped()
         if not self._state.commit():
@@ -260,26 +263,26 @@ class MemberView(MemberStatus):
         return StateView(self._state.engine.open_view(), index, self._log.term(index), conf_state)
 
     def renew_leases(self, lease_ids: Sequence[int]) -> None:
-        """From now on each has its full time again. Missing ones, and those that have run out, are passed over."""
+        """Resets these leases to their full TTL. Missing and expired leases are skipped."""
         lessor = self._state.lessor
         now_ms = self._driver.now_ms()
         for lease_id in lease_ids:
             lessor.renew(lease_id, now_ms)
 
     def renew_lease(self, lease_id: int) -> int:
-        """Full time again from now: the granted seconds, or 0 for a lease that is missing or has run out."""
+        """Resets a lease to its full TTL and returns that TTL in seconds, or 0 if the lease is missing or expired."""
         return self._state.lessor.renew(lease_id, self._driver.now_ms())
 
     def is_lease_due(self, lease_id: int) -> bool:
-        """Whether it has run out, and is revoked in a moment."""
+        """Returns whether the lease has expired and is about to be revoked."""
         return self._state.lessor.is_due(lease_id, self._driver.now_ms())
 
     def lease_time_to_live(self, lease_id: int) -> tuple[int, int]:
-        """Whole seconds left, and seconds granted; (-1, 0) for a missing lease."""
+        """Returns a lease's remaining and granted whole seconds, or (-1, 0) if it is missing."""
         return self._state.lessor.time_to_live(lease_id, self._driver.now_ms())
 
     def subscribe(self, listener: RevisionListener) -> int:
-        """From now on the listener hears of every revision; returns the last one that it won't hear of."""
+        """Adds a listener for all later revisions, and returns the current revision."""
         self._driver.listeners.append(adapt_listener(listener))
         return self.revision()
 
@@ -289,11 +292,11 @@ class MemberView(MemberStatus):
         del listeners[subscribed.index(listener)]
 
     def subscribe_order(self, listener: OrderListener) -> None:
-        """From now on the listener hears of commands that get their place in the log here."""
+        """Adds a listener for the commands that this member orders as the leader."""
         self._submissions.subscribe(listener)
 
     def written_intervals(self, command: Command) -> list[tuple[bytes, bytes]]:
-        """What the command may change, as pairs of a key and a range end."""
+        """Returns the key ranges that the command may change, as pairs of key and range end."""
         return written_intervals(command, self.permissions)
 
     def propose_conf_change(self, change: ConfChangeV2, proposal: Proposal) -> None:

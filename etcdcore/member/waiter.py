@@ -1,4 +1,4 @@
-"""A proposal as a future."""
+"""Adapts a `Proposal` to a future."""
 
 import asyncio
 from typing import Final, final
@@ -10,7 +10,7 @@ from etcdcore.member.proposals import Proposal
 
 @final
 class Waiter(Proposal):
-    """A proposal as a future, for those who have the time: its result, or what it was refused or dropped for."""
+    """A `Proposal` whose outcome can be awaited, for callers off the hot path."""
 
     __slots__ = ("future",)
 
@@ -26,7 +26,7 @@ class Waiter(Proposal):
             self.future.set_result(error)
 
     async def result(self) -> Outcome | int:
-        """Raises the refusal, or why it was dropped."""
+        """Waits for the result. Raises the command's error, or the reason why it was dropped."""
         result = await self.future
         if isinstance(result, CoreError):
             raise result

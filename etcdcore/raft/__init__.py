@@ -1,7 +1,12 @@
 """The Raft consensus algorithm as a pure state machine: messages and ticks in, a Ready out.
 
-May import types and errors only: no clock, socket, logging or asyncio; randomness is a seeded generator passed in.
-`raw_node` is the facade, `machine` the roles, `messages` what crosses disk and wire.
-Invariants: at most one leader a term; a leader never rewrites its log; commit and applied never go back; nothing is
-promised to a peer (vote, append response) before the shell has made it durable; applied <= stable, applied <= commit.
+Start with `raw_node`, the facade. `machine` has elections and roles, `replicator` the leader's work, and `messages` the
+records that go to disk and to peers. May import only `types` and `errors`; the caller passes in a seeded random
+generator.
+
+Invariants:
+1. A term has at most one leader, and a leader never rewrites its log.
+2. The commit index and the applied index never decrease.
+3. A vote or an append response is sent only after the caller has made it durable.
+4. Only entries that are both committed and durable on this member are applied.
 """

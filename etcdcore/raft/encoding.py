@@ -1,9 +1,9 @@
-"""The binary form of what Raft writes to disk and says to its peers.
+"""The binary encoding of Raft's log records and peer messages.
 
 Invariants:
-1. `decode_x(encode_x(value)) == value`; only `Entry.payload`, which is local, is lost.
-2. Bytes that are no encoding raise DecodeError, never another exception, and allocate no more than their own length.
-3. All integers are big-endian and unsigned; member ids, indexes and terms take 8 bytes, lengths and counts 4.
+1. `decode_x(encode_x(value)) == value`. Only `Entry.payload`, which is local, is lost.
+2. Malformed input raises DecodeError, never another exception, and allocates no more than its own length.
+3. All integers are big-endian and unsigned. Member ids, indexes and terms take 8 bytes, lengths and counts 4.
 """
 
 import struct
@@ -37,7 +37,7 @@ _CONF_CHANGE: Final = struct.Struct(">BQ")
 _MESSAGE: Final = struct.Struct(">BBQQQQQQQII")
 
 ENTRY_HEADER_BYTES: Final = 21
-"""What an entry takes on the wire beside its data."""
+"""The size of an encoded entry without its data."""
 
 _FLAG_REJECT: Final = 1
 _FLAG_FORCE: Final = 2
@@ -95,7 +95,7 @@ def encode_message(message: Message) -> bytes:
 
 
 def encode_message_head(message: Message) -> bytes:
-    """All before the entries, which messages to several members may share."""
+    """Encodes the part of a message before its entries, so that messages to several members can share the entries."""
     flags = 0
     if message.reject:
         flags |= _FLAG_REJECT
@@ -120,7 +120,7 @@ def encode_message_head(message: Message) -> bytes:
 
 
 def encode_entries(entries: list[Entry]) -> bytes:
-    """One after the other, each as `encode_entry` has it."""
+    """Concatenates the entries, each in the layout of `encode_entry`."""
     parts: list[bytes] = []
     for entry in entries:
         parts.append(_ENTRY.pack(entry.index, entry.term, entry.kind, len(entry.data)))
@@ -129,7 +129,7 @@ def encode_entries(entries: list[Entry]) -> bytes:
 
 
 def decode_entry(data: bytes) -> Entry:
-    """Raises DecodeError on anything but exactly one entry."""
+    """Decodes exactly one entry. Raises DecodeError."""
     reader = _Reader(data)
     entry = reader.take_entry()
     reader.check_end()
@@ -137,7 +137,7 @@ def decode_entry(data: bytes) -> Entry:
 
 
 def decode_hard_state(data: bytes) -> HardState:
-    """Raises DecodeError on anything but exactly one hard state."""
+    """Decodes exactly one hard state. Raises DecodeError."""
     reader = _Reader(data)
     state = HardState(Term(reader.take_u64()), MemberId(reader.take_u64()), LogIndex(reader.take_u64()))
     reader.check_end()
@@ -145,7 +145,7 @@ def decode_hard_state(data: bytes) -> HardState:
 
 
 def decode_conf_state(data: bytes) -> ConfState:
-    """Raises DecodeError on anything but exactly one conf state."""
+    """Decodes exactly one conf state. Raises DecodeError."""
     reader = _Reader(data)
     state = reader.take_conf_state()
     reader.check_end()
@@ -153,7 +153,7 @@ def decode_conf_state(data: bytes) -> ConfState:
 
 
 def decode_conf_change(data: bytes) -> ConfChangeV2:
-    """Raises DecodeError on anything but exactly one conf change. No bytes at all are the empty change."""
+    """Decodes exactly one conf change. Empty input is the empty change. Raises DecodeError."""
     if not data:
         return ConfChangeV2()
     reader = _Reader(data)
@@ -172,7 +172,7 @@ def decode_conf_change(data: bytes) -> ConfChangeV2:
 
 
 def decode_snapshot_meta(data: bytes) -> SnapshotMeta:
-    """Raises DecodeError on anything but exactly one snapshot meta."""
+    """Decodes the metadata of exactly one snapshot. Raises DecodeError."""
     reader = _Reader(data)
     meta = reader.take_snapshot_meta()
     reader.check_end()
@@ -180,7 +180,7 @@ def decode_snapshot_meta(data: bytes) -> SnapshotMeta:
 
 
 def decode_snapshot(data: bytes) -> Snapshot:
-    """Raises DecodeError on anything but exactly one snapshot."""
+    """Decodes exactly one snapshot. Raises DecodeError."""
     reader = _Reader(data)
     snapshot = reader.take_snapshot()
     reader.check_end()
@@ -188,7 +188,7 @@ def decode_snapshot(data: bytes) -> Snapshot:
 
 
 def decode_message(data: bytes) -> Message:
-    """Raises DecodeError on anything but exactly one message."""
+    """Decodes exactly one message. Raises DecodeError."""
     if len(data) < _MESSAGE.size:
         raise DecodeError(f"expected a message of {_MESSAGE.size} bytes at least, there are {len(data)}")
     head: tuple[int, int, int, int, int, int, int, int, int, int, int] = _MESSAGE.unpack_from(data)
@@ -275,7 +275,7 @@ class _Reader:
         return self._data[start : start + length]
 
     def take_count(self, item_bytes: int) -> int:
-        """A count of items that are all still there, so that no loop is longer than the bytes allow."""
+        """Reads an item count and checks that the input has that many items left, which bounds the caller's loop."""
         count = self.take_u32()
         self.check_available(count * item_bytes)
         return count

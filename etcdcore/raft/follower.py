@@ -1,8 +1,8 @@
-"""A follower's log: what becomes of the entries and snapshots that a leader sends. Raft paper §5.3, §7.
+"""The follower's side of replication: handles the leader's appends and snapshots. Raft paper §5.3, §7.
 
 Invariants:
-1. An answer says only what is in the log, and leaves after it is on the disk.
-2. What is committed is never replaced.
+1. A response acknowledges only entries that are in the log, and is sent after they are durable.
+2. A committed entry is never replaced.
 """
 
 from etcdcore.raft.log import NO_MATCH
@@ -13,16 +13,16 @@ from etcdcore.types import LogIndex, MemberId
 
 
 class Follower(Replicator):
-    """The part of a member that receives; `Machine` decides whose messages count."""
+    """The part of `Machine` that handles appends and snapshots. `Machine` checks their term first."""
 
     __slots__ = ()
 
     def _on_append(self, message: Message) -> None:
         log = self.log
         if not self.tracker.progress:
-            # This member has just joined. It doesn't know the configuration that the log's changes start from, so it
-            # needs a snapshot, which holds one, even if the leader's log goes back to the first entry.
-            # Differs: etcd puts the first configuration into the log, as changes.
+            # This member has just joined and does not know the configuration that the log's changes start from. So it
+            # needs a snapshot, even if the leader's log reaches back to the first entry. etcd instead puts the first
+            # configuration into the log, as changes.
             self.after_persist.append(
                 Message(
                     MSG_APPEND_RESPONSE,
@@ -36,7 +36,7 @@ class Follower(Replicator):
             )
             return
         if message.index < log.committed:
-            # A late one: everything up to the commit index matches any leader's log.
+            # The append is stale. Everything up to the commit index matches any leader's log.
             if not message.reject:
                 self._answer_append(message.sender, log.committed)
             return
@@ -69,7 +69,7 @@ class Follower(Replicator):
             self._answer_append(message.sender, self.log.committed)
 
     def _restore(self, message: Message) -> bool:
-        """Takes over a snapshot that is ahead of this log. False if there is no need, or it is for somebody else."""
+        """Replaces the log with the message's snapshot. Returns False if it is unneeded or omits this member."""
         snapshot = message.snapshot
         assert snapshot is not None
         meta = snapshot.meta

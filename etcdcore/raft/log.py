@@ -1,8 +1,8 @@
-"""The log as Raft sees it: the storage, what is not durable yet, and how far it is committed and applied.
+"""Raft's view of the log: the storage, the unstable tail, and the commit and applied indexes.
 
 Invariants:
-1. applied <= applying <= committed <= last index. None of the four but the last ever goes back.
-2. Nothing is handed out to be applied that is not durable here: the store must never be ahead of the disk's log.
+1. applied <= applying <= committed <= last index. Only the last index can decrease.
+2. An entry is handed out for applying only once it is durable here, so the store is never ahead of the log on disk.
 3. Terms never decrease along the log.
 """
 
@@ -16,7 +16,7 @@ from etcdcore.raft.unstable import Unstable
 from etcdcore.types import LogIndex, Term
 
 COMMITTED_BYTES_MAX: Final = 8 << 20
-"""One Ready has so many bytes of committed entries, so that applying never holds up the loop for long."""
+"""The limit on the committed entries in one Ready, so that applying them never blocks the loop for long."""
 
 SCAN_BYTES_MAX: Final = 1 << 20
 
@@ -25,7 +25,7 @@ NO_MATCH: Final = LogIndex(-1)
 
 @final
 class RaftLog:
-    """One member's log. `applied` is where the shell's store stands; `commit` what the disk knows of."""
+    """One member's Raft log. It starts from the stored commit index and the store's applied index."""
 
     __slots__ = ("applied", "applying", "committed", "storage", "unstable")
 
@@ -33,7 +33,7 @@ class RaftLog:
         self.storage: Final = storage
         last = storage.last_index()
         start = max(applied, storage.first_index() - 1)
-        # A commit index is written without a sync, so what the store has applied may be ahead of it.
+        # The commit index is written without a sync, so the applied index may be ahead of it.
         self.committed = LogIndex(max(commit, start))
         assert self.committed <= last, f"committed or applied up to {self.committed}, the log ends at {last}"
         self.applied = LogIndex(start)
@@ -56,13 +56,13 @@ class RaftLog:
         return self.term(self.last_index())
 
     def stable_index(self) -> LogIndex:
-        """Everything up to here is durable."""
+        """Returns the index up to which the log is durable."""
         if self.unstable.snapshot is not None:
             return self.applied
         return LogIndex(self.unstable.offset - 1)
 
     def term(self, index: LogIndex) -> Term:
-        """Raises LogCompacted below first_index - 1 and LogUnavailable past the end."""
+        """Returns the term at `index`. Raises LogCompacted below first_index - 1 and LogUnavailable past the end."""
         unstable = self.unstable
         if index >= unstable.offset:
             position = index - unstable.offset
@@ -77,24 +77,24 @@ class RaftLog:
         return self.storage.term(index)
 
     def term_or_zero(self, index: LogIndex) -> Term:
-        """The term, or 0, which no entry has, where the log has none."""
+        """Returns the term at `index`, or 0 if the log does not cover that index."""
         if index > self.last_index() or index + 1 < self.first_index():
             return NO_TERM
         return self.term(index)
 
     def is_match(self, index: LogIndex, term: Term) -> bool:
-        """Is this very position in the log? Position (0, 0) always is."""
+        """Returns whether the log has an entry with this index and term. The empty position (0, 0) counts as one."""
         if index > self.last_index() or index + 1 < self.first_index():
             return False
         return self.term(index) == term
 
     def is_up_to_date(self, index: LogIndex, term: Term) -> bool:
-        """Does a log with this end have all that this one may have promised? Raft paper §5.4.1."""
+        """Returns whether a log that ends at (index, term) is at least as up to date as this one. Raft paper §5.4.1."""
         last_term = self.last_term()
         return term > last_term or (term == last_term and index >= self.last_index())
 
     def entries(self, low: LogIndex, high: LogIndex, bytes_max: int) -> list[Entry]:
-        """From low up to but without high, one at least if there is any, as far as they fit. Raises LogCompacted."""
+        """Returns the entries in [low, high) that fit into `bytes_max`, but at least one. Raises LogCompacted."""
         if low >= high:
             return []
         unstable = self.unstable
@@ -113,16 +113,16 @@ class RaftLog:
             return stable
         return stable + limit_entries(rest, bytes_max - size)
 
-    # --- growing ---
+    # --- appending ---
 
     def append_one(self, entry: Entry) -> None:
-        """A leader's own entry."""
+        """Appends an entry that this member creates as the leader."""
         self.unstable.append_one(entry)
 
     def maybe_append(self, index: LogIndex, log_term: Term, commit: LogIndex, entries: list[Entry]) -> LogIndex:
-        """A leader's append. Returns the last index it covers, or NO_MATCH if (index, log_term) is not in the log.
+        """Appends the leader's entries after (index, log_term). Returns their last index, or NO_MATCH for a mismatch.
 
-        Entries that are there already are left alone: a late, shorter append must not cut the log. Raft paper §5.3.
+        Entries that are already present are kept: a late, shorter append must not truncate the log. Raft paper §5.3.
         """
         if not self.is_match(index, log_term):
             return NO_MATCH
@@ -136,9 +136,9 @@ class RaftLog:
         return last_new
 
     def find_conflict_by_term(self, index: LogIndex, term: Term) -> tuple[LogIndex, Term]:
-        """The last position at or before index whose term is at most the given one: where the logs may agree.
+        """Returns the last position at or before `index` whose term is at most `term`: the logs may agree there.
 
-        The term is 0 where this log can't tell. Skips whole terms of the other side's log in one round trip.
+        This skips whole terms of a conflicting log in one round trip. The returned term is 0 if it is unknown here.
         """
         at: int = min(index, self.last_index())
         first = self.first_index()
@@ -160,13 +160,13 @@ class RaftLog:
     # --- commit, apply ---
 
     def commit_to(self, index: LogIndex) -> None:
-        """Never goes back (I1)."""
+        """Raises the commit index to `index`. A lower index is ignored (I1)."""
         if index > self.committed:
             assert index <= self.last_index(), f"commit {index}, the log ends at {self.last_index()}"  # I1
             self.committed = index
 
     def applicable_index(self) -> LogIndex:
-        """Up to where entries may be handed out to be applied (I2)."""
+        """Returns the last index that is both committed and durable, and so may be applied (I2)."""
         if self.unstable.snapshot is not None:
             return self.applying
         return LogIndex(min(self.committed, self.unstable.offset - 1))
@@ -175,7 +175,7 @@ class RaftLog:
         return self.applicable_index() > self.applying
 
     def take_committed(self) -> list[Entry]:
-        """The next entries to apply; they are being applied from now on."""
+        """Returns the next committed entries and marks them as being applied."""
         high = self.applicable_index()
         if high <= self.applying:
             return []
@@ -184,7 +184,7 @@ class RaftLog:
         return entries
 
     def applied_to(self, index: LogIndex) -> None:
-        """The shell has applied up to here, or installed the snapshot that ends here."""
+        """Records that the caller has applied the log up to `index`, or installed a snapshot that ends there."""
         if index <= self.applied:
             return
         if self.unstable.snapshot is not None:
@@ -195,7 +195,7 @@ class RaftLog:
             self.applying = index
 
     def has_unapplied_conf_change(self) -> bool:
-        """Is there a membership change that is committed, but not applied?"""
+        """Returns whether a membership change is committed but not applied yet."""
         low: int = self.applied + 1
         if self.unstable.snapshot is not None:
             return True

@@ -1,14 +1,14 @@
-"""Terms, votes and roles: who may lead, and what a member does with each message. Raft paper §5, thesis §9.6.
+"""Raft's terms, votes and roles, and the dispatch of each message. Raft paper §5, thesis §9.6.
 
-    follower -> pre-candidate    the election timer ran out (no term is changed yet)
-    pre-candidate -> candidate   a quorum would vote for it; without pre-vote straight from follower
-    candidate -> leader          a quorum voted for it
-    any -> follower              a higher term, a leader of the same term, a lost vote; a leader also without its quorum
+    follower -> pre-candidate    the election timer expired; the term does not change yet
+    pre-candidate -> candidate   a quorum granted its pre-vote (without pre-vote, directly from follower)
+    candidate -> leader          a quorum granted its vote
+    any -> follower              a higher term, a leader of the same term, a lost election, or a leader's lost quorum
 
 Invariants:
-1. The term never goes back, and a member votes once in a term.
-2. A vote is granted only to a log that has all that this one may have promised (leader completeness).
-3. While a leader is heard of, others' campaigns are ignored, unless that leader itself has asked for one.
+1. The term never decreases, and a member votes at most once per term.
+2. A vote is granted only to a candidate whose log is at least as up to date (leader completeness).
+3. While its leader is active, a member ignores campaigns, except one that a leadership transfer has started.
 """
 
 from random import Random
@@ -58,10 +58,9 @@ CAMPAIGN_TRANSFER: Final = 2
 
 @final
 class Machine(Follower):
-    """One member's Raft. Inputs: tick, step and the calls of the shell; outputs gather until the next Ready.
+    """The Raft state machine of one member. Its outputs accumulate until the next Ready.
 
-    It has more than thirty methods, one for each move between roles and each kind of message: they all change the same
-    few fields, so none could be anybody else's.
+    It has a method for each role transition and each kind of message, because all of them change the same few fields.
     """
 
     __slots__ = ("_election_timeout", "is_reluctant")
@@ -86,11 +85,11 @@ class Machine(Follower):
             if self._is_promotable():
                 self.campaign()
             else:
-                # Differs: etcd's learners name a leader that is gone until there is another one.
+                # Unlike in etcd, a learner forgets a silent leader before a new one is elected.
                 self.leader_id = NO_MEMBER
 
     def excuse_silence(self, member_id: MemberId) -> None:
-        """Counts the member as heard, for the election timer and for check-quorum. It confirms no read."""
+        """Counts the member as active, for the election timer and for check-quorum. This confirms no read."""
         if self.role == ROLE_LEADER:
             progress = self.tracker.progress.get(member_id)
             if progress is not None:
@@ -99,7 +98,7 @@ class Machine(Follower):
             self.election_elapsed = 0
 
     def _defers_campaign(self) -> bool:
-        """A reluctant member that misses its leader waits until the timers of all others have run out."""
+        """Returns whether a reluctant member that has lost its leader still waits for the others to campaign first."""
         is_early = self.election_elapsed < 2 * self.config.election_ticks
         return self.is_reluctant and self.leader_id != NO_MEMBER and is_early
 
@@ -123,7 +122,7 @@ class Machine(Follower):
     # --- campaigns ---
 
     def campaign(self) -> None:
-        """Stands for leader, if this member may."""
+        """Starts an election, if this member is eligible."""
         if self._can_campaign():
             self._campaign(CAMPAIGN_PRE_ELECTION if self.config.pre_vote else CAMPAIGN_ELECTION)
 
@@ -131,14 +130,14 @@ class Machine(Follower):
         return self.tracker.config.is_voter(self.member_id) and self.log.unstable.snapshot is None
 
     def _can_campaign(self) -> bool:
-        # A committed change that is not applied may make another quorum than the one this member would count.
+        # A committed but unapplied membership change may require a different quorum from the one known here.
         return self.role != ROLE_LEADER and self._is_promotable() and not self.log.has_unapplied_conf_change()
 
     def _campaign(self, campaign: int) -> None:
         if campaign == CAMPAIGN_PRE_ELECTION:
             self._become_pre_candidate()
             kind = MSG_PRE_VOTE
-            # As if the election had begun, but this member's own term stays (I1 of the others).
+            # A pre-vote names the next term without starting it.
             term = Term(self.term + 1)
         else:
             self._become_candidate()
@@ -159,7 +158,7 @@ class Machine(Follower):
                     self.log.last_term(),
                     force=campaign == CAMPAIGN_TRANSFER,
                 )
-                # The own vote counts as soon as another's comes, so it must be durable before one can.
+                # The member's own vote counts as soon as another arrives, so it must be durable first.
                 if kind == MSG_VOTE:
                     self.after_persist.append(message)
                 else:
@@ -226,7 +225,7 @@ class Machine(Follower):
     # --- messages ---
 
     def step(self, message: Message) -> None:
-        """Takes a message of a peer. Messages of earlier terms, late and repeated ones do no harm."""
+        """Processes a peer's message. Stale, late and repeated messages are harmless."""
         if message.reject and message.commit > self.log.committed:
             self._learn_commit(message)
         if message.term > self.term:
@@ -251,10 +250,10 @@ class Machine(Follower):
             self.read_states.append(ReadState(message.index, message.context))
 
     def _learn_commit(self, message: Message) -> None:
-        """A refused vote tells what the voter knows to be committed. If this log has that entry, it is committed here.
+        """Advances the commit index to that in a vote rejection, if this log has the same entry.
 
-        Without this, voters that have not heard that a member's removal is committed would need its vote, which it
-        can't give if it led and its log is longer than theirs. Only a follower's or candidate's commit moves this way.
+        Without this, voters that have not learned that a member's removal is committed would need that member's vote.
+        It cannot grant it if it was the leader and has the longer log. A leader's commit index never moves this way.
         """
         if (
             message.kind in (MSG_VOTE_RESPONSE, MSG_PRE_VOTE_RESPONSE)
@@ -263,7 +262,7 @@ class Machine(Follower):
         ):
             self.log.commit_to(message.commit)
             if self.role != ROLE_FOLLOWER and self.log.has_unapplied_conf_change():
-                # The quorum it campaigns for may be the wrong one now, and it may be no voter any more.
+                # The quorum may have changed, and this member may no longer be a voter.
                 self._become_follower(self.term, NO_MEMBER)
 
     def _refuse_vote(self, kind: int, candidate: MemberId) -> Message:
@@ -279,7 +278,7 @@ class Machine(Follower):
         )
 
     def _accept_higher_term(self, message: Message) -> bool:
-        """Takes over the term, where the message proves that it has begun. False: the message is ignored."""
+        """Adopts a higher term if the message proves that the term has begun. Returns False to ignore the message."""
         kind = message.kind
         if kind in (MSG_VOTE, MSG_PRE_VOTE):
             if self._is_leader_alive() and not message.force:
@@ -288,7 +287,7 @@ class Machine(Follower):
                 self._become_follower(message.term, NO_MEMBER)
             return True
         if kind == MSG_PRE_VOTE_RESPONSE and not message.reject:
-            # It repeats the term that this member asked for, and which hasn't begun.
+            # A granted pre-vote echoes the term that this member asked about, which has not begun.
             return True
         is_from_leader = kind in (MSG_APPEND, MSG_HEARTBEAT, MSG_SNAPSHOT)
         self._become_follower(message.term, message.sender if is_from_leader else NO_MEMBER)
@@ -304,15 +303,15 @@ class Machine(Follower):
     def _answer_lower_term(self, message: Message) -> None:
         kind = message.kind
         if kind in (MSG_APPEND, MSG_HEARTBEAT):
-            # With pre-vote or check-quorum a member that is stuck with a higher term can't depose the leader by a
-            # campaign; this answer lets the leader learn of the term.
+            # With pre-vote or check-quorum, a member with a higher term cannot depose the leader by campaigning. This
+            # response makes the leader learn the term.
             if self.config.check_quorum or self.config.pre_vote:
                 self.after_persist.append(Message(MSG_APPEND_RESPONSE, message.sender, self.member_id, self.term))
         elif kind == MSG_PRE_VOTE:
             self.before_persist.append(self._refuse_vote(MSG_PRE_VOTE_RESPONSE, message.sender))
 
     def _on_vote_request(self, message: Message) -> None:
-        """Learners answer too: they may be voters already in a configuration that has not reached them."""
+        """Grants or rejects a vote or pre-vote. A learner answers too, since it may not have seen its promotion yet."""
         is_pre_vote = message.kind == MSG_PRE_VOTE
         can_vote = (
             self.vote == message.sender
@@ -321,7 +320,7 @@ class Machine(Follower):
         )
         is_granted = can_vote and self.log.is_up_to_date(message.index, message.log_term)  # I2
         if is_pre_vote:
-            # A grant is for the term asked about; a refusal tells this member's own.
+            # A grant carries the requested term; a rejection carries this member's own.
             if is_granted and not self._wins_tie(message):
                 self.before_persist.append(Message(MSG_PRE_VOTE_RESPONSE, message.sender, self.member_id, message.term))
             else:
@@ -335,10 +334,10 @@ class Machine(Follower):
             self.after_persist.append(self._refuse_vote(MSG_VOTE_RESPONSE, message.sender))
 
     def _wins_tie(self, message: Message) -> bool:
-        """Whether this member has begun to campaign in this very tick, as the other one has, and with the same log.
+        """Returns whether this member wins a tie with a pre-candidate: same tick, same log, and a lower id here.
 
-        Differs: in etcd both get their pre-votes, then each votes for itself. With the third member gone that costs one
-        more election timeout. Here the lower id goes first; a tick later the other one is not held up any more.
+        In etcd both would get their pre-votes and then vote for themselves. With the third member down, that costs
+        another election timeout. Here the lower id goes first, and the other is held back for one tick at most.
         """
         return (
             self.role == ROLE_PRE_CANDIDATE
@@ -403,7 +402,7 @@ class Machine(Follower):
             self._on_snapshot(message)
 
     def _check_nothing_lost(self, acknowledged: LogIndex) -> None:
-        """A heartbeat's commit index is never above what this member has acknowledged. Raises LogLost."""
+        """Raises LogLost if the log ends before a heartbeat's commit index, which this member has acknowledged."""
         if acknowledged > self.log.last_index():
             raise LogLost(
                 f"this member has acknowledged the log up to {acknowledged}, but has it up to {self.log.last_index()}: "
@@ -411,10 +410,10 @@ class Machine(Follower):
                 "erase the directory and replace the member (docs/members.md)"
             )
 
-    # --- calls of the shell ---
+    # --- calls from the driver ---
 
     def apply_conf_change(self, change: ConfChangeV2) -> ConfState:
-        """Puts a committed change into force. Raises ConfChangeRefused, on all members alike, if it does not fit."""
+        """Applies a committed membership change. Raises ConfChangeRefused, on all members alike, if it is invalid."""
         config = apply_change(self.tracker.config, change)
         self.tracker.switch(config, self.log.last_index())
         if self.role == ROLE_LEADER:
@@ -422,7 +421,7 @@ class Machine(Follower):
         return config.conf_state()
 
     def _lead_new_configuration(self) -> None:
-        # A smaller quorum may have committed more, and new members want the log.
+        # A smaller quorum may commit more entries, and new members need the log.
         self._maybe_commit()
         self.is_append_due = True
         self._maybe_finish_reads()
@@ -431,10 +430,10 @@ class Machine(Follower):
         self._maybe_hand_over()
 
     def _maybe_hand_over(self) -> None:
-        """A leader that is no voter any more hands over to the voter that has most of the log.
+        """Transfers leadership to the most up-to-date voter if this leader is no longer a voter.
 
-        It can't just stop: the others may not know yet that its removal is committed, and they need a vote of it then,
-        which it could not give to a log that is shorter than its own. Raft thesis §4.2.2.
+        It cannot just step down. The others may not know yet that its removal is committed. They would then need its
+        vote, which it cannot grant to a shorter log. Raft thesis §4.2.2.
         """
         config = self.tracker.config
         if config.is_voter(self.member_id) or self.transfer_target != NO_MEMBER:
@@ -447,13 +446,13 @@ class Machine(Follower):
         self._start_transfer(best)
 
     def applied(self, index: LogIndex) -> None:
-        """The shell has applied up to the index, or installed the snapshot that ends there."""
+        """Records that the caller has applied the log up to `index`, or installed a snapshot that ends there."""
         self.log.applied_to(index)
         if self.tracker.config.auto_leave:
             self.maybe_leave_joint()
 
     def read_index(self, context: bytes) -> None:
-        """Asks for a read state. Dropped without a leader, as any message may be: whoever wants it asks again."""
+        """Requests a ReadState. Without a leader the request is dropped, so the caller must retry."""
         if self.role == ROLE_LEADER:
             self.add_read(ReadRequest(self.member_id, context))
         elif self.leader_id != NO_MEMBER:
@@ -462,7 +461,7 @@ class Machine(Follower):
             )
 
     def transfer_leadership(self, target: MemberId) -> None:
-        """Hands leadership to a voter; a follower asks the leader to. Raises ProposalDropped without a leader."""
+        """Transfers leadership to a voter; a follower forwards the request. Raises ProposalDropped without a leader."""
         if self.role == ROLE_LEADER:
             self._start_transfer(target)
         elif self.leader_id != NO_MEMBER:
@@ -473,7 +472,7 @@ class Machine(Follower):
             raise ProposalDropped("there is no leader")
 
     def check_invariants(self) -> None:
-        """Asserts what must hold after every call."""
+        """Asserts the invariants that hold after every call."""
         self.log.check_invariants()
         self.tracker.check_invariants()
         if self.role == ROLE_LEADER:

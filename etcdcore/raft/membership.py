@@ -1,12 +1,13 @@
-"""Configurations and the changes between them. Raft thesis §4, etcd raft confchange.
+"""Raft configurations and the changes between them. Raft thesis §4, etcd raft confchange.
 
-Example: voters 1 2 3, one change (remove 3, add voter 4, demote 2 to learner), three single changes, so joint:
+Example: voters 1 2 3. Removing 3, adding voter 4 and demoting 2 in one change needs a joint configuration:
+
     enter: voters 1 4, outgoing 1 2 3, learners_next 2     every decision needs a majority of {1 4} and of {1 2 3}
     leave: voters 1 4, learners 2                          by an empty change, which with auto_leave the leader proposes
 
 Invariants:
-1. There is a voter. Nobody is voter (of either half) and learner at once.
-2. learners_next are voters of the outgoing half, and empty outside a joint configuration, as is auto_leave.
+1. There is at least one voter. No member is both a learner and a voter of either half.
+2. learners_next are voters of the outgoing half. Outside a joint configuration it is empty and auto_leave is false.
 """
 
 from typing import Final, final
@@ -28,7 +29,7 @@ from etcdcore.types import MemberId
 
 @final
 class Configuration:
-    """Who is a member, and in which role; all sorted. Never changed: a change makes a new one."""
+    """An immutable Raft configuration: the sorted member ids of each role."""
 
     __slots__ = ("auto_leave", "learners", "learners_next", "voters", "voters_outgoing")
 
@@ -53,20 +54,20 @@ class Configuration:
         return member_id in self.voters or member_id in self.voters_outgoing
 
     def all_voters(self) -> list[MemberId]:
-        """Voters of both halves, each once, sorted."""
+        """Returns the voters of both halves of a joint configuration, sorted and without duplicates."""
         if not self.voters_outgoing:
             return list(self.voters)
         return sorted(set(self.voters) | set(self.voters_outgoing))
 
     def members(self) -> list[MemberId]:
-        """Everybody that gets the log, sorted."""
+        """Returns all voters and learners, sorted."""
         return sorted(set(self.voters) | set(self.voters_outgoing) | set(self.learners))
 
     def conf_state(self) -> ConfState:
         return ConfState(self.voters, self.learners, self.voters_outgoing, self.learners_next, self.auto_leave)
 
     def check_invariants(self) -> None:
-        """Asserts I1 and I2; a member that is yet to join has a configuration without anybody."""
+        """Asserts I1 and I2. A joining member's configuration is empty."""
         voters = set(self.voters) | set(self.voters_outgoing)
         assert not voters & set(self.learners)  # I1
         assert set(self.learners_next) <= set(self.voters_outgoing)  # I2
@@ -75,7 +76,7 @@ class Configuration:
 
 
 def configuration_from(state: ConfState) -> Configuration:
-    """The configuration that a conf state describes."""
+    """Builds the `Configuration` that a `ConfState` describes."""
     return Configuration(
         set(state.voters),
         set(state.voters_outgoing),
@@ -86,7 +87,7 @@ def configuration_from(state: ConfState) -> Configuration:
 
 
 def apply_change(current: Configuration, change: ConfChangeV2) -> Configuration:
-    """The configuration after a change. Raises ConfChangeRefused if the change does not fit the current one."""
+    """Returns the configuration after a change. Raises ConfChangeRefused if the change is invalid for `current`."""
     if change.is_leave_joint():
         return _leave_joint(current)
     if change.transition != TRANSITION_AUTO or len(change.changes) > 1:
@@ -139,7 +140,7 @@ def _change_members(current: Configuration, changes: tuple[ConfChange, ...], out
         elif change.kind == CHANGE_ADD_LEARNER:
             voters.discard(member_id)
             if member_id in outgoing:
-                # It still has a vote in the outgoing half, so it is a learner only once that is gone (I1).
+                # It still votes in the outgoing half, so it becomes a learner only when that half is left (I1).
                 learners_next.add(member_id)
             else:
                 learners.add(member_id)

@@ -1,11 +1,11 @@
-"""What Raft writes to disk and says to its peers. The binary form of both is in `encoding`."""
+"""Raft's log records and peer messages. `encoding` has their binary form."""
 
 from typing import Final, final
 
 from etcdcore.types import LogIndex, MemberId, Term
 
 NO_MEMBER: Final = MemberId(0)
-"""No member has this id: "no leader", "no vote"."""
+"""The id that means "no leader" or "no vote". No member has it."""
 NO_INDEX: Final = LogIndex(0)
 NO_TERM: Final = Term(0)
 
@@ -27,7 +27,7 @@ MSG_TIMEOUT_NOW: Final = 10
 MSG_READ_INDEX: Final = 11
 MSG_READ_INDEX_RESPONSE: Final = 12
 MSG_TRANSFER_LEADER: Final = 13
-# What members say beside raft, in its messages: see `member.submissions` and `member.leader_calls`.
+# Messages that are not Raft's but share its format: see `member.driver.submissions` and `member.leader_calls`.
 MSG_FORWARD: Final = 14
 MSG_FORWARD_RESPONSE: Final = 15
 MSG_CALL: Final = 16
@@ -62,11 +62,11 @@ CHANGE_ADD_LEARNER: Final = 3
 
 # How a ConfChangeV2 passes from the old configuration to the new one.
 TRANSITION_AUTO: Final = 0
-"""Simple if there is one change at most, else joint with auto-leave."""
+"""Uses a simple change for at most one step, and otherwise a joint configuration with auto-leave."""
 TRANSITION_JOINT_IMPLICIT: Final = 1
-"""Joint, left by the leader itself as soon as the joint configuration is applied."""
+"""Enters a joint configuration, which the leader leaves as soon as it is applied."""
 TRANSITION_JOINT_EXPLICIT: Final = 2
-"""Joint, left by an empty ConfChangeV2 that somebody proposes."""
+"""Enters a joint configuration, which lasts until the caller proposes an empty ConfChangeV2."""
 
 
 @final
@@ -105,7 +105,7 @@ class Entry:
 
 @final
 class HardState:
-    """What must be durable before a message leaves: term and vote; and, without need of a sync, the commit index."""
+    """Raft's persistent state. Term and vote must be synced before messages are sent; the commit index need not be."""
 
     __slots__ = ("commit", "term", "vote")
 
@@ -171,7 +171,7 @@ class ConfState:
 
 @final
 class ConfChange:
-    """One step of a ConfChangeV2. Member id 0 makes it a no-op, which is how the shell cancels an invalid one."""
+    """One step of a ConfChangeV2. Member id 0 makes it a no-op, which is how the driver cancels an invalid change."""
 
     __slots__ = ("kind", "member_id")
 
@@ -191,7 +191,7 @@ class ConfChange:
 
 @final
 class ConfChangeV2:
-    """A membership change, as an entry carries it. Without changes it leaves the joint configuration."""
+    """A membership change as stored in a log entry. An empty one leaves the joint configuration."""
 
     __slots__ = ("changes", "context", "transition")
 
@@ -222,7 +222,7 @@ class ConfChangeV2:
 
 @final
 class SnapshotMeta:
-    """The log position that a snapshot stands for, and the configuration there."""
+    """The index and term of the last entry that a snapshot covers, and the configuration at that index."""
 
     __slots__ = ("conf_state", "index", "term")
 
@@ -248,7 +248,7 @@ class SnapshotMeta:
 
 @final
 class Snapshot:
-    """A snapshot on its way. `data` is opaque: a small state itself, or nothing if the shell streams the state."""
+    """A snapshot as Raft sees it. `data` is opaque; a member streams the state separately and puts only a name here."""
 
     __slots__ = ("data", "meta")
 
@@ -268,18 +268,21 @@ class Snapshot:
 
 @final
 class Message:
-    """One message between two members; which fields count depends on the kind.
+    """One message between two members. The meaning of the fields depends on `kind`:
 
-    append: index and log_term of the entry before `entries`, commit; with `reject` only a refusal is answered, which
-    members of earlier releases don't know. append_response: index reached, or with `reject`
-    the index refused and in (reject_hint, log_term) where to look next; `force` asks for a snapshot. heartbeat: commit,
-    as far as the target's log may follow, context (the read round), and index is what the leader has committed, 0 from
-    members of earlier releases; its response: context, and `reject` if the sender would rather not lead.
-    vote, pre_vote: index and log_term of the candidate's last entry, `force` in a transfer; a refusal: commit and
-    log_term of the voter's last committed entry.
-    read_index and its response: context, index. transfer_leader: index is the target's member id.
-    forward: index is how many entries of the stream that context names come before these; its response: context, and
-    index is how many of them the leader has.
+    - append: `index` and `log_term` of the entry before `entries`, and `commit`. With `reject` the follower responds
+      only if it refuses; members of earlier releases ignore that flag.
+    - append_response: `index` is the last matching index. With `reject` it is the refused index, and (`reject_hint`,
+      `log_term`) is where to probe next. `force` requests a snapshot.
+    - heartbeat: `commit` is capped at the target's match index, and `index` is the leader's full commit index (0 from
+      earlier releases). `context` names the read round.
+    - heartbeat_response: `context`, and `reject` if the sender is reluctant to lead.
+    - vote, pre_vote: `index` and `log_term` of the candidate's last entry, and `force` in a leadership transfer. A
+      rejection has `commit` and `log_term` of the voter's last committed entry.
+    - read_index and its response: `context`, and the read `index`.
+    - transfer_leader: `index` is the id of the new leader.
+    - forward: `context` names a stream of batches, and `index` counts those before `entries`. In the response, `index`
+      counts those that the leader has.
     """
 
     __slots__ = (

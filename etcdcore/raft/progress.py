@@ -1,12 +1,12 @@
-"""What a leader knows of one member's log, and how fast it may send to it. Etcd raft tracker/progress.
+"""The leader's view of one member's log, and its flow control. Source: etcd raft tracker/progress.
 
-    PROBE      one append at a time until an answer shows where the logs agree; then REPLICATE
-    REPLICATE  appends leave without waiting for answers, up to a window; a rejection or a lost member: PROBE
-    SNAPSHOT   nothing is sent until the snapshot is reported, or an answer shows that the log reaches the member
+    PROBE      one append at a time, until a response shows where the logs agree; then REPLICATE
+    REPLICATE  appends are pipelined up to a window; a rejection or an unreachable member returns to PROBE
+    SNAPSHOT   nothing is sent until the snapshot is reported, or a response shows that the log suffices
 
 Invariants:
-1. match < next; match never goes back in a term.
-2. Only REPLICATE has appends in flight, and no more than the window, which counts appends and bytes.
+1. match < next, and match never decreases within a term.
+2. Only REPLICATE has appends in flight. The window limits both their number and their bytes.
 """
 
 from collections import deque
@@ -22,12 +22,14 @@ SNAPSHOT: Final = 2
 STATE_NAMES: Final = ("probe", "replicate", "snapshot")
 
 INFLIGHT_BYTES_MAX: Final = 16 << 20
-"""The append that reaches so many unanswered bytes is the last. It fills 1 Gbit/s at a round trip of 130 ms."""
+"""The limit on unacknowledged bytes per member; the last append may exceed it. It fills 1 Gbit/s at a 130 ms round
+trip.
+"""
 
 
 @final
 class Progress:
-    """One member as its leader sees it."""
+    """The leader's replication state for one member."""
 
     __slots__ = (
         "_inflight",
@@ -49,7 +51,7 @@ class Progress:
         self.state = PROBE
         self.pending_snapshot: LogIndex = NO_INDEX
         self.is_learner = is_learner
-        # A new member gets one election timeout's time to show itself before it counts as lost.
+        # A new member gets one election timeout to respond before it counts as inactive.
         self.is_recently_active = True
         self.is_reluctant = False
         self.is_sending_paused = False
@@ -59,7 +61,7 @@ class Progress:
         self._inflight_bytes = 0
 
     def become_probe(self) -> None:
-        """After a snapshot the probe starts behind it."""
+        """Enters PROBE at the match index, or after the snapshot that was just sent."""
         pending = self.pending_snapshot if self.state == SNAPSHOT else NO_INDEX
         self._reset(PROBE)
         self.next = LogIndex(max(self.match, pending) + 1)
@@ -74,7 +76,7 @@ class Progress:
         self.next = LogIndex(index + 1)
 
     def is_paused(self) -> bool:
-        """May nothing be sent just now, but heartbeats?"""
+        """Returns whether appends to this member are paused. Heartbeats are never paused."""
         return self.state == SNAPSHOT or self.is_sending_paused
 
     def is_window_full(self) -> bool:
@@ -84,7 +86,7 @@ class Progress:
         return len(self._inflight)
 
     def sent(self, entry_count: int, size_bytes: int) -> None:
-        """An append with so many entries from `next` on has left."""
+        """Records that an append with `entry_count` entries, starting at `next`, was sent."""
         if self.state == REPLICATE:
             if entry_count > 0:
                 self.next = LogIndex(self.next + entry_count)
@@ -95,7 +97,7 @@ class Progress:
             self.is_sending_paused = True
 
     def maybe_update(self, index: LogIndex) -> bool:
-        """The member has everything up to the index. Says if that is news."""
+        """Records that the member's log matches up to `index`. Returns whether the match index advanced."""
         if index <= self.match:
             return False
         self.match = index
@@ -105,14 +107,14 @@ class Progress:
         return True
 
     def free_up_to(self, index: LogIndex) -> None:
-        """Answers came for the appends in flight up to the index."""
+        """Frees the window of the appends that are acknowledged up to `index`."""
         inflight = self._inflight
         while inflight and inflight[0][0] <= index:
             self._inflight_bytes -= inflight.popleft()[1]
         self.is_sending_paused = False
 
     def maybe_back_up(self, rejected: LogIndex, hint: LogIndex) -> bool:
-        """The member refused an append after `rejected` and hints where to look. False for a late answer."""
+        """Lowers `next` after the member rejected an append after `rejected`. Returns False for a stale rejection."""
         if self.state == REPLICATE:
             if rejected <= self.match:
                 return False

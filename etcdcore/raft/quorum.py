@@ -1,6 +1,6 @@
-"""Majorities, of one set of voters or of both in a joint configuration. Raft thesis §4.3.
+"""Computes majorities, of one set of voters or of both halves of a joint configuration. Raft thesis §4.3.
 
-An empty set agrees to everything, so that the outgoing half needs no special case outside a joint configuration.
+An empty set agrees to everything, so the outgoing half needs no special case outside a joint configuration.
 """
 
 from typing import Final
@@ -13,11 +13,11 @@ VOTE_LOST: Final = 1
 VOTE_WON: Final = 2
 
 EVERYTHING: Final = LogIndex(1 << 63)
-"""What an empty set of voters has committed."""
+"""The match index of an empty set of voters, which is above every real index."""
 
 
 def majority_match(voters: tuple[MemberId, ...], progress: dict[MemberId, Progress]) -> LogIndex:
-    """The highest index that a majority of the voters has."""
+    """Returns the highest index that a majority of the voters has stored."""
     count = len(voters)
     if count == 0:
         return EVERYTHING
@@ -31,7 +31,7 @@ def majority_match(voters: tuple[MemberId, ...], progress: dict[MemberId, Progre
 
 
 def majority_vote(voters: tuple[MemberId, ...], votes: dict[MemberId, bool]) -> int:
-    """What the votes that came so far decide: won, lost, or pending."""
+    """Returns VOTE_WON, VOTE_LOST or VOTE_PENDING for the votes received so far."""
     count = len(voters)
     if count == 0:
         return VOTE_WON
@@ -52,7 +52,7 @@ def majority_vote(voters: tuple[MemberId, ...], votes: dict[MemberId, bool]) -> 
 
 
 def joint_vote(incoming: tuple[MemberId, ...], outgoing: tuple[MemberId, ...], votes: dict[MemberId, bool]) -> int:
-    """Both halves must win; either can lose."""
+    """Returns the vote's result in a joint configuration: won if both halves are won, lost if either is lost."""
     first = majority_vote(incoming, votes)
     second = majority_vote(outgoing, votes)
     if first == second:

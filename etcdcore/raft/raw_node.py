@@ -1,19 +1,17 @@
-"""The facade of the room: what the member's loop calls, and the Ready that it works off.
+"""The facade of the Raft package: `RawNode` takes the inputs, and each `Ready` lists the work that results.
 
-The loop, for each Ready, in this order:
-
-1. `snapshot`: install it, durably, and start the storage anew behind it; then call `persisted` with its position, and
-   `applied`, before anything else of this Ready and before the next one.
-2. `entries`: append them to the storage in memory at once, before any other call; `hard_state` likewise.
-3. Send `messages_before_persist` now, in parallel with the disk.
-4. Write entries and hard state to the disk, with a sync if `must_sync`. Call `persisted(last entry's index and term)`
-   once they are there. Writes may overlap with later Readys, if they end in order and each is reported, in order.
+For each Ready the caller does the following, in this order:
+1. Install `snapshot` durably and restart the storage after it. Then call `persisted` with its position, and `applied`,
+   before anything else of this Ready or the next.
+2. Add `entries` and `hard_state` to the storage in memory, before any other call.
+3. Send `messages_before_persist`, in parallel with the disk write.
+4. Write the entries and the hard state to disk, with a sync if `must_sync`. Then call `persisted` with the last entry's
+   index and term. Writes may overlap with later Readys if they complete, and are reported, in order.
 5. Send `messages_after_persist` once this and every earlier Ready is durable.
-6. Apply `committed_entries`, then call `applied` with the last index. For a conf change call `apply_conf_change`, or
-   nothing if the shell finds the change invalid, as all members then do. Read states may be served once their index is
-   applied.
+6. Apply `committed_entries`, then call `applied` with the last index. For a conf change call `apply_conf_change`,
+   unless the change is invalid, which all members must judge alike. Serve each read state once its index is applied.
 
-Invariants are those of `machine` and `log`; a Ready never repeats what an earlier one handed out.
+The invariants are those of `machine` and `log`. A Ready never repeats the contents of an earlier one.
 """
 
 from collections.abc import Sequence
@@ -40,7 +38,7 @@ from etcdcore.types import LogIndex, MemberId, Term
 
 @final
 class SoftState:
-    """What is known of the leader, and this member's role (`replicator.ROLE_*`): never written to disk."""
+    """The known leader and this member's role (`replicator.ROLE_*`). It is never written to disk."""
 
     __slots__ = ("leader_id", "role")
 
@@ -60,7 +58,7 @@ class SoftState:
 
 @final
 class Ready:
-    """What there is to do now; the module says in which order. None and empty lists: nothing."""
+    """The work that the caller must do now, in the order that the module's docstring gives. Any field may be empty."""
 
     __slots__ = (
         "committed_entries",
@@ -99,7 +97,7 @@ class Ready:
 
 @final
 class ProgressStatus:
-    """One member as its leader sees it, for `Status`."""
+    """A copy of the leader's replication state for one member, as part of `Status`."""
 
     __slots__ = ("inflight_count", "is_learner", "is_recently_active", "match", "next", "state")
 
@@ -122,7 +120,7 @@ class ProgressStatus:
 
 @final
 class Status:
-    """A copy of the state for people and metrics. `progress` is empty but on the leader."""
+    """A copy of Raft's state, for status pages and metrics. `progress` is filled only on the leader."""
 
     __slots__ = (
         "applied",
@@ -165,57 +163,55 @@ class Status:
 
 @final
 class RawNode:
-    """One member's Raft, without clock, disk or network.
-
-    It has more than thirty methods since it is the room's only door: most hand one call or one fact through.
-    """
+    """One member's Raft, without clock, disk or network. Most methods delegate to `Machine`."""
 
     __slots__ = ("_hard_state", "_machine", "_soft_state")
 
     def __init__(self, config: RaftConfig, storage: Storage, rng: Random) -> None:
         machine = Machine(config, storage, rng)
         self._machine: Final = machine
-        # The disk's own, but for a commit index that the applied one has overtaken; that one is written again.
+        # Start from the stored hard state. If the applied index has overtaken its commit index, the first Ready
+        # rewrites it.
         self._hard_state = storage.initial_state()[0]
         self._soft_state = SoftState(machine.leader_id, machine.role)
 
     # --- inputs ---
 
     def tick(self) -> None:
-        """One tick of the shell's clock."""
+        """Advances the election and heartbeat timers by one tick."""
         self._machine.tick()
 
     def step(self, message: Message) -> None:
-        """Takes a peer's message, in any order, late, or more than once. One for somebody else is ignored."""
+        """Processes a peer's message, which may be out of order, late or repeated. Ignores one for another member."""
         if message.target == self._machine.member_id:
             self._machine.step(message)
 
     def propose(self, data: bytes, payload: object | None = None) -> LogIndex:
-        """Appends a command, and returns its index: the command's own if the entry there has this term when committed.
+        """Appends a command and returns its index. It takes effect if the entry committed there has the current term.
 
-        `payload` comes back with the entry on this member, but for the rare case that another leader has overwritten
-        the entry here and a third has brought it back: then it is None. Raises ProposalDropped.
+        `payload` is returned with the committed entry on this member. It is None in the rare case that a second leader
+        has overwritten the entry here and a third has restored it. Raises ProposalDropped.
         """
         return self._machine.propose(data, payload)
 
     def propose_conf_change(self, change: ConfChangeV2) -> LogIndex:
-        """Appends a membership change. Raises ProposalDropped, ConfChangeRefused if it is the change that can't be."""
+        """Appends a membership change. Raises ProposalDropped, or ConfChangeRefused if invalid or concurrent."""
         return self._machine.propose_conf_change(change)
 
     def apply_conf_change(self, change: ConfChangeV2) -> ConfState:
-        """Puts a committed change into force; to be called before `applied` covers its entry."""
+        """Applies a committed membership change. Call it before `applied` covers the change's entry."""
         return self._machine.apply_conf_change(change)
 
     def read_index(self, context: bytes) -> None:
-        """Asks for a ReadState with this context. It never comes if a message is lost or the leader changes."""
+        """Requests a ReadState with this context. None arrives if a message is lost or the leader changes."""
         self._machine.read_index(context)
 
     def lone_read_index(self) -> LogIndex:
-        """What `read_index` would answer, if this leader is a quorum by itself: then nobody has to be asked. Else 0."""
+        """Returns the read index at once if this leader is the only voter, else 0."""
         return self._machine.lone_read_index()
 
     def transfer_leadership(self, target: MemberId) -> None:
-        """Begins to hand leadership over; proposals are dropped for an election timeout at most."""
+        """Starts a leadership transfer. Proposals are dropped meanwhile, for one election timeout at most."""
         self._machine.transfer_leadership(target)
 
     @property
@@ -224,13 +220,14 @@ class RawNode:
         return self._machine.role == ROLE_CANDIDATE
 
     def set_reluctant(self, is_reluctant: bool) -> None:
-        """A reluctant member votes as ever, but campaigns last, and is its leader's last choice for a successor."""
+        """Sets whether this member is reluctant to lead. It votes, but campaigns last and is chosen last."""
         self._machine.is_reluctant = is_reluctant
 
     def successor(self, excluded: Sequence[MemberId] = ()) -> MemberId:
-        """The voter that has most of the log, of those heard of lately if there are any: for `transfer_leadership`.
+        """Returns the best target for `transfer_leadership`.
 
-        Of those, reluctant ones come last. NO_MEMBER if this member does not lead, or all other voters are excluded.
+        Recently active voters come first, then those that are not reluctant, then the longest log. Returns NO_MEMBER if
+        this member does not lead or all other voters are excluded.
         """
         machine = self._machine
         best = NO_MEMBER
@@ -245,25 +242,25 @@ class RawNode:
         return best
 
     def campaign(self) -> None:
-        """Stands for leader now, as if the election timer had run out."""
+        """Starts an election now, as if the election timer had expired."""
         self._machine.campaign()
 
     def excuse_silence(self, member_id: MemberId) -> None:
-        """The member is probably busy, not gone: its silence so far starts no election and deposes no leader."""
+        """Treats a silent member as busy, not dead: its silence so far starts no election and deposes no leader."""
         self._machine.excuse_silence(member_id)
 
     def report_unreachable(self, member_id: MemberId) -> None:
-        """A message to the member was not delivered."""
+        """Reports that a message to the member was not delivered."""
         self._machine.report_unreachable(member_id)
 
     def report_snapshot(self, member_id: MemberId, ok: bool) -> None:
-        """The snapshot to the member was delivered, or was not. Must follow every snapshot message."""
+        """Reports whether a snapshot reached the member. Call it once for every snapshot message."""
         self._machine.report_snapshot(member_id, ok)
 
     # --- outputs ---
 
     def has_ready(self) -> bool:
-        """Is there anything to do?"""
+        """Returns whether `ready` has any work."""
         machine = self._machine
         log = machine.log
         return (
@@ -279,7 +276,7 @@ class RawNode:
         )
 
     def ready(self) -> Ready:
-        """Takes everything there is to do; the caller does all of it."""
+        """Returns all pending work. The caller must do all of it."""
         machine = self._machine
         log = machine.log
         machine.flush_appends()
@@ -307,17 +304,17 @@ class RawNode:
         )
 
     def persisted(self, index: LogIndex, term: Term) -> None:
-        """The write whose last entry (or snapshot) has this position is durable, as is every earlier one."""
+        """Reports that the write that ends at (index, term) is durable, as is every earlier write."""
         self._machine.persisted(index, term)
 
     def applied(self, index: LogIndex) -> None:
-        """Everything up to the index is applied."""
+        """Reports that all entries up to `index` are applied."""
         self._machine.applied(index)
 
     def take_snapshot_request(self) -> bool:
-        """Does a member need a snapshot that the storage doesn't have? The shell makes one at the applied index then.
+        """Returns and clears the flag that a member needs a newer snapshot than the storage has.
 
-        Asked again, with the heartbeats, until the storage's snapshot serves.
+        The caller then creates one at the applied index. Heartbeat responses set the flag again until it has done so.
         """
         is_wanted = self._machine.is_snapshot_wanted
         self._machine.is_snapshot_wanted = False
@@ -351,13 +348,13 @@ class RawNode:
 
     @property
     def known_commit_index(self) -> LogIndex:
-        """Up to where some leader is known to have committed; this member's log may end long before."""
+        """The highest index known to be committed. This member's log may end long before it."""
         machine = self._machine
         return max(machine.leader_commit, machine.log.committed)
 
     @property
     def is_installing(self) -> bool:
-        """Whether a snapshot was taken over from the leader, and is not in force yet."""
+        """Whether a snapshot from the leader is accepted and not installed yet."""
         return self._machine.log.unstable.snapshot is not None
 
     @property
@@ -369,11 +366,11 @@ class RawNode:
         return self._machine.log.last_index()
 
     def status(self) -> Status:
-        """A copy of everything worth showing."""
+        """Returns a copy of the state, for status pages and metrics."""
         return Status(self._machine)
 
     def check_invariants(self) -> None:
-        """Asserts what must hold after every call; dear, so for tests."""
+        """Asserts the invariants that hold after every call. It is expensive, so only tests call it."""
         self._machine.check_invariants()
 
     def _is_hard_state_new(self) -> bool:

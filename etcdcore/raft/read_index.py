@@ -1,14 +1,16 @@
 """Linearizable reads without log entries: ReadIndex in rounds. Raft thesis §6.4.
 
-A read may be served at the commit index of the moment, once a quorum has shown, after the read came in, that this
-leader is still the leader. All reads that come in while one round of heartbeats is out share the next round.
+A read may be served at the current commit index once a quorum has confirmed the leader after the read arrived. All
+reads that arrive during one round of heartbeats share the next round.
 
-Example: read a -> round 1 [a] starts; reads b, c wait; a quorum acknowledges round 1 -> a is answered, round 2 [b c].
-A follower's question counts as its acknowledgement, so one of three members needs no round: see `Replicator.add_read`.
+Example: read a starts round 1; reads b and c wait. A quorum acknowledges round 1: a is answered, and round 2 starts for
+b and c.
+
+A follower's request counts as its acknowledgement, so three voters need no round for it (`Replicator.add_read`).
 
 Invariants:
-1. A read never joins a round that has started before it came.
-2. A round's index is the commit index at its start; it starts only once an entry of the leader's own term is committed.
+1. A read never joins a round that started before it arrived.
+2. A round's index is the commit index at its start. It starts only once an entry of the leader's term is committed.
 """
 
 import struct
@@ -18,14 +20,14 @@ from etcdcore.raft.messages import NO_INDEX
 from etcdcore.types import LogIndex, MemberId
 
 WAITING_MAX: Final = 65536
-"""Reads that may wait; more are dropped, and asked again by those who still want them."""
+"""The limit on waiting reads. Further ones are dropped, and their senders retry."""
 
 _ROUND: Final = struct.Struct(">Q")
 
 
 @final
 class ReadRequest:
-    """One read (the shell may have put many behind one context) of this member or of a follower."""
+    """A ReadIndex request of this member or a follower. One context may represent many client reads."""
 
     __slots__ = ("context", "member_id")
 
@@ -36,7 +38,7 @@ class ReadRequest:
 
 @final
 class ReadState:
-    """The answer to a read: it may be served once this index is applied."""
+    """The response to a ReadIndex request: the read may be served once `index` is applied."""
 
     __slots__ = ("context", "index")
 
@@ -56,7 +58,7 @@ class ReadState:
 
 @final
 class ReadRounds:
-    """The reads a leader has yet to answer. Round numbers go on from term to term, so a late answer matches nothing."""
+    """The ReadIndex requests that a leader has yet to answer. Round numbers are never reused, even across terms."""
 
     __slots__ = ("_number", "_running", "acks", "index", "waiting")
 
@@ -68,7 +70,7 @@ class ReadRounds:
         self.index: LogIndex = NO_INDEX
 
     def reset(self) -> None:
-        """Forgets all: whoever waits asks again, the new leader then."""
+        """Forgets all requests when the term or the role changes. Their senders retry with the new leader."""
         self._running = []
         self.waiting = []
         self.acks = {}
@@ -78,7 +80,7 @@ class ReadRounds:
             self.waiting.append(request)
 
     def take_waiting(self) -> list[ReadRequest]:
-        """All that wait, for a leader that is a quorum by itself."""
+        """Removes and returns the requests that wait for a round."""
         waiting = self.waiting
         self.waiting = []
         return waiting
@@ -87,7 +89,7 @@ class ReadRounds:
         return len(self._running) > 0
 
     def start(self, index: LogIndex, self_id: MemberId) -> None:
-        """Starts a round for all that wait (I1), at the commit index (I2)."""
+        """Starts a round for all waiting requests (I1) at the commit index (I2)."""
         assert not self._running and self.waiting
         self._number += 1
         self._running = self.take_waiting()
@@ -95,11 +97,11 @@ class ReadRounds:
         self.acks = {self_id: True}
 
     def context(self) -> bytes:
-        """What the heartbeats of the running round carry, and their answers bring back."""
+        """Returns the running round's number, if any, which heartbeats carry and their responses echo."""
         return _ROUND.pack(self._number) if self._running else b""
 
     def acknowledge(self, member_id: MemberId, context: bytes) -> bool:
-        """Counts an answer; False if it belongs to no running round."""
+        """Counts a heartbeat response. Returns False if it does not belong to the running round."""
         if not self._running or context != _ROUND.pack(self._number):
             return False
         self.acks[member_id] = True

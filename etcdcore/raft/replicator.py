@@ -1,12 +1,12 @@
-"""The leader's work: sending the log, counting what is committed, confirming reads, handing leadership over.
+"""The leader's side of Raft: replicating the log, committing entries, confirming reads and transferring leadership.
 
-`Machine` is this plus terms, votes and roles; the two are one object, cut in two files.
+`Replicator` is the base class of `Machine`, which adds terms, votes and roles.
 
 Invariants:
 1. A leader only appends to its own log. Raft paper §5.3, leader append-only.
-2. Only an entry of the leader's own term is committed by counting; what is before it goes along. Raft paper §5.4.2.
-3. A leader counts itself only for what its own disk has. Appends leave before that, but not before the disk is known
-   to have the term: a leader that forgot its term could lead twice in it.
+2. Only an entry of the leader's own term is committed by counting replicas; earlier ones follow. Raft paper §5.4.2.
+3. A leader counts itself only for entries on its own disk. It sends appends before that, but not before its term is
+   durable: a leader that forgot its term could lead twice in it.
 4. At most one membership change is in the log and not applied.
 """
 
@@ -45,22 +45,27 @@ ROLE_LEADER: Final = 3
 
 ROLE_NAMES: Final = ("follower", "pre_candidate", "candidate", "leader")
 
-# Why an append is sent even if it has no entries.
+# Whether, and why, an append without entries is sent.
 EMPTY_SKIP: Final = 0
-"""It is not sent."""
+"""An append without entries is not sent."""
 EMPTY_COMMIT: Final = 1
-"""The member hears what is committed."""
+"""An append without entries is sent to announce the commit index."""
 EMPTY_PROBE: Final = 2
-"""Besides, the leader wants to know how far the member's log agrees with its own."""
+"""An append without entries is sent to announce the commit index and to find where the member's log matches."""
 
 CATCH_UP_APPEND_BYTES: Final = 128 * 1024
 CATCH_UP_APPENDS: Final = 2
-"""A member that lacks committed entries gets so many small appends for each answer and each Ready. Its whole window at
-once would keep the leader from its clients. With more than one the pace grows, as in TCP's slow start."""
+"""The number of extra appends per response and per Ready for a member that lacks committed entries.
+
+Filling its whole window at once would stall the leader's clients. With more than one append the rate grows, as in TCP's
+slow start.
+"""
 
 
 class RaftConfig:
-    """How a member behaves. Ticks are the shell's; etcd has 100 ms, a heartbeat each and an election after ten."""
+    """The settings of one member's Raft. etcd's defaults are a tick of 100 ms, a heartbeat per tick and ten per
+    election.
+    """
 
     __slots__ = (
         "applied",
@@ -101,7 +106,7 @@ class RaftConfig:
 
 
 class Replicator:
-    """The state that all roles share, and what a leader does with it."""
+    """The state that all roles share, and the leader's operations on it."""
 
     __slots__ = (
         "after_persist",
@@ -135,14 +140,14 @@ class Replicator:
         self.log: Final = RaftLog(storage, hard_state.commit, config.applied)
         self.tracker: Final = Tracker(config.member_id, configuration_from(conf_state), config.inflight_max)
         self.reads: Final = ReadRounds()
-        # A crash may have left an entry or a snapshot without the hard state that was written after it. Its term has
-        # begun all the same, and no vote in it can have left, since votes wait for the hard state.
+        # A crash may have left an entry or a snapshot without the hard state that was written after it. That term has
+        # begun, but no vote was sent in it, because votes wait for the hard state.
         last_term = self.log.last_term()
         self.term: Term = Term(max(hard_state.term, last_term))
         self.vote: MemberId = hard_state.vote if hard_state.term >= last_term else NO_MEMBER
         self.role = ROLE_FOLLOWER
         self.leader_id: MemberId = NO_MEMBER
-        # What the last heartbeat said that its leader had committed. This log may be far behind it.
+        # The leader's commit index from its last heartbeat. This log may be far behind it.
         self.leader_commit: LogIndex = NO_INDEX
         self.election_elapsed = 0
         self.heartbeat_elapsed = 0
@@ -151,7 +156,7 @@ class Replicator:
         self.pending_conf_index: LogIndex = NO_INDEX
         # The first entry of a leader's own term.
         self.term_start: LogIndex = NO_INDEX
-        # Proposals and commits of one Ready share their appends, so these are made when the Ready is.
+        # Appends are built when the Ready is, so that all its proposals and commits share them.
         self.is_append_due = False
         # A member needs a snapshot that the storage doesn't have.
         self.is_snapshot_wanted = False
@@ -162,14 +167,14 @@ class Replicator:
     # --- proposals ---
 
     def propose(self, data: bytes, payload: object | None) -> LogIndex:
-        """Appends a command. Raises ProposalDropped unless this is a leader that intends to stay."""
+        """Appends a command. Raises ProposalDropped unless this member leads, is a voter and is not transferring."""
         self._check_can_propose()
         return self._append(ENTRY_NORMAL, data, payload)
 
     def propose_conf_change(self, change: ConfChangeV2) -> LogIndex:
-        """Appends a membership change. Raises ConfChangeRefused if one is pending, or it doesn't fit.
+        """Appends a membership change. Raises ConfChangeRefused if it is invalid or another one is pending.
 
-        Differs from etcd's raft, which appends an empty entry in its place and leaves the proposer to time out.
+        etcd's raft instead appends an empty entry and lets the proposer time out.
         """
         self._check_can_propose()
         if self.pending_conf_index > self.log.applied:
@@ -182,7 +187,7 @@ class Replicator:
         return index
 
     def maybe_leave_joint(self) -> None:
-        """A leader leaves a joint configuration with auto-leave as soon as it is applied."""
+        """On the leader, proposes to leave a joint configuration with auto-leave as soon as it is applied."""
         if (
             self.role == ROLE_LEADER
             and self.tracker.config.auto_leave
@@ -208,7 +213,7 @@ class Replicator:
     # --- sending ---
 
     def flush_appends(self) -> None:
-        """Sends every member what it lacks, as far as its window goes; called when a Ready is made."""
+        """Sends every member the entries that it lacks, as far as its window allows. Called once per Ready."""
         if not self.is_append_due:
             return
         self.is_append_due = False
@@ -218,11 +223,11 @@ class Replicator:
                 self._send_more(peer, progress)
 
     def broadcast_heartbeat(self) -> None:
-        """Tells every member that the leader lives; the answers confirm the running round of reads."""
+        """Sends a heartbeat to every peer. The responses also confirm the running round of reads."""
         context = self.reads.context()
         committed = self.log.committed
         for peer in self.tracker.peers:
-            # Never above what the member is known to have: the rest of its log may conflict.
+            # Cap it at the member's match index, because the rest of its log may conflict.
             commit = LogIndex(min(self.tracker.progress[peer].match, committed))
             self._send_as_leader(
                 Message(MSG_HEARTBEAT, peer, self.member_id, self.term, committed, commit=commit, context=context)
@@ -236,7 +241,7 @@ class Replicator:
                 return
 
     def _maybe_send_append(self, peer: MemberId, progress: Progress, empty_use: int) -> bool:
-        """Sends an append, or a snapshot in its place, if the member may be sent one. `empty_use`: see EMPTY_*."""
+        """Sends an append or a snapshot unless the member is paused, and returns whether it did. See EMPTY_*."""
         if progress.is_paused():
             return False
         log = self.log
@@ -257,7 +262,7 @@ class Replicator:
             return self._maybe_send_snapshot(peer, progress)
         if not entries and empty_use == EMPTY_SKIP:
             return False
-        # What is in flight has answers of its own. If they get lost, a heartbeat's answer shows it, and this one asks.
+        # Appends in flight get their own responses, so this one needs none. A heartbeat response reveals lost ones.
         is_commit_only = not entries and empty_use == EMPTY_COMMIT and progress.state == REPLICATE
         self._send_as_leader(
             Message(
@@ -280,7 +285,7 @@ class Replicator:
             return False
         snapshot = self.log.storage.snapshot()
         if snapshot is None or not self._is_snapshot_for(snapshot.meta, peer):
-            # The shell has been asked for one, and a heartbeat's answer will ask again.
+            # Ask the caller for a snapshot. The next heartbeat response retries.
             self.is_snapshot_wanted = True
             return False
         progress.become_snapshot(snapshot.meta.index)
@@ -288,7 +293,7 @@ class Replicator:
         return True
 
     def _is_snapshot_for(self, meta: SnapshotMeta, peer: MemberId) -> bool:
-        """Does the log go on from the snapshot, and does the member find itself in it?"""
+        """Returns whether the log continues from the snapshot and the snapshot's configuration includes the peer."""
         state = meta.conf_state
         return meta.index + 1 >= self.log.first_index() and (
             peer in state.voters or peer in state.learners or peer in state.voters_outgoing
@@ -300,10 +305,10 @@ class Replicator:
         else:
             self.after_persist.append(message)  # I3
 
-    # --- answers ---
+    # --- responses ---
 
     def persisted(self, index: LogIndex, term: Term) -> None:
-        """The shell's disk has everything up to the position (I3)."""
+        """Records that the log is durable up to (index, term), which may let a leader commit (I3)."""
         if self.log.unstable.persisted(index, term) and self.role == ROLE_LEADER:
             self._count_own_log()
 
@@ -313,7 +318,7 @@ class Replicator:
             self._maybe_commit()
 
     def _maybe_commit(self) -> bool:
-        """Commits what a quorum has, if it ends with an entry of this term (I2)."""
+        """Commits the index that a quorum has stored, if its entry is of this term (I2). Returns True if so."""
         log = self.log
         index = self.tracker.committed()
         if index <= log.committed or log.term_or_zero(index) != self.term:
@@ -357,7 +362,7 @@ class Replicator:
         else:
             progress.free_up_to(message.index)
         if not self._maybe_commit() and was_paused:
-            # It may have missed a commit index while nothing could be sent.
+            # The member may have missed a commit index while it was paused.
             self._maybe_send_append(peer, progress, EMPTY_COMMIT)
         self._send_more(peer, progress)
         self._maybe_send_timeout_now(peer, progress)
@@ -370,35 +375,35 @@ class Replicator:
         progress.is_reluctant = message.reject
         progress.is_sending_paused = False
         if progress.match < self.log.last_index() or progress.state == PROBE:
-            # A lost append shows here: an empty one is refused, and the probe starts.
+            # This detects a lost append: the member rejects the empty one, and probing starts.
             self._maybe_send_append(message.sender, progress, EMPTY_PROBE)
         if self.reads.acknowledge(message.sender, message.context):
             self._maybe_finish_reads()
 
     def report_unreachable(self, peer: MemberId) -> None:
-        """The shell could not deliver an append: what is in flight may be lost."""
+        """Returns the peer to PROBE, because an append could not be delivered and those in flight may be lost."""
         progress = self.tracker.progress.get(peer)
         if self.role == ROLE_LEADER and progress is not None and progress.state == REPLICATE:
             progress.become_probe()
 
     def report_snapshot(self, peer: MemberId, is_installed: bool) -> None:
-        """The shell has streamed the snapshot, or failed to."""
+        """Returns the peer to PROBE after its snapshot was delivered or failed."""
         progress = self.tracker.progress.get(peer)
         if self.role != ROLE_LEADER or progress is None or progress.state != SNAPSHOT:
             return
         if not is_installed:
             progress.pending_snapshot = NO_INDEX
         progress.become_probe()
-        # Wait for the member's answer, or for a heartbeat's, before the next try.
+        # Wait for the member's next append response or heartbeat response before sending again.
         progress.is_sending_paused = True
 
     # --- reads ---
 
     def add_read(self, request: ReadRequest) -> None:
-        """Takes a read of this member or a follower; answered once a quorum has confirmed the leader.
+        """Accepts a ReadIndex request of this member or a follower, and answers once a quorum has confirmed the leader.
 
-        Who asks has confirmed it: its message names this term, and was made after the read had come. Among three
-        voters nobody else need be asked.
+        A follower's request is itself a confirmation: it names this term and was sent after the read arrived. With
+        three voters no further member is needed.
         """
         is_known = self.log.committed >= self.term_start
         if is_known and self.tracker.is_quorum({self.member_id: True, request.member_id: True}):
@@ -408,7 +413,7 @@ class Replicator:
         self._maybe_start_reads()
 
     def lone_read_index(self) -> LogIndex:
-        """The read index of now, if this leader is a quorum by itself, so that no round need confirm it; else 0."""
+        """Returns the current read index if this leader is the only voter and so needs no round, else 0."""
         if self.role != ROLE_LEADER or not self.tracker.is_alone() or self.log.committed < self.term_start:
             return NO_INDEX
         return self.log.committed
@@ -418,7 +423,7 @@ class Replicator:
         if self.reads.is_running() or not self.reads.waiting:
             return
         if log.committed < self.term_start:
-            # Until then an older leader's commits may be unknown here. _maybe_commit comes back to it.
+            # Until then this leader may not know all commits of earlier terms. `_maybe_commit` retries.
             return
         if self.tracker.is_alone():
             self._answer_reads(self.reads.take_waiting(), log.committed)
@@ -456,7 +461,7 @@ class Replicator:
         if progress is None or progress.is_learner or target == self.member_id or target == self.transfer_target:
             return
         self.transfer_target = target
-        # It must be over within one election timeout, else proposals are taken again.
+        # The transfer gets one election timeout. After that, proposals are accepted again.
         self.election_elapsed = 0
         if progress.match == self.log.last_index():
             self._maybe_send_timeout_now(target, progress)

@@ -1,8 +1,8 @@
-"""What Raft asks of the shell's log: the Storage ABC, and MemoryStorage, the log's tail in memory.
+"""`Storage`, the interface through which Raft reads the log, and `MemoryStorage`, the log's tail in memory.
 
 Invariants of MemoryStorage:
 1. Entries are contiguous: entry i has index offset + 1 + i, where offset is the last compacted index.
-2. The term at offset is kept, because an append starts with the entry before it.
+2. The term at offset is kept, because an append names the entry before it.
 """
 
 from abc import ABC, abstractmethod
@@ -15,39 +15,39 @@ from etcdcore.types import LogIndex, Term
 
 
 class Storage(ABC):
-    """The log as the shell holds it. It contains what every Ready handed out, at once; durability is told apart."""
+    """The log as the caller holds it. It contains every Ready's entries at once; durability is reported separately."""
 
     @abstractmethod
     def initial_state(self) -> tuple[HardState, ConfState]:
-        """The hard state, and the configuration at the applied index."""
+        """Returns the hard state, and the configuration at the applied index."""
 
     @abstractmethod
     def first_index(self) -> LogIndex:
-        """The first index whose entry is there; one past the last if there is none."""
+        """Returns the index of the first entry, or last_index + 1 if the log is empty."""
 
     @abstractmethod
     def last_index(self) -> LogIndex:
-        """The last index there is, that of the snapshot if no entry follows it."""
+        """Returns the index of the last entry, or the snapshot's index if no entry follows it."""
 
     @abstractmethod
     def term(self, index: LogIndex) -> Term:
-        """The term at an index from first_index - 1 to last_index. Raises LogCompacted, LogUnavailable."""
+        """Returns the term at an index from first_index - 1 to last_index. Raises LogCompacted or LogUnavailable."""
 
     @abstractmethod
     def entries(self, low: LogIndex, high: LogIndex, bytes_max: int) -> list[Entry]:
-        """The entries from low up to but without high, one at least, as far as they fit. Raises as `term` does."""
+        """Returns the entries in [low, high) that fit into `bytes_max`, but at least one. Raises like `term`."""
 
     @abstractmethod
     def snapshot(self) -> Snapshot | None:
-        """A snapshot to send to a member that the log can't reach; None if there is none just now."""
+        """Returns the snapshot for members that need compacted entries, or None if there is none yet."""
 
 
 NO_LIMIT: Final = 1 << 62
-"""Bytes, for a caller that wants all entries."""
+"""The value of `bytes_max` that returns all entries."""
 
 
 def size_of(entries: list[Entry]) -> int:
-    """Their bytes in a message."""
+    """Returns the encoded size of the entries, in bytes."""
     size = 0
     for entry in entries:
         size += ENTRY_HEADER_BYTES + len(entry.data)
@@ -55,7 +55,7 @@ def size_of(entries: list[Entry]) -> int:
 
 
 def limit_entries(entries: list[Entry], bytes_max: int) -> list[Entry]:
-    """The longest head of the entries that fits, and one entry at least."""
+    """Returns the longest prefix of the entries that fits into `bytes_max`, but at least one entry."""
     size = 0
     for position in range(len(entries)):
         size += ENTRY_HEADER_BYTES + len(entries[position].data)
@@ -66,9 +66,10 @@ def limit_entries(entries: list[Entry], bytes_max: int) -> list[Entry]:
 
 @final
 class MemoryStorage(Storage):
-    """A log in memory. The configuration passed in is that of a new cluster, at index 0, the same on all its members.
+    """A log in memory.
 
-    A member that joins later starts with none, and gets it with a snapshot.
+    `conf_state` is a new cluster's configuration at index 0, and must be equal on all initial members. A joining member
+    starts without one and gets it from a snapshot.
     """
 
     def __init__(self, conf_state: ConfState | None = None) -> None:
@@ -112,18 +113,18 @@ class MemoryStorage(Storage):
     def snapshot(self) -> Snapshot | None:
         return self._snapshot if self._snapshot.meta.index > NO_INDEX else None
 
-    # --- the shell's side ---
+    # --- updates by the driver ---
 
     def set_hard_state(self, state: HardState) -> None:
-        """Takes over the hard state of a Ready, or the one that was read from the disk at the start."""
+        """Stores the hard state of a Ready, or the one read from disk at the start."""
         self._hard_state = state
 
     def set_conf_state(self, state: ConfState) -> None:
-        """Takes over the configuration at the applied index, read from the store at the start."""
+        """Stores the configuration at the applied index, read from the store at the start."""
         self._conf_state = state
 
     def append(self, entries: list[Entry]) -> None:
-        """Adds a Ready's entries, in place of those that conflict with them and all that follow."""
+        """Appends a Ready's entries. They replace all existing entries from their first index on."""
         if not entries:
             return
         first = entries[0].index
@@ -141,7 +142,7 @@ class MemoryStorage(Storage):
         self._entries.extend(entries)
 
     def compaction_index(self, index: LogIndex, entries_max: int, bytes_max: int) -> LogIndex:
-        """Where to compact so that, of the entries up to and with the index, the latest stay within both bounds."""
+        """Returns the index for `compact` that keeps, of the entries up to `index`, the latest within both limits."""
         boundary: int = index
         while boundary > max(self._offset, index - entries_max):
             bytes_max -= len(self._entries[boundary - self._offset - 1].data)
@@ -151,7 +152,7 @@ class MemoryStorage(Storage):
         return LogIndex(boundary)
 
     def compact(self, index: LogIndex) -> None:
-        """Forgets the entries up to and with the index, which must have been applied. Older calls change nothing."""
+        """Drops the entries up to and including `index`, which must be applied. A compacted index is ignored."""
         count = index - self._offset
         if count <= 0:
             return
@@ -168,7 +169,7 @@ class MemoryStorage(Storage):
         return snapshot
 
     def apply_snapshot(self, snapshot: Snapshot) -> None:
-        """Starts the log anew behind a snapshot, received or read from the disk."""
+        """Empties the log and restarts it after a snapshot that was received or read from disk."""
         self._snapshot = snapshot
         self._conf_state = snapshot.meta.conf_state
         self._offset = snapshot.meta.index

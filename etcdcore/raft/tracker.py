@@ -1,6 +1,6 @@
-"""The configuration in force, what is known of each member's log, and the votes: whatever a quorum is counted from.
+"""Tracks the current configuration, each member's progress and the votes, and counts quorums from them.
 
-Invariant 1: there is a Progress for every member of the configuration, and for nobody else.
+Invariant 1: there is a Progress for exactly the members of the configuration.
 """
 
 from typing import Final, final
@@ -14,7 +14,7 @@ from etcdcore.types import LogIndex, MemberId
 
 @final
 class Tracker:
-    """Counts for a leader and for a candidate, in both halves of the configuration."""
+    """Counts quorums for a leader or a candidate, in both halves of a joint configuration."""
 
     __slots__ = ("config", "inflight_max", "peers", "progress", "self_id", "votes")
 
@@ -28,7 +28,7 @@ class Tracker:
         self.switch(config, NO_INDEX)
 
     def switch(self, config: Configuration, last_index: LogIndex) -> None:
-        """Takes over a configuration: new members start as probes at the end of the log."""
+        """Switches to a new configuration. New members start in PROBE at the end of the log."""
         self.config = config
         learners = config.learners
         old = self.progress
@@ -45,7 +45,7 @@ class Tracker:
                 self.peers.append(member_id)
 
     def reset(self, last_index: LogIndex) -> None:
-        """A new term: nothing is known of anybody."""
+        """Clears the votes and every member's progress for a new term or role."""
         self.votes.clear()
         for member_id in self.config.members():
             self.progress[member_id] = Progress(
@@ -53,7 +53,7 @@ class Tracker:
             )
 
     def committed(self) -> LogIndex:
-        """The highest index that a quorum has."""
+        """Returns the highest index that a quorum has stored."""
         config = self.config
         incoming = majority_match(config.voters, self.progress)
         if not config.voters_outgoing:
@@ -61,7 +61,7 @@ class Tracker:
         return min(incoming, majority_match(config.voters_outgoing, self.progress))
 
     def record_vote(self, member_id: MemberId, is_granted: bool) -> None:
-        """The first answer of a member counts."""
+        """Records a member's vote. Only its first response counts."""
         if member_id not in self.votes:
             self.votes[member_id] = is_granted
 
@@ -69,11 +69,11 @@ class Tracker:
         return joint_vote(self.config.voters, self.config.voters_outgoing, self.votes)
 
     def is_quorum(self, members: dict[MemberId, bool]) -> bool:
-        """Do these members make a decision?"""
+        """Returns whether these members form a quorum."""
         return joint_vote(self.config.voters, self.config.voters_outgoing, members) == VOTE_WON
 
     def is_quorum_active(self) -> bool:
-        """Was a quorum, this member included, heard of since `forget_activity`?"""
+        """Returns whether a quorum, counting this member, has been active since `forget_activity`."""
         active: dict[MemberId, bool] = {}
         for member_id, progress in self.progress.items():
             active[member_id] = member_id == self.self_id or progress.is_recently_active
@@ -84,12 +84,12 @@ class Tracker:
             progress.is_recently_active = False
 
     def is_alone(self) -> bool:
-        """Is this member a quorum by itself?"""
+        """Returns whether this member is the only voter."""
         config = self.config
         return len(config.voters) == 1 and not config.voters_outgoing and config.voters[0] == self.self_id
 
     def check_invariants(self) -> None:
-        """Asserts I1 and those of the parts."""
+        """Asserts I1 and the invariants of the configuration and of each Progress."""
         self.config.check_invariants()
         assert list(self.progress) == self.config.members()  # I1
         for member_id, progress in self.progress.items():

@@ -1,15 +1,18 @@
-"""The end of the log that is not durable yet, and the writes that are on their way to the disk.
+"""The tail of the log that is not durable yet, and the disk writes in flight for it.
 
-An entry is in one of three states: new, in progress (handed out in a Ready, so the storage has it and the disk will),
-stable (reported durable; it has left this module).
+An entry is new, in progress (handed out in a Ready), or stable (reported durable, and removed from this module).
 
-Example, offset 5: append 5, 6 (new) -> take: 5, 6 in progress, one write [6] -> append 7 -> take: two writes [6], [7]
--> persisted 6: offset 7, 7 in progress -> a new leader's append of 7': the write [7] vouches for 6 only, 7' is new.
+Example, offset 5:
+
+    append 5, 6; take         5 and 6 are in progress, one write [6]
+    append 7; take            two writes [6], [7]
+    persisted 6               offset 7; 7 is in progress
+    a new leader's 7'         write [7] is now valid only up to 6; 7' is new
 
 Invariants:
 1. entries[i].index == offset + i; offset <= in_progress <= offset + len(entries).
-2. Writes end in the order in which they began, and one that was overtaken by a conflicting append vouches for nothing
-   above the conflict: the disk still is to receive what replaces it.
+2. Writes complete in the order in which they began. A write that a conflicting append has overtaken makes nothing
+   stable from the conflict on, because the replacing entries are still to be written.
 """
 
 from typing import Final, final
@@ -20,7 +23,7 @@ from etcdcore.types import LogIndex, Term
 
 @final
 class _Write:
-    """One Ready's entries (or snapshot) on their way to the disk: its last position, and up to where it vouches."""
+    """The disk write of one Ready: its last position, and the index up to which its entries are still valid."""
 
     __slots__ = ("index", "is_snapshot", "term", "valid_index")
 
@@ -46,16 +49,16 @@ class Unstable:
         self._writes: list[_Write] = []
 
     def last_index(self) -> LogIndex:
-        """The last index of the whole log: the storage ends where this begins."""
+        """Returns the last index of the whole log, even if the unstable tail is empty."""
         return LogIndex(self.offset + len(self.entries) - 1)
 
     def append_one(self, entry: Entry) -> None:
-        """Adds the next entry of a leader, which never conflicts."""
+        """Appends the leader's own next entry, which never conflicts."""
         assert entry.index == self.offset + len(self.entries)  # I1
         self.entries.append(entry)
 
     def append(self, entries: list[Entry]) -> None:
-        """Adds entries in place of all from the first one's index on."""
+        """Appends entries. They replace all existing entries from their first index on."""
         first = entries[0].index
         count = len(self.entries)
         if first == self.offset + count:
@@ -74,7 +77,7 @@ class Unstable:
         self.entries.extend(entries)
 
     def restore(self, snapshot: Snapshot) -> None:
-        """Starts anew behind a snapshot."""
+        """Discards all entries and restarts after the snapshot."""
         self._clip_writes(snapshot.meta.index)
         self.offset = LogIndex(snapshot.meta.index + 1)
         self.in_progress = self.offset
@@ -83,13 +86,13 @@ class Unstable:
         self.snapshot_in_progress = False
 
     def has_new(self) -> bool:
-        """Is there something to hand out?"""
+        """Returns whether there are entries or a snapshot that no Ready has handed out yet."""
         return self.in_progress - self.offset < len(self.entries) or (
             self.snapshot is not None and not self.snapshot_in_progress
         )
 
     def take_snapshot(self) -> Snapshot | None:
-        """The snapshot, if it was not handed out yet."""
+        """Returns the snapshot and marks it as in progress, unless it was already handed out."""
         snapshot = self.snapshot
         if snapshot is None or self.snapshot_in_progress:
             return None
@@ -98,7 +101,7 @@ class Unstable:
         return snapshot
 
     def take_entries(self) -> list[Entry]:
-        """The new entries, which are in progress from now on."""
+        """Returns the new entries and marks them as in progress."""
         new = self.entries[self.in_progress - self.offset :]
         if new:
             last = new[len(new) - 1]
@@ -107,9 +110,10 @@ class Unstable:
         return new
 
     def persisted(self, index: LogIndex, term: Term) -> bool:
-        """The write that ended at (index, term) is durable, as are those before it. Says if the log got more stable.
+        """Marks the writes up to the one ending at (index, term) as durable. Returns whether more entries are stable.
 
-        Of several such writes the oldest is meant: to take it for a later one would promise what may be lost (I2).
+        If several writes end at that position, the oldest is meant. Assuming a later one could acknowledge entries that
+        may still be lost (I2).
         """
         position = -1
         for i in range(len(self._writes)):
@@ -131,7 +135,7 @@ class Unstable:
         return True
 
     def snapshot_applied(self, index: LogIndex) -> None:
-        """The shell has installed a snapshot up to the index: it is durable."""
+        """Records that the caller has installed a snapshot up to `index`, which makes it durable."""
         self._snapshot_written(index)
 
     def check_invariants(self) -> None:

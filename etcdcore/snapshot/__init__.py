@@ -1,8 +1,10 @@
-"""Snapshots on their way between members: the applied state as a stream, and the engine that is made of it (shell).
+"""Snapshots between members: turns the applied state into a stream, and a stream into a new engine.
 
-`blocks` (pure) is the stream's format; `state_copy` makes the stream of a view of the state, as fast as `pace` (pure)
-says; `reception` makes the new engine of the stream, and `ports` is what carries them between members. May import mvcc,
-lease, apply, storage, raft.messages, types, errors. Invariants: a stream is of one log index; what arrives is seen by
-nobody before all of it was checked and is on the disk; one snapshot at a time is sent and one received, whatever the
-number of members.
+Start with `ports`, the interface for the transport. `state_copy` writes the stream at the rate that `pace` sets,
+`blocks` is its format, and `reception` builds the new engine. May import storage, apply, mvcc, raft and the layers
+below them.
+
+Invariants:
+1. A stream holds the state at exactly one log index.
+2. A received state is used only after all of it is verified and durable.
 """

@@ -1,14 +1,14 @@
-"""The stream of a snapshot: blocks of pairs, each with a checksum that goes on from the one before it.
+"""The format of a snapshot stream: blocks of key-value pairs with chained checksums.
 
-block: length u32 | crc u32 | body; little-endian, length of the body, crc of the body seeded with the former block's
-body:  table u8 | pairs, each: length of key u32, of value u32, key, value
-last:  table 255 | number of all pairs u64
+    block: length u32 | crc u32 | body       little-endian; the body's crc is seeded with the previous block's
+    body:  table u8 | pairs, each: key length u32, value length u32, key, value
+    last:  table 255 | number of all pairs u64
 
-Example: META holds a=1, KEY is empty. Blocks: (META, [a=1]), (end, 1).
+Example: META holds a=1 and KEY is empty. The blocks are (META, [a=1]) and (end, 1).
 
 Invariants:
-1. Nothing is given out of a block whose checksum is wrong, or of one that does not follow the blocks before it.
-2. Keys of a table come in order and once; tables come in order.
+1. No pair is returned from a block that has a wrong checksum or is out of sequence.
+2. Tables are in order, and the keys of a table are strictly increasing.
 """
 
 from struct import Struct, error
@@ -20,7 +20,7 @@ from etcdcore.mvcc.engine import TABLE_NAMES
 Pairs = list[tuple[bytes, bytes]]
 
 BLOCK_BYTES_MAX: Final = 1 << 28
-"""A record is never larger than a log entry, which is far smaller: a length beyond this is damage."""
+"""A longer block is treated as corruption. A record is never larger than a log entry, which is far smaller."""
 _HEAD: Final = Struct("<II")
 _LENGTHS: Final = Struct("<II")
 _END: Final = Struct("<BQ")
@@ -28,12 +28,12 @@ _END_TABLE: Final = 255
 
 
 class StreamDamaged(Exception):
-    """What came is not what was sent."""
+    """The snapshot stream is corrupt, out of order or incomplete."""
 
 
 @final
 class BlockWriter:
-    """Makes the blocks of one stream."""
+    """Encodes the blocks of one snapshot stream."""
 
     __slots__ = ("_crc", "_pair_count")
 
@@ -42,7 +42,7 @@ class BlockWriter:
         self._pair_count = 0
 
     def encode(self, table: int, pairs: Pairs) -> bytes:
-        """The next block."""
+        """Returns the stream's next block, with these pairs of one table."""
         parts = [bytes((table,))]
         for key, value in pairs:
             parts.append(_LENGTHS.pack(len(key), len(value)))
@@ -52,7 +52,7 @@ class BlockWriter:
         return self._seal(b"".join(parts))
 
     def encode_end(self) -> bytes:
-        """The last one."""
+        """Returns the stream's last block, which holds the total number of pairs."""
         return self._seal(_END.pack(_END_TABLE, self._pair_count))
 
     def _seal(self, body: bytes) -> bytes:
@@ -62,7 +62,7 @@ class BlockWriter:
 
 @final
 class BlockReader:
-    """Takes the stream in pieces of any size."""
+    """Decodes and verifies a snapshot stream that arrives in pieces of any size."""
 
     __slots__ = ("_buffer", "_crc", "_last", "_pair_count", "is_complete")
 
@@ -72,10 +72,10 @@ class BlockReader:
         self._pair_count = 0
         self._last = (-1, b"")
         self.is_complete = False
-        """Whether the last block was here, and all that it counts."""
+        """Whether the last block has arrived and its count of pairs was correct."""
 
     def feed(self, data: bytes) -> list[tuple[int, Pairs]]:
-        """The blocks that are whole now, as table and pairs. Raises StreamDamaged."""
+        """Returns the table and the pairs of each block that `data` completes. Raises StreamDamaged."""
         buffer = self._buffer + data
         blocks: list[tuple[int, Pairs]] = []
         start = 0

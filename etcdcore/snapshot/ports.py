@@ -1,10 +1,10 @@
-"""What carries snapshots between members calls this: the leader's side reads from a source, the other writes to a sink.
+"""The interface between a member's snapshots and the transport: the leader reads a source, the receiver writes a sink.
 
-leader:   raft's message -> open_source -> `source.message` and the bytes travel -> the driver hears of the end
-receiver: `source.message` -> open_sink -> bytes from `sink.offset` on -> finish -> the message is stepped
+    leader:   Raft's message -> open_source -> send `source.message` and the bytes -> report the outcome to the driver
+    receiver: `source.message` -> open_sink -> bytes from `sink.offset` on -> finish -> pass the message to Raft
 
-All of it is called on the member's loop. A broken connection costs nothing but time: source and sink are kept for a
-while, raft asks again, and the next sink for the same snapshot says how far it has come.
+All calls run on the member's loop. A broken connection only costs time: the copy and the received part are kept for a
+while, Raft retries, and the next sink for the same snapshot resumes at its offset.
 """
 
 from abc import ABC, abstractmethod
@@ -15,7 +15,7 @@ from etcdcore.raft.messages import Message
 
 
 class SnapshotBroken(Exception):
-    """This snapshot cannot be sent, or received, to its end; the text says why. Raft asks for another one later."""
+    """A snapshot cannot be sent or received completely. The text gives the cause. Raft retries later."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -25,50 +25,51 @@ class SnapshotSource(ABC):
     @property
     @abstractmethod
     def message(self) -> Message:
-        """What the receiver is to get, in the place of raft's own: the state is newer than that one says."""
+        """The message to send instead of Raft's own. It names the index of the copied state, which may differ."""
 
     @abstractmethod
     async def read(self, offset: int, bytes_max: int) -> bytes:
-        """Some of the stream from `offset` on; waits while it is still being made. Nothing: it ends there.
+        """Returns bytes of the stream from `offset` on, and waits if they are not written yet. Empty bytes mark the
+        end.
 
         Raises SnapshotBroken.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """No more will be read here."""
+        """Releases the source."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SnapshotSink(ABC):
-    """Where the stream of one snapshot goes."""
+    """Receives the stream of one snapshot."""
 
     @property
     @abstractmethod
     def offset(self) -> int:
-        """So many bytes of this snapshot are here: what comes next begins there."""
+        """The number of bytes already received. The sender continues from there."""
 
     @abstractmethod
     async def write(self, data: bytes) -> None:
-        """The next piece, of any size. Raises SnapshotBroken."""
+        """Appends the next piece of the stream, of any size. Raises SnapshotBroken."""
 
     @abstractmethod
     async def finish(self) -> None:
-        """All has come: checks it and brings it to the disk. Then the message is stepped. Raises SnapshotBroken."""
+        """Verifies and syncs the complete snapshot. The caller then notifies Raft. Raises SnapshotBroken."""
 
     @abstractmethod
     def close(self) -> None:
-        """Nothing more comes here. Without `finish` the connection broke, and another sink may go on."""
+        """Releases the sink. If `finish` was not called, another sink may resume the snapshot."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SnapshotPort(ABC):
-    """A member's snapshots, for whoever carries them."""
+    """Opens the sources and sinks of a member's snapshots, for the transport."""
 
     @abstractmethod
     def open_source(self, message: Message) -> SnapshotSource | None:
-        """For a message of raft's that carries a snapshot. None: none can be made now, so it was not delivered."""
+        """Opens the stream for Raft's snapshot message. Returns None if no copy can be made now."""
 
     @abstractmethod
     def open_sink(self, message: Message) -> SnapshotSink | None:
-        """For the message of a source. None: it is not wanted here, or there is no room for it now."""
+        """Opens a sink for a source's message. Returns None if the snapshot is not needed or cannot be taken now."""

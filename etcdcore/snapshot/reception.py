@@ -1,11 +1,11 @@
-"""One snapshot on its way in: pieces of the stream become the successor of the engine in use.
+"""Receives one snapshot and builds from it the successor of the engine in use.
 
-pieces -> blocks, checked -> the successor, in a thread -> finish: complete, on the disk
+    pieces -> verified blocks -> the successor, written in a thread -> finish: complete and durable
 
 Invariants:
-1. At most one thread works here, and pieces are taken in order.
-2. A piece counts as here once it was handed over: if its caller is cancelled, the thread still takes it.
-3. After a failure nothing more is taken: the next attempt begins anew.
+1. At most one thread works here, and pieces are processed in order.
+2. A piece counts as received once `write` has handed it to the thread, even if the caller is then cancelled.
+3. After a failure nothing more is accepted, and the next attempt starts from the beginning.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ from etcdcore.snapshot.ports import SnapshotBroken
 
 @final
 class Reception:
-    """`snapshot` names the state that comes. `free_bytes` asks the disk for its room; `reserve_bytes` stay free."""
+    """One incoming snapshot. It fails if the disk's `free_bytes` fall below `reserve_bytes`."""
 
     __slots__ = (
         "_engine",
@@ -45,10 +45,10 @@ class Reception:
         reserve_bytes: int,
         previous: "Reception | None" = None,
     ) -> None:
-        """`former` is given up first: an engine has one successor at a time."""
+        """`previous` is abandoned before the first write, because an engine has only one successor at a time."""
         self.snapshot: Final = snapshot
         self.offset = 0
-        """So many bytes are here."""
+        """The number of bytes received so far."""
         self.last_used_s = 0.0
         self._previous = previous
         self._engine: Final = engine
@@ -61,11 +61,11 @@ class Reception:
 
     @property
     def is_usable(self) -> bool:
-        """Whether more can come, as far as is known."""
+        """Whether the reception has not failed so far."""
         return not self._failure
 
     async def write(self, data: bytes) -> None:
-        """The next piece. Raises SnapshotBroken."""
+        """Verifies and stores the next piece of the stream. Raises SnapshotBroken."""
         if self._previous is not None:
             previous, self._previous = self._previous, None
             await previous.abandon()
@@ -74,28 +74,28 @@ class Reception:
         await self._run(self._take, data)
 
     async def finish(self) -> None:
-        """All has come, and is the successor from now on. Raises SnapshotBroken."""
+        """Checks that the stream is complete and makes the successor durable. Raises SnapshotBroken."""
         await self._wait_idle()
         await self._run(self._finish, b"")
 
     async def abandon(self) -> None:
-        """What came is lost."""
+        """Fails the reception, waits for its thread and closes the partial engine."""
         self.fail("it was given up")
         await self._wait_idle()
         if self._incoming is not None:
             self._incoming.close()
 
     def fail(self, reason: str) -> None:
-        """Nothing more is taken. The first reason counts."""
+        """Marks the reception as failed. Only the first reason is kept."""
         self._failure = self._failure or reason
 
     def check(self) -> None:
-        """Raises SnapshotBroken if it has failed."""
+        """Raises SnapshotBroken if the reception has failed."""
         if self._failure:
             raise SnapshotBroken(f"the snapshot at {self.snapshot.meta.index} cannot be taken: {self._failure}")
 
     async def _wait_idle(self) -> None:
-        """Until no thread is at it."""
+        """Waits until the worker thread has finished its current piece."""
         if self._work is not None:
             await asyncio.wait([self._work])  # I1
 
@@ -106,7 +106,7 @@ class Reception:
         self.check()
 
     def _guard(self, work: Callable[[bytes], None], data: bytes) -> None:
-        """In a thread. What goes wrong is kept for whoever comes next."""
+        """Runs `work` in the worker thread, and records a failure for the next `check`."""
         try:
             work(data)
         except (EngineError, OSError, StreamDamaged) as error:
@@ -115,7 +115,7 @@ class Reception:
     def _take(self, data: bytes) -> None:
         if self._free_bytes() < self._reserve_bytes:
             raise OSError(
-                f"the disk needs room for a second store, and {self._reserve_bytes} bytes for the log; "
+                f"the disk needs space for a second store, and {self._reserve_bytes} bytes for the log; "
                 "free some space or use a larger volume"
             )
         if self._incoming is None:

@@ -1,17 +1,17 @@
-"""The stream of one view of the state, in a file from which several receivers read, each at its own pace.
+"""Copies a view of the state into a snapshot file, from which several receivers read at their own speed.
 
-view -> pages, read on the loop as `pace` has them due -> blocks -> the end of the file, by a thread -> readers
+    view -> pages, read on the loop at the rate of `pace` -> blocks -> appended to the file by a thread -> readers
 
-No thread reads the view. LMDB's binding gives up the interpreter's lock for each record, so a thread would have to win
-it back from a busy loop each time.
+No thread reads the view. LMDB's binding releases the GIL for each record, so a thread would have to win it back from a
+busy loop each time.
 
-The file stands between the store and the receivers: so a slow one keeps no view open (the engine's file would grow by
-all that is written meanwhile), and a broken transfer goes on where it was.
+The file decouples the store from the receivers. A slow receiver keeps no view open, which would make the engine's file
+grow with every write, and a broken transfer can resume.
 
 Invariants:
 1. The view is closed as soon as the file is complete or has failed.
-2. The file is closed only when no thread works on it.
-3. The disk keeps `reserve_bytes` free, which the log may need: rather than take them the copy fails.
+2. The file is closed only when no thread uses it.
+3. The copy fails rather than use the last `reserve_bytes` of the disk, which the log may need.
 """
 
 import asyncio
@@ -30,20 +30,27 @@ from etcdcore.storage.file_ops import FileOps
 PAGE_RECORDS: Final = 128
 PAGE_BYTES_MAX: Final = 256 * 1024
 SLICE_S_MAX: Final = 0.01
-"""After so long the copy lets others have the loop, though more is due."""
+"""The copy yields to the event loop after this long, even if more is due.
+
+This is not the shared budget of `etcdcore.slicing`: a copy that queued behind clients' long work could be outrun by the
+log.
+"""
 PAUSE_S: Final = 0.004
-"""Before the next slice, when all that was due is copied."""
+"""The pause before the next slice while the copy is on schedule."""
 WRITE_BYTES_MIN: Final = 256 * 1024
-"""To write and send each page by itself cost both members more than to copy it."""
+"""The smallest write to the file. Writing and sending each page alone costs both members more than copying it."""
 WRITE_BYTES_BEHIND: Final = 4 << 20
-"""The same for a copy that is behind its pace: each write takes some turns of the loop, in which nothing is copied."""
+"""The smallest write while the copy is behind schedule. Nothing is copied in the iterations that a write takes."""
 
 Result = TypeVar("Result")
 
 
 @final
 class StateCopy:
-    """One owner calls `make` in a task, and `remove` when nobody reads any more. `name` is this very copy's."""
+    """A snapshot file, made from one view of the state. `name` identifies this copy to receivers that resume.
+
+    The owner runs `make` in a task, and calls `remove` when no reader is left.
+    """
 
     __slots__ = (
         "_blocks",
@@ -71,7 +78,7 @@ class StateCopy:
     def __init__(
         self, view: StateView, name: bytes, path: Path, file_ops: FileOps, pace: CopyPace, reserve_bytes: int
     ) -> None:
-        """`path` is a new file's; one that a crash has left there is written over."""
+        """An existing file at `path`, left by a crash, is overwritten."""
         self.name: Final = name
         self.meta: Final = SnapshotMeta(view.index, view.term, view.conf_state)
         self.pace: Final = pace
@@ -80,7 +87,7 @@ class StateCopy:
         self._next_key = b""
         self._copied_bytes = 0
         self._blocks: Final[list[bytes]] = []
-        """Copied, and not in the file yet."""
+        """Encoded blocks that are not yet written to the file."""
         self._path: Final = path
         self._ops: Final = file_ops
         self._reserve_bytes: Final = reserve_bytes
@@ -96,11 +103,11 @@ class StateCopy:
 
     @property
     def is_usable(self) -> bool:
-        """Whether it can still be read to its end, as far as is known."""
+        """Whether the copy has neither failed nor been removed."""
         return not self._failure
 
     async def make(self) -> None:
-        """Writes the file. What goes wrong is for the readers to hear."""
+        """Writes the file. A failure is recorded, and raised to the readers by `read`."""
         loop = asyncio.get_running_loop()
         is_behind = False
         try:
@@ -126,7 +133,7 @@ class StateCopy:
             self._wake_readers()
 
     async def read(self, offset: int, bytes_max: int) -> bytes:
-        """What the file has from there on; nothing at the end. Raises SnapshotBroken."""
+        """Returns bytes from `offset` on, once they are written, or empty bytes at the end. Raises SnapshotBroken."""
         while offset >= self._size:
             if self._failure:
                 raise SnapshotBroken(f"the state could not be copied: {self._failure}")
@@ -142,7 +149,7 @@ class StateCopy:
             raise SnapshotBroken(f"the copy of the state cannot be read: {error}") from error
 
     async def remove(self) -> None:
-        """Gives the disk its room back."""
+        """Closes and deletes the file, after its threads have finished."""
         if not self._failure:
             self._failure = "it was removed"
         while self._work:  # I2
@@ -150,26 +157,26 @@ class StateCopy:
         if self._descriptor >= 0:
             descriptor, self._descriptor = self._descriptor, -1
             self._ops.close(descriptor)
-            # Freeing the room of a large file takes long.
+            # Deleting a large file is slow.
             await asyncio.get_running_loop().run_in_executor(None, self._ops.unlink, self._path)
 
     def _wake_readers(self) -> None:
-        """Readers that wait look again."""
+        """Wakes the readers that wait for the file to grow."""
         self._grown.set()
         self._grown.clear()
 
     async def _wait(self, work: "asyncio.Future[Result]") -> Result:
-        """For a thread, whose work outlives the caller if he is cancelled."""
+        """Awaits a thread's work, which continues if the caller is cancelled."""
         self._work.add(work)
         work.add_done_callback(self._worked)
         return await asyncio.shield(work)
 
     def _worked(self, work: "asyncio.Future[Result]") -> None:
         self._work.discard(work)
-        work.exception()  # whoever waits for it hears of it; nobody does after a cancellation
+        work.exception()  # Mark the exception as retrieved, since the waiter may have been cancelled.
 
     def _copy_slice(self, due_bytes: int) -> None:
-        """What is due, as far as the time of one slice goes."""
+        """Copies pages until `due_bytes` is reached or the time slice is used up."""
         pace = self.pace
         end_s = pace.now_s() + SLICE_S_MAX
         while self._table < len(TABLE_NAMES) and self._copied_bytes < due_bytes:
@@ -187,12 +194,12 @@ class StateCopy:
             self._blocks.append(self._writer.encode_end())
 
     def _write_blocks(self) -> None:
-        """In a thread, while nothing is copied."""
+        """Appends the encoded blocks to the file. Runs in a thread, while no page is being copied."""
         if self._descriptor < 0:
             self._descriptor = self._ops.create(self._path)
         if self._ops.free_bytes(self._path.parent) < self._reserve_bytes:  # I3
             raise OSError(
-                f"the disk needs room for a copy of the store, and {self._reserve_bytes} bytes for the log; "
+                f"the disk needs space for a copy of the store, and {self._reserve_bytes} bytes for the log; "
                 "free some space or use a larger volume"
             )
         data = b"".join(self._blocks)

@@ -1,19 +1,17 @@
-"""How members reach each other: connections to and from the peer URLs, and what travels on them (shell around pure
-parts).
+"""The peer protocol: the connections between members, and the messages, data and snapshots that they carry.
 
-Each member dials every other one and sends on the connection that it has made; what it receives comes on those that
-were made to it. So no two sides ever have to agree on which of two connections counts.
+Each member dials every other one and sends on the connection that it has opened. It receives on the connections that
+the others have opened. So two members never have to agree on which of two connections to keep.
 
-    PeerTransport.send -> Peer -> OutgoingLink -> (network) -> IncomingLink -> Member.messages_received
+    PeerTransport.send -> Peer -> OutgoingLink -> (network) -> IncomingLink -> PeerInbox.messages_received
 
-`frames`, `hello` and `batches` are pure: bytes, who may come in, and messages encoded once for all peers. `transport`
-is the port that a member is given, `peer` one other member, `outgoing` and `incoming` the two ends of a connection,
-`dialer` opens one, `snapshot_transfer` carries snapshots on connections of their own. May import member, snapshot, tls,
-config and below.
+Start with `transport`. `peer` manages one other member, `outgoing` and `incoming` are the two ends of a connection, and
+`snapshot_transfer` uses separate connections. `hello`, `frames` and `batches` are the pure wire format. May import rpc,
+member, snapshot, tls and the layers below them.
 
 Invariants:
-1. Nothing here blocks, and everything that waits has a bound: past it messages are dropped and the peer is reported.
-2. A slow or dead peer costs the others nothing: each has its own queue and connections.
-3. Heartbeats, votes and answers overtake appends and data; appends never overtake each other.
-4. Nobody is heard before a hello has shown that both sides mean the same cluster and each other.
+1. Nothing blocks and every queue is bounded. Beyond a bound, messages are dropped and the peer is reported unreachable.
+2. A slow or dead peer does not delay the others: each has its own queue and connections.
+3. Heartbeats, votes and responses overtake appends and data. Appends never overtake each other.
+4. No message is accepted before a hello has confirmed the cluster id and both member ids.
 """

@@ -1,4 +1,4 @@
-"""The messages of one turn as bytes: what a leader appends goes to all members and is encoded once."""
+"""Encodes a batch of outgoing messages. Entries that go to several followers are encoded only once."""
 
 from typing import Final, final
 
@@ -32,7 +32,10 @@ _URGENT: Final = frozenset(
         MSG_VOTE_RESPONSE,
     )
 )
-"""Small, and of no use when late. An append is never among them: one that overtook another would be refused."""
+"""The kinds of message that use the urgent lane: small ones that are useless when late.
+
+Appends are excluded, because one that overtook another would be rejected.
+"""
 
 
 def lane_of(message: Message) -> int:
@@ -41,7 +44,7 @@ def lane_of(message: Message) -> int:
 
 @final
 class Encoder:
-    """For one turn. Appends that begin and end with the same entries carry the same bytes."""
+    """Encodes the messages of one `send` call. Consecutive appends with the same entries share their bytes."""
 
     __slots__ = ("_encoded", "_first", "_last")
 

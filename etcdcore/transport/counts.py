@@ -1,4 +1,4 @@
-"""What is counted of one peer, under the names of etcd's metrics."""
+"""Per-peer statistics, named after etcd's metrics."""
 
 from typing import Final, final
 
@@ -7,7 +7,7 @@ from etcdcore.statistics import Histogram, exponential_bounds
 
 @final
 class PeerCounts:
-    """From the moment when the peer was known here."""
+    """The traffic and failure counters of one peer, since this member learned of it."""
 
     __slots__ = (
         "disconnected",
@@ -26,9 +26,9 @@ class PeerCounts:
         self.sent_bytes = 0
         self.received_bytes = 0
         self.sent_failures = 0
-        """Messages that found no way."""
+        """Messages dropped because the peer was disconnected or its queue was full."""
         self.received_failures = 0
-        """Connections that ended with bytes that nobody understood."""
+        """Connections closed because of malformed data."""
         self.disconnected = 0
         self.round_trip_s: Final = Histogram(exponential_bounds(0.0001, 2.0, 16))
         self.snapshot_sends = 0

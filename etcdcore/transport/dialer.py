@@ -1,4 +1,4 @@
-"""Connections to peer URLs: TCP or a unix socket, plain or with TLS."""
+"""Opens connections to peer URLs: TCP or a unix socket, plain or with TLS."""
 
 import asyncio
 import socket
@@ -9,21 +9,21 @@ from etcdcore.config.settings import ConfigError, TlsConfig, Url, parse_url
 from etcdcore.rpc.listener import CERTIFICATE_REFUSED
 
 UNSENT_BYTES: Final = 131_072
-"""What the kernel keeps unsent: more would only wait there, where nothing urgent can overtake it."""
+"""The limit on unsent bytes in the kernel (TCP_NOTSENT_LOWAT). Urgent frames cannot overtake them."""
 WRITE_BUFFER_BYTES: Final = 131_072
-"""What waits in the loop before a link stops filling it; for the same reason."""
+"""The high-water mark of the loop's write buffer. It is small because urgent frames cannot overtake buffered bytes."""
 DIAL_TIMEOUT_S: Final = 2.0
 
 
 @final
 class Dialer:
-    """`tls` is that of the peer port: this member shows its certificate to peers as well."""
+    """Opens connections to peers. With TLS it presents the peer port's certificate as its client certificate."""
 
     def __init__(self, tls: TlsConfig) -> None:
         self._tls: Final = tls
 
     async def open(self, url: str, protocol: asyncio.BaseProtocol) -> asyncio.Transport:
-        """Raises OSError, with the cause in its text."""
+        """Connects `protocol` to a peer URL. Raises OSError with the cause in its text."""
         try:
             parsed = parse_url(url)
             context = self._context() if parsed.is_secure else None
@@ -36,9 +36,9 @@ class Dialer:
         except TimeoutError as error:
             raise OSError(f"no connection within {DIAL_TIMEOUT_S:g} s") from error
         except ssl.SSLError:
-            raise  # what a certificate lacks; a ValueError, too
+            raise  # A certificate error is also a ValueError, and must not be wrapped below.
         except ValueError as error:
-            # Of names that no resolver takes: `member update` lets anything through, as etcd's does.
+            # The host name is invalid. As in etcd, `member update` does not check it.
             raise OSError(f"{url!r} leads nowhere: {error}") from error
         if check.refusal:
             raise OSError(check.refusal)
@@ -46,9 +46,9 @@ class Dialer:
         return opened
 
     def _context(self) -> ssl.SSLContext:
-        """Made for each connection: files may have changed, and connections are few."""
+        """Builds a new TLS context for each connection, since the files may have changed and connections are rare."""
         from etcdcore.tls.certificates import (
-            client_context,  # cryptography takes long to load, and few clusters need it
+            client_context,  # Imported late: cryptography is slow to load, and few clusters need it.
         )
 
         return client_context(self._tls)
@@ -56,7 +56,7 @@ class Dialer:
 
 @final
 class _NameCheck(asyncio.Protocol):
-    """Gives a connection over TLS to its protocol if the peer has an allowed name. Any other peer is told why not."""
+    """Hands a TLS connection to its protocol if the peer's certificate has an allowed name, else refuses it."""
 
     def __init__(self, tls: TlsConfig, protocol: asyncio.BaseProtocol) -> None:
         self._tls: Final = tls
@@ -90,7 +90,7 @@ async def _connect(url: Url, context: ssl.SSLContext | None, protocol: asyncio.B
 
 
 def tune(transport: asyncio.Transport) -> None:
-    """Little waits where nothing can overtake it, and a peer whose machine is gone is noticed."""
+    """Keeps the send buffers small for urgent frames, and enables TCP keepalive to detect a dead machine."""
     transport.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
     connection = transport.get_extra_info("socket")
     if connection is not None and connection.family != socket.AF_UNIX:

@@ -1,16 +1,16 @@
-"""The bytes of a connection between members, behind its hello.
+"""The framing of a peer connection after its hello.
 
-frame:  payload length u32 BE | lane u8 | CRC-32C of the payload u32 | payload
-record: body length u32 BE | kind u8 | body
+    frame:  payload length u32 BE | lane u8 | CRC-32C of the payload u32 | payload
+    record: body length u32 BE | kind u8 | body
 
-The payloads of a lane, one after the other, are a row of records. A long record takes several frames, and frames of the
-other lane come between them: so what is urgent waits for one frame at most. Example: an append of 100 kB and a
-heartbeat that came right after it leave as bulk (64 KiB), urgent, bulk (the rest).
+The concatenated payloads of a lane form a sequence of records. A long record spans several frames, and frames of the
+other lane may come between them. So an urgent record waits for one frame at most. Example: an append of 100 kB and a
+heartbeat right after it are sent as bulk (64 KiB), urgent, bulk (the rest).
 
 Invariants:
-1. Bytes that are no frames raise DecodeError, never another exception.
-2. Memory is taken for what has come, never for what a length announces.
-3. Records of one lane arrive in the order in which they were added.
+1. Malformed input raises DecodeError, never another exception.
+2. Memory is allocated for received bytes, never for an announced length.
+3. The records of one lane arrive in the order in which they were added.
 """
 
 from collections import deque
@@ -26,18 +26,18 @@ BULK: Final = 1
 
 # Kinds of records.
 MESSAGE: Final = 1
-"""One message of raft."""
+"""A record with one Raft message."""
 DATA: Final = 2
-"""link id u64 | what a user of the member sends to one of the other member."""
+"""A record with application data for the peer's listeners: link id u64 | data."""
 PING: Final = 3
-"""Eight bytes of the sender's..."""
+"""A record with eight bytes that the receiver must echo."""
 PONG: Final = 4
-"""...that come back."""
+"""A record that echoes the bytes of a PING."""
 
 FRAME_BYTES_MAX: Final = 65_536
-"""A payload has this size at most: at 100 Mbit/s a heartbeat waits for it for 5 ms."""
+"""The limit on a frame's payload. At 100 Mbit/s a heartbeat waits 5 ms for a full frame."""
 RECORD_BYTES_MAX: Final = 256 << 20
-"""A log entry with one command of the greatest size that any flag allows, and more than raft puts into one message."""
+"""The limit on a record. It exceeds both the largest command that any flag allows and Raft's message size."""
 
 FRAME_HEAD: Final = Struct(">IBI")
 RECORD_HEAD: Final = Struct(">IB")
@@ -45,7 +45,7 @@ RECORD_HEAD: Final = Struct(">IB")
 
 @final
 class _Lane:
-    """Bytes that wait, in the pieces in which they came."""
+    """The queue of unsent bytes of one lane, kept in their original pieces."""
 
     __slots__ = ("_offset", "_pieces", "byte_count", "number")
 
@@ -54,7 +54,7 @@ class _Lane:
         self.byte_count = 0
         self._pieces: Final[deque[bytes]] = deque()
         self._offset = 0
-        """What of the first piece has left already."""
+        """The number of bytes of the first piece that are already taken."""
 
     def add(self, piece: bytes) -> None:
         self._pieces.append(piece)
@@ -85,7 +85,7 @@ class _Lane:
 
 @final
 class Outbox:
-    """What waits for one connection. `take_frame` gives it away piece by piece, the urgent lane first."""
+    """The unsent records of one connection. `take_frame` returns them frame by frame, the urgent lane first."""
 
     __slots__ = ("_bulk", "_urgent")
 
@@ -94,7 +94,7 @@ class Outbox:
         self._bulk: Final = _Lane(BULK)
 
     def add(self, lane: int, kind: int, head: bytes, body: bytes = b"") -> None:
-        """One record, whose body is in two parts: the second may be shared with other outboxes."""
+        """Queues a record whose content is `head + body`. `body` may be shared with other outboxes."""
         into = self._urgent if lane == URGENT else self._bulk
         into.add(RECORD_HEAD.pack(len(head) + len(body), kind) + head)
         if body:
@@ -104,7 +104,7 @@ class Outbox:
         return self._urgent.byte_count if lane == URGENT else self._bulk.byte_count
 
     def take_frame(self) -> bytes:
-        """Nothing if nothing waits."""
+        """Returns the next frame, or empty bytes if nothing is queued."""
         lane = self._urgent if self._urgent.byte_count else self._bulk
         if not lane.byte_count:
             return b""
@@ -114,7 +114,7 @@ class Outbox:
 
 @final
 class _Assembly:
-    """One lane on the receiving side."""
+    """Reassembles the records of one lane from its frames."""
 
     __slots__ = ("_have", "_need", "_pieces")
 
@@ -151,7 +151,7 @@ class _Assembly:
 
 @final
 class FrameReader:
-    """Bytes of one connection to records: (kind, body)."""
+    """Decodes the bytes of one connection into (kind, body) records."""
 
     __slots__ = ("_bulk", "_rest", "_urgent")
 
@@ -161,7 +161,7 @@ class FrameReader:
         self._bulk: Final = _Assembly()
 
     def receive_bytes(self, data: bytes) -> list[tuple[int, bytes]]:
-        """The records that are whole now. Raises DecodeError; the connection is of no use then."""
+        """Returns the records that `data` completes. Raises DecodeError, after which the connection must be closed."""
         if self._rest:
             data = self._rest + data
         records: list[tuple[int, bytes]] = []
@@ -178,7 +178,7 @@ class FrameReader:
             payload = data[start + head_bytes : end]
             checksum: int = extend(0, payload)
             if checksum != expected:
-                raise DecodeError(f"a frame of {length} bytes was damaged on its way")
+                raise DecodeError(f"a frame of {length} bytes has a wrong checksum")
             (self._urgent if lane == URGENT else self._bulk).receive(payload, records)
             start = end
         self._rest = data[start:]

@@ -1,11 +1,11 @@
-"""What two members say to each other first, and who is refused.
+"""The handshake that opens a peer connection, and the rules for refusing it.
 
-    dialer -> PREFACE | length u32 BE | hello       a JSON object, so that a later release can say more
-    dialer <- length u32 BE | answer                empty of `refusal`: what follows are frames
+    dialer -> PREFACE | length u32 BE | hello       a JSON object, so that a later release can add fields
+    dialer <- length u32 BE | answer                frames follow if its `refusal` is empty
 
 Invariants:
-1. A hello is refused unless both sides mean the same cluster and the acceptor is whom the dialer wants.
-2. Both sides have a common protocol version, the greatest that both know, or none of them speaks on.
+1. A hello is refused unless the cluster ids match and the acceptor is the member that the dialer wants.
+2. The two sides use the highest protocol version that both support. Without a common one the hello is refused.
 """
 
 import json
@@ -17,9 +17,9 @@ from typing import Any, Final, final
 from etcdcore.errors import DecodeError
 
 PREFACE: Final = b"RAFT\n"
-"""No method of HTTP begins so, nor does TLS."""
+"""The first bytes of a peer connection. Neither an HTTP method nor a TLS handshake begins with them."""
 VERSIONS: Final = (1, 1)
-"""The oldest and the newest protocol that this release speaks: it can form a cluster with releases that share one."""
+"""The oldest and the newest protocol version of this release. Releases that share a version can form a cluster."""
 HELLO_BYTES_MAX: Final = 65_536
 LENGTH: Final = Struct(">I")
 
@@ -39,41 +39,41 @@ BAD_CERTIFICATE: Final = (
     "certificate is revoked; see the peer's log, and its --peer-cert-allowed-cn, --peer-cert-allowed-hostname and "
     "--peer-crl-file"
 )
-"""It begins with etcd's words. It does not tell a stranger which names are allowed."""
+"""The refusal for a disallowed certificate. It begins like etcd's, and does not reveal which names are allowed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """What the member says that dials. Ids are those of etcd; `started` tells one start of a member from the next."""
+    """The dialing member's first message. The ids are etcd's cluster and member ids."""
 
     cluster_id: int
     sender: int
     target: int
     started: int
-    """Nanoseconds since 1970 when the process began: of two that claim to be one member the later one is."""
+    """The process's start time, in nanoseconds since 1970. If two processes claim one member id, the later one wins."""
     link: int
-    """This connection's number among all that this start of the member has made."""
+    """This connection's number among those that the process has opened to this peer."""
     peer_urls: tuple[str, ...]
-    """Where the sender can be reached: the acceptor may not have heard of it yet."""
+    """The sender's peer URLs, which the acceptor may not know yet."""
     purpose: str = FOR_MESSAGES
     versions: tuple[int, int] = VERSIONS
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What the dialed member says. With a refusal, `kind` says which one it is, for programs."""
+    """The accepting member's reply to a hello. `refusal` is for people, and `kind` classifies it for programs."""
 
     version: int
     refusal: str = ""
     kind: str = ""
     started: int = 0
-    """As in a hello, of the process that has answered."""
+    """The start time of the answering process, in nanoseconds since 1970."""
 
 
 @final
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who a member is to its peers, from its start to its end."""
+    """The ids, start time and peer URLs with which this process presents itself to its peers."""
 
     cluster_id: int
     member_id: int
@@ -82,7 +82,10 @@ class Identity:
 
 
 def answer_to(hello: Hello, own: Identity, removed: Container[int], connected_since: int) -> Answer:
-    """`connected_since`: the start of the process that is connected as this very member now; 0 if there is none."""
+    """Accepts or refuses a hello.
+
+    `connected_since` is the start time of the process that is already connected under the sender's id, or 0.
+    """
     version = min(hello.versions[1], VERSIONS[1])
     if version < max(hello.versions[0], VERSIONS[0]):
         return Answer(
@@ -132,7 +135,7 @@ def encode_hello(hello: Hello) -> bytes:
 
 
 def decode_hello(data: bytes) -> Hello:
-    """Reads the object alone. Raises DecodeError."""
+    """Decodes a hello's JSON object, without preface and length. Raises DecodeError."""
     fields = _decode(data)
     try:
         low, high = fields["versions"]
@@ -156,7 +159,7 @@ def encode_answer(answer: Answer) -> bytes:
 
 
 def decode_answer(data: bytes) -> Answer:
-    """Reads the object alone. Raises DecodeError."""
+    """Decodes an answer's JSON object, without the length. Raises DecodeError."""
     fields = _decode(data)
     try:
         return Answer(int(fields["version"]), str(fields["refusal"]), str(fields["kind"]), int(fields["started"]))
@@ -165,7 +168,10 @@ def decode_answer(data: bytes) -> Answer:
 
 
 def split_object(data: bytes) -> tuple[bytes, bytes] | None:
-    """(the object, what is behind it), or None while it is not whole. Raises DecodeError for one that is too long."""
+    """Splits a length-prefixed object from the bytes after it. Returns None while it is incomplete.
+
+    Raises DecodeError if the object is too long.
+    """
     if len(data) < LENGTH.size:
         return None
     length: int = LENGTH.unpack_from(data)[0]
@@ -180,7 +186,7 @@ def _encode(fields: dict[str, object]) -> bytes:
     return LENGTH.pack(len(data)) + data
 
 
-def _decode(data: bytes) -> dict[str, Any]:  # Any: whatever another program says
+def _decode(data: bytes) -> dict[str, Any]:  # Any: the JSON comes from another program.
     try:
         fields = json.loads(data)
     except (ValueError, RecursionError) as error:
@@ -191,7 +197,7 @@ def _decode(data: bytes) -> dict[str, Any]:  # Any: whatever another program say
 
 
 def refuse_certificate(data: bytes) -> bytes:
-    """Answers a connection that began with `data`. A member that is about to join asks over HTTP; others say hello."""
+    """Returns the certificate refusal for a connection that began with `data`: a hello answer, or else HTTP 403."""
     if PREFACE.startswith(data[: len(PREFACE)]):
         return encode_answer(Answer(0, BAD_CERTIFICATE, CERTIFICATE))
     return f"HTTP/1.0 403 Forbidden\r\n\r\n{BAD_CERTIFICATE}\n".encode()

@@ -1,4 +1,4 @@
-"""A connection that a peer has made to this member: what the peer sends comes there, and pings go back."""
+"""A connection that a peer has opened to this member. It delivers the peer's records, and answers its pings."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -16,43 +16,45 @@ HELLO_TIMEOUT_S: Final = 10.0
 
 
 class LinkAcceptor(Protocol):
-    """Decides who comes in, and is told what they bring."""
+    """Decides whether to accept a peer's connection, and takes over the accepted ones."""
 
     def greet(self, hello: Hello, address: str) -> Answer:
-        """Who is not refused is taken by one of the next two calls."""
+        """Accepts or refuses a hello. An accepted connection is then passed to `take_link` or `take_snapshot`."""
 
     def take_link(self, link: "IncomingLink", hello: Hello) -> "LinkReceiver":
-        """For messages."""
+        """Adopts a connection for messages, and returns the receiver of its records."""
 
     def take_snapshot(self, transport: asyncio.Transport, hello: Hello, data: bytes) -> None:
-        """Takes the connection over. It sets its own protocol before it returns, or events would come here."""
+        """Adopts a connection for a snapshot. It must set its own protocol on `transport` before it returns."""
 
 
 class LinkReceiver(ABC):
-    """The peer behind a link."""
+    """Receives the records of one incoming link."""
 
     @property
     @abstractmethod
     def counts(self) -> PeerCounts:
-        """What is counted for that peer."""
+        """The statistics of the link's peer."""
 
     @abstractmethod
     def messages_received(self, messages: list[Message]) -> None:
-        """What came at once."""
+        """Receives the Raft messages that arrived together."""
 
     @abstractmethod
     def data_received(self, body: bytes) -> None:
-        """A record of kind DATA."""
+        """Receives the body of a DATA record."""
 
     @abstractmethod
     def incoming_lost(self, link: "IncomingLink") -> None:
-        """Nothing more comes there."""
+        """Called when the link has closed."""
 
 
 @final
 class IncomingLink:
-    """Takes over a connection that began with PREFACE: see `begin`. The loop takes it for an `asyncio.Protocol` by its
-    methods: the compiler allows no base of Python's own."""
+    """The accepting end of a peer connection: reads the hello, then the frames.
+
+    It implements `asyncio.Protocol` without inheriting from it, because a compiled class cannot have that base.
+    """
 
     def __init__(self, acceptor: LinkAcceptor) -> None:
         self._acceptor: Final = acceptor
@@ -66,7 +68,7 @@ class IncomingLink:
         self._timer: asyncio.TimerHandle | None = None
 
     def begin(self, transport: asyncio.Transport, data: bytes) -> None:
-        """`data` is what came so far."""
+        """Takes over a connection that began with PREFACE. `data` holds the bytes received so far."""
         self._transport = transport
         self._timer = asyncio.get_running_loop().call_later(HELLO_TIMEOUT_S, self.abort)
         transport.set_protocol(cast(asyncio.BaseProtocol, self))
@@ -91,7 +93,7 @@ class IncomingLink:
         return False
 
     def pause_writing(self) -> None:
-        """Only answers to pings are written here. A peer that takes none of them gives the connection up."""
+        """Does nothing: only pongs are written here, and a peer that receives none closes the connection."""
 
     def resume_writing(self) -> None:
         pass
@@ -139,7 +141,7 @@ class IncomingLink:
             elif kind == PING:
                 self._outbox.add(URGENT, PONG, body)
             elif kind == DATA:
-                # In the order in which the sender gave them away, though none of ours depends on it.
+                # Keep the sender's order of messages and data, although nothing depends on it.
                 if messages:
                     receiver.messages_received(messages)
                     messages = []
@@ -152,7 +154,7 @@ class IncomingLink:
             self._transport.write(frame)
 
     def _refuse(self, answer: Answer) -> None:
-        """Says why, and closes once that has left."""
+        """Sends the refusal and closes the connection. An established link is aborted instead."""
         transport = self._transport
         if transport is not None and not transport.is_closing():
             if self._receiver is None:

@@ -1,4 +1,4 @@
-"""A member as its transport sees it."""
+"""Adapts a `Member` to the `OwnMember` interface that the transport uses."""
 
 from collections.abc import Callable, Container, Sequence
 from typing import Final, final
@@ -15,7 +15,11 @@ from etcdcore.types import MemberId
 
 @final
 class MemberSide(OwnMember):
-    """`started`: nanoseconds since 1970; `removed`: called when a peer says that this member is one no more."""
+    """The `OwnMember` of a real member.
+
+    `started` is the start time in nanoseconds since 1970. `removed` is called when a peer reports this member's
+    removal.
+    """
 
     def __init__(self, member: Member, started: int, removed: Callable[[], None], roster: Roster | None) -> None:
         self._roster: Final = roster

@@ -1,4 +1,4 @@
-"""The connection that this member has made to a peer: all that it sends goes there, all that comes back are pongs."""
+"""The connection that this member has opened to a peer. It carries everything sent to that peer; only pongs return."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -15,34 +15,36 @@ from etcdcore.transport.frames import BULK, DATA, PING, PONG, URGENT, FrameReade
 from etcdcore.transport.hello import Answer, Hello, decode_answer, encode_hello, split_object
 
 WAITING_BYTES_MAX: Final = 64 << 20
-"""So much may wait for one peer. One that is further behind is sent less, and later again what was dropped."""
+"""The limit on one lane's queue for a peer. Further messages are dropped, and Raft sends them again later."""
 DATA_WAITING_BYTES_MAX: Final = 16 << 20
-"""The same for data of the member's users, who are told that there is no room."""
+"""The queue size above which application data is refused. `send_data` then returns False."""
 _TIME: Final = Struct(">d")
 LINK: Final = Struct(">Q")
-"""Which of the receiver's links data is for: it stands before them."""
+"""The prefix of a DATA record: the number of the link that the receiver has opened to the sender."""
 
 
 @trait
 class LinkOwner(ABC):
-    """Hears once of the end of a link that had been answered."""
+    """The owner of an outgoing link, which is notified once when an accepted link closes."""
 
     @abstractmethod
     def outgoing_lost(self, link: "OutgoingLink", reason: str) -> None:
-        """Nothing more can be sent there."""
+        """Called when the link has closed."""
 
 
 @final
 class OutgoingLink:
-    """From its hello to its end. Messages are added, then `flush` is called once. The loop takes it for an
-    `asyncio.Protocol` by its methods: the compiler allows no base of Python's own."""
+    """The dialing end of a peer connection. Callers `add` messages and then call `flush` once.
+
+    It implements `asyncio.Protocol` without inheriting from it, because a compiled class cannot have that base.
+    """
 
     def __init__(self, owner: LinkOwner, hello: Hello, counts: PeerCounts) -> None:
         self.hello: Final = hello
         self._outbox: Final = Outbox()
         loop = asyncio.get_running_loop()
         self.answer: Final[asyncio.Future[Answer]] = loop.create_future()
-        """Raises OSError if the connection ends before it."""
+        """The peer's answer to the hello. It fails with OSError if the connection closes first."""
         self.received_at_s = loop.time()
         self._owner: Final = owner
         self._counts: Final = counts
@@ -93,19 +95,19 @@ class OutgoingLink:
         reason = str(error or self._reason)
         if not self.answer.done():
             self.answer.set_exception(OSError(f"{reason} before it answered a hello"))
-            self.answer.exception()  # whoever waited may be gone
+            self.answer.exception()  # Mark the exception as retrieved, since the waiter may be gone.
         elif not self.answer.cancelled() and not self.answer.result().refusal:
             self._owner.outgoing_lost(self, reason)
 
     def add(self, encoder: Encoder, message: Message) -> bool:
-        """False: too much waits already."""
+        """Queues a message. Returns False if its lane's queue is full."""
         if self._outbox.waiting_bytes(lane_of(message)) > WAITING_BYTES_MAX:
             return False
         encoder.add(self._outbox, message)
         return True
 
     def send_data(self, link: int, data: bytes) -> bool:
-        """For the peer's `link` to this member. False: too much waits already."""
+        """Sends application data, tagged with the peer's `link` to this member. Returns False if the queue is full."""
         if self._outbox.waiting_bytes(BULK) > DATA_WAITING_BYTES_MAX:
             return False
         self._outbox.add(BULK, DATA, LINK.pack(link), data)
@@ -113,7 +115,7 @@ class OutgoingLink:
         return True
 
     def flush(self) -> None:
-        """Hands over what waits, as far as it is taken."""
+        """Writes queued frames until the transport's buffer is full."""
         transport = self._transport
         while not self._is_paused and transport is not None:
             frame = self._outbox.take_frame()
@@ -127,7 +129,7 @@ class OutgoingLink:
         self.flush()
 
     def abort(self, reason: str) -> None:
-        """Ends it at once; the owner hears of it in a later turn."""
+        """Closes the connection at once. The owner is notified in a later event-loop iteration."""
         if self._transport is not None:
             self._reason = reason
             self._transport.abort()

@@ -1,4 +1,4 @@
-"""What the transport asks of the member that it works for, and tells it. All of it on the member's loop."""
+"""The interface through which the transport queries and notifies its own member, on the member's loop."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Container, Sequence
@@ -14,49 +14,49 @@ from etcdcore.types import MemberId
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class OwnMember(ABC):
-    """None of these calls may raise or wait."""
+    """The local member as the transport sees it. No method may raise or block."""
 
     @abstractmethod
     def identity(self) -> Identity:
-        """Asked when the transport begins to serve."""
+        """Returns the member's identity. The transport asks for it when it starts serving."""
 
     @property
     @abstractmethod
     def snapshots(self) -> SnapshotPort | None:
-        """The store's side of snapshots."""
+        """The member's source and sink of snapshots, if it has them."""
 
     @abstractmethod
     def members(self) -> Sequence[ClusterMember]:
-        """All of the cluster that are known here, this one included."""
+        """Returns all cluster members known here, including this one."""
 
     @abstractmethod
     def removed(self) -> Container[int]:
-        """The ids of those that were members once."""
+        """Returns the ids of the members that have been removed from the cluster."""
 
     @abstractmethod
     def messages_received(self, messages: Sequence[Message]) -> None:
-        """From one peer, in the order in which they arrived."""
+        """Receives messages from one peer, in arrival order."""
 
     @abstractmethod
     def peer_unreachable(self, member_id: MemberId) -> None:
-        """Some messages to the peer were lost."""
+        """Called when messages to the peer were lost."""
 
     @abstractmethod
     def snapshot_sent(self, member_id: MemberId, is_delivered: bool) -> None:
-        """What became of a snapshot message."""
+        """Called once for each snapshot message, with the outcome of its transfer."""
 
     @abstractmethod
     def peer_data_received(self, member_id: MemberId, data: bytes) -> None:
-        """What the peer's side gave to `PeerTransport.send_data`: in order and once between two `peer_lost`."""
+        """Receives data from the peer's `PeerTransport.send_data`, in order and once between two `peer_lost`."""
 
     @abstractmethod
     def peer_lost(self, member_id: MemberId) -> None:
-        """Data on its way, in either direction, is lost."""
+        """Called when data in flight to or from the peer is lost."""
 
     def excuses_silence(self) -> bool:
-        """Whether peers may be silent now because they apply a long entry (`member.grace`)."""
+        """Returns whether peers may be silent now because they are applying a long entry (`member.driver.grace`)."""
         return False
 
     @abstractmethod
     def was_removed(self) -> None:
-        """A peer says that this member is one no more."""
+        """Called when a peer reports that this member has been removed from the cluster."""

@@ -1,4 +1,4 @@
-"""A page of another member's peer port, over plain HTTP: for what is asked seldom, or before there are connections."""
+"""HTTP requests to another member's peer port, for rare queries and for use before the member has started."""
 
 import asyncio
 from email.message import Message
@@ -9,30 +9,30 @@ from typing import Final
 from etcdcore.transport.dialer import Dialer
 
 HASH_PATH: Final = "/members/hashkv"
-"""With `?revision=N`: the hash of a member's history, as JSON."""
+"""The route that returns the hash of a member's history as JSON. It takes `?revision=N`."""
 ANSWER_TIMEOUT_S: Final = 5.0
 ANSWER_BYTES_MAX: Final = 16 << 20
 REASON_BYTES_MAX: Final = 400
-"""So much of a refusal's body goes into the log."""
+"""The number of bytes of an error response that are quoted in the exception."""
 
 
 class PeerRequestFailed(Exception):
-    """There was no answer, or none of status 200; the text says why."""
+    """A request to a peer got no response, or one whose status is not 200. The text gives the cause."""
 
 
 async def request_peer(
     dialer: Dialer, url: str, path: str, timeout_s: float = ANSWER_TIMEOUT_S, posted: bytes = b""
 ) -> tuple[Message, bytes]:
-    """Returns headers and body. With `posted` the request is a POST. Raises NoPage."""
+    """Sends a GET, or a POST of `posted`, and returns the response's headers and body. Raises PeerRequestFailed."""
     try:
         async with asyncio.timeout(timeout_s):
             return await _get(dialer, url, path, posted)
-    except (OSError, HTTPException, ValueError) as error:  # a timeout is an OSError
+    except (OSError, HTTPException, ValueError) as error:  # A timeout is an OSError.
         raise PeerRequestFailed(str(error) or type(error).__name__) from error
 
 
 async def _get(dialer: Dialer, url: str, path: str, posted: bytes) -> tuple[Message, bytes]:
-    """HTTP/1.0 has the body end with the connection."""
+    """Sends the request as HTTP/1.0, in which the body ends when the connection closes."""
     reader = asyncio.StreamReader()
     transport = await dialer.open(url, asyncio.StreamReaderProtocol(reader))
     try:

@@ -1,14 +1,16 @@
-"""One other member: the connection made to it, the one made by it, and what goes over them.
+"""Manages the two connections between this member and one peer.
 
-Data of the member's users (in order, once, with an end that both sides hear of) needs both connections at once. Each
-piece names the link that the receiver has made to the sender: so what belongs to a pair of connections that is over is
-told from what belongs to the next. Example: b's link 4 to a breaks, b makes link 5; what a had sent for link 4 and
-arrives now is dropped, and a hears of the loss when link 5 comes in, before anything that follows.
+Application data must arrive in order and once, and both sides must learn of a loss. So it flows only while both
+connections are up, and each record names the link that its receiver has opened to the sender. That separates the
+records of an old pair of connections from those of the next.
+
+Example: b's link 4 to a breaks, and b opens link 5. Records that a sent for link 4 are now dropped on arrival. When
+link 5 comes in, a learns of the loss, before any later data.
 
 Invariants:
-1. `own.peer_lost` is told once for each time that both links were there, before any data of the next such time.
-2. Without a way to the peer nothing waits: messages are dropped, and raft is told in a later turn.
-3. Snapshot transfers end with the connection to the peer, whose pings notice a dead machine within seconds.
+1. `own.peer_lost` is called once for each period in which both links were up, before any data of the next period.
+2. Nothing is queued for a disconnected peer. Messages are dropped, and Raft is notified in a later iteration.
+3. Snapshot transfers end with the connection to the peer, whose pings detect a dead machine within seconds.
 """
 
 import asyncio
@@ -30,16 +32,16 @@ _log = get_logger()
 
 RETRY_S_MIN: Final = 0.05
 RETRY_S_MAX: Final = 1.0
-"""Pause after the first failed attempt and the longest one; each is drawn between a half and all of it."""
+"""The longest pause between connection attempts. Each pause is randomized to between half and all of its length."""
 REFUSED_PAUSE_S: Final = 2.0
-"""Until a peer that has refused this member is asked again: it may learn more meanwhile."""
+"""The pause after a peer has refused this member. The peer may catch up with the membership meanwhile."""
 EARLY_MAX: Final = 1024
-"""Pieces of data that may overtake the answer to a hello, which came on another connection."""
+"""The limit on DATA records that may overtake the answer to our hello, which arrives on the other connection."""
 
 
 @final
 class Peer(LinkReceiver, LinkOwner):
-    """`serve` keeps a connection to it; everything else may be called at any time on the loop."""
+    """One other member and the two connections to it. `serve` keeps the outgoing connection open."""
 
     def __init__(self, member_id: MemberId, urls: tuple[str, ...], identity: Identity, own: OwnMember) -> None:
         self.member_id: Final = member_id
@@ -48,21 +50,21 @@ class Peer(LinkReceiver, LinkOwner):
         self._own: Final = own
         self._counts: Final = PeerCounts()
         self._outgoing: OutgoingLink | None = None
-        """The one that is answered; there is one at most."""
+        """The outgoing link, once the peer has accepted its hello."""
         self._incoming: IncomingLink | None = None
         self.incoming_hello: Hello | None = None
-        """What the process said that is connected as this member now."""
+        """The hello of the current incoming link."""
         self._is_paired = False
         self._early: list[bytes] = []
-        """Data for a link of ours whose answer is still on its way."""
+        """Data for an outgoing link whose answer has not arrived yet."""
         self._link = 0
         self._link_url = ""
         self._connected_at_s = 0.0
         self._wanted: Final = asyncio.Event()
-        """Set to cut a pause between two attempts short."""
+        """Set to end the pause between two connection attempts early."""
         self._logged_reason = ""
         self.transfers: Final[set[asyncio.WriteTransport]] = set()
-        """The connections of the snapshots that go to this peer or come from it (I3)."""
+        """The connections of the snapshot transfers to and from this peer (I3)."""
 
     @property
     def counts(self) -> PeerCounts:
@@ -70,18 +72,18 @@ class Peer(LinkReceiver, LinkOwner):
 
     @property
     def is_active(self) -> bool:
-        """Whether there is a way to it."""
+        """Whether the outgoing connection is established."""
         return self._outgoing is not None
 
     def connected_s(self) -> float:
-        """See `PeersPort.connected_s`."""
+        """Returns how long the outgoing connection has been established, or -1 if there is none."""
         if self._outgoing is None:
             return -1.0
         return asyncio.get_running_loop().time() - self._connected_at_s
 
     @property
     def url(self) -> str:
-        """That of the connection to it, or any."""
+        """The URL of the outgoing connection, or else the peer's first URL."""
         if self._outgoing is not None:
             return self._link_url
         return self.urls[0] if self.urls else ""
@@ -89,7 +91,7 @@ class Peer(LinkReceiver, LinkOwner):
     # --- sending ---
 
     def add(self, encoder: Encoder, message: Message) -> bool:
-        """False: there is no way, or too much waits already. `flush` sends what was added."""
+        """Queues a message for `flush`. Returns False if the peer is disconnected or its queue is full."""
         link = self._outgoing
         if link is not None and link.add(encoder, message):
             return True
@@ -107,7 +109,7 @@ class Peer(LinkReceiver, LinkOwner):
     # --- receiving ---
 
     def accept_incoming(self, link: IncomingLink, hello: Hello) -> None:
-        """The peer has made another connection: the one before is over, whether or not that was seen here."""
+        """Adopts a new incoming link from the peer and closes the previous one, even if that still seems open."""
         old, self._incoming = self._incoming, link
         self._unpair()
         if old is not None:
@@ -115,7 +117,7 @@ class Peer(LinkReceiver, LinkOwner):
         self.incoming_hello = hello
         outgoing = self._outgoing
         if outgoing is not None and outgoing.answer.result().started < hello.started:
-            outgoing.abort("the peer has started anew")  # its machine may have gone without a word
+            outgoing.abort("the peer has restarted")  # Its machine may have died without closing the connection.
         self._wanted.set()
         self._pair()
 
@@ -145,7 +147,7 @@ class Peer(LinkReceiver, LinkOwner):
             _log.warning("peer connection lost", **self._names(), error=reason)
             _log.warning("peer became inactive", **self._names(), error=reason)
             self._own.peer_unreachable(self.member_id)
-            self._link += 1  # what still comes for the old one is late
+            self._link += 1  # Data that still arrives for the old link is stale.
             self._unpair()
             self._abort_transfers()
             self._wanted.set()
@@ -169,10 +171,10 @@ class Peer(LinkReceiver, LinkOwner):
             self._is_paired = False
             self._own.peer_lost(self.member_id)
 
-    # --- the connection to it ---
+    # --- the outgoing connection ---
 
     async def serve(self, dialer: Dialer, rng: Random) -> None:
-        """Long-lived: connects, and again whenever the connection is lost."""
+        """Connects to the peer and reconnects with backoff, until it is cancelled."""
         pause_s = RETRY_S_MIN
         attempt = 0
         while True:
@@ -196,7 +198,7 @@ class Peer(LinkReceiver, LinkOwner):
                 continue
 
     async def _connect(self, dialer: Dialer, url: str) -> Answer | None:
-        """None: the peer could not be asked."""
+        """Dials the peer and returns its answer to the hello, or None if none came."""
         self._link += 1
         hello = self.hello(self._link)
         link = OutgoingLink(self, hello, self._counts)
@@ -207,7 +209,7 @@ class Peer(LinkReceiver, LinkOwner):
         except asyncio.CancelledError:
             link.abort("this member stops")
             raise
-        except OSError as error:  # a timeout is one
+        except OSError as error:  # A timeout is an OSError.
             link.abort("it did not answer the hello")
             self._log_failure(url, str(error) or "no answer to the hello")
             return None
@@ -225,12 +227,12 @@ class Peer(LinkReceiver, LinkOwner):
         return answer
 
     def hello(self, link: int, purpose: str = "messages") -> Hello:
-        """What this member says first on a connection to the peer."""
+        """Builds the hello for a new connection to the peer."""
         own = self._identity
         return Hello(own.cluster_id, own.member_id, self.member_id, own.started, link, own.peer_urls, purpose)
 
     def _log_failure(self, url: str, reason: str) -> None:
-        """Each cause once, until there was a connection again."""
+        """Logs a failed connection attempt, unless the previous attempt failed for the same reason."""
         if reason != self._logged_reason:
             self._logged_reason = reason
             _log.warning("cannot connect to peer", **self._names(), url=url, error=reason)
@@ -238,21 +240,21 @@ class Peer(LinkReceiver, LinkOwner):
     def _names(self) -> dict[str, str]:
         return {"local-member-id": f"{self._identity.member_id:x}", "remote-peer-id": f"{self.member_id:x}"}
 
-    # --- life ---
+    # --- lifecycle ---
 
     def set_urls(self, urls: tuple[str, ...]) -> None:
-        """For the next connection. One that is there stays: the answer to whoever changed the URLs goes over it."""
+        """Sets the URLs for the next connection. The current one stays, to carry the reply to this change."""
         if urls and set(urls) != set(self.urls):
             self.urls = urls
             self._wanted.set()
 
     def check_alive(self, silence_s: float) -> None:
-        """Called a few times in an election timeout: asks whether the peer is there, and gives up on a silent one."""
+        """Pings the peer, or closes the connection if the peer has been silent for more than `silence_s`."""
         link = self._outgoing
         if link is None:
             return
         if asyncio.get_running_loop().time() - link.received_at_s > silence_s and not self._own.excuses_silence():
-            link.abort(f"nothing heard for {silence_s:g} s")
+            link.abort(f"nothing received for {silence_s:g} s")
         else:
             link.ping()
 

@@ -1,13 +1,13 @@
-"""Snapshots on connections of their own: TCP keeps their pace, and nothing urgent waits behind them.
+"""Transfers snapshots on separate connections, so that TCP does the flow control and no urgent message waits for them.
 
-Behind the hellos:
+After the hello and its answer:
 
-    sender   -> length u32 | raft's message, as the source has it
-    receiver -> status u8 | offset u64 | length u32 | text         how much is here already, or why it is not wanted
+    sender   -> length u32 | Raft's snapshot message
+    receiver -> status u8 | offset u64 | length u32 | text         the bytes that it already has, or a refusal
     sender   -> length u32 | CRC-32C u32 | piece, ..., length 0    from that offset on
-    receiver -> the same as its first answer, once all is on the disk; then its raft hears of the snapshot
+    receiver -> a second status, once the snapshot is durable and passed to its Raft
 
-A broken connection is a snapshot that did not arrive: raft asks for another, and the sink goes on where it was.
+A broken connection counts as an undelivered snapshot. Raft requests another, and the sink resumes at its offset.
 """
 
 import asyncio
@@ -31,11 +31,12 @@ _log = get_logger()
 
 PIECE_BYTES: Final = 262_144
 READ_BYTES_MAX: Final = 16 * PIECE_BYTES
-"""Each read takes some turns of the loop, and a busy leader's turns are long."""
+"""The size of one read from the copy. It is large because each read takes several iterations of a busy leader's loop.
+"""
 STALL_TIMEOUT_S: Final = 30.0
-"""Without any progress for so long a transfer is given up."""
+"""A transfer is aborted after this long without progress."""
 FINISH_TIMEOUT_S: Final = 600.0
-"""What checking and syncing the whole state may take."""
+"""The time that the receiver may take to check, sync and load the whole state."""
 _STATUS: Final = Struct(">BQI")
 _PIECE: Final = Struct(">II")
 _OK: Final = 0
@@ -44,14 +45,14 @@ _REFUSED: Final = 1
 
 @final
 class SnapshotTransfers:
-    """Carries one member's snapshots, in both directions. Each transfer is a task that raises nothing but bugs."""
+    """Sends and receives one member's snapshots. Each transfer is a task that logs its failures instead of raising."""
 
     def __init__(self, own: OwnMember, dialer: Dialer) -> None:
         self._own: Final = own
         self._dialer: Final = dialer
 
     async def send(self, peer: Peer, message: Message) -> None:
-        """The state that the message asks for; the member is told what became of it."""
+        """Sends the snapshot that Raft's message asks for, and reports the outcome to the member."""
         snapshots = self._own.snapshots
         source = None if snapshots is None else snapshots.open_source(message)
         if source is None:
@@ -65,7 +66,7 @@ class SnapshotTransfers:
             is_delivered = True
             peer.counts.snapshot_sends += 1
             _log.info("sent database snapshot", **names, bytes=sent_bytes)
-        except (OSError, EOFError, SnapshotBroken, DecodeError) as error:  # a timeout is an OSError
+        except (OSError, EOFError, SnapshotBroken, DecodeError) as error:  # A timeout is an OSError.
             peer.counts.snapshot_send_failures += 1
             _log.warning("snapshot transfer to peer failed", **names, error=_describe(error))
         finally:
@@ -97,7 +98,7 @@ class SnapshotTransfers:
             transport.abort()  # Closing would wait until a dead peer has taken the unsent pieces.
 
     async def receive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, peer: Peer) -> None:
-        """From a connection behind its hellos. What arrives whole is given to the member."""
+        """Receives a snapshot on a connection whose hello was accepted, and passes a complete one to the member."""
         try:
             await self._receive_from(reader, writer, peer)
             peer.counts.snapshot_receives += 1
@@ -120,7 +121,7 @@ class SnapshotTransfers:
         snapshots = self._own.snapshots
         sink = None if snapshots is None else snapshots.open_sink(message)
         if sink is None:
-            raise SnapshotBroken("it is not wanted here, or there is no room for it now")
+            raise SnapshotBroken("the snapshot is not needed, or the disk has no space for it now")
         names = {**_from(peer), "incoming-snapshot-index": _index_of(message)}
         _log.info("receiving database snapshot", **names)
         started_s = asyncio.get_running_loop().time()
@@ -137,7 +138,7 @@ class SnapshotTransfers:
 
 
 def open_streams(transport: asyncio.Transport, data: bytes) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Takes an accepted connection over from its protocol, at once. `data` is what has arrived behind the hello."""
+    """Wraps an accepted connection in streams. `data` holds the bytes that arrived after the hello."""
     reader = asyncio.StreamReader(PIECE_BYTES)
     protocol = asyncio.StreamReaderProtocol(reader)
     transport.set_protocol(protocol)
@@ -178,14 +179,14 @@ async def _fill(sink: SnapshotSink, reader: asyncio.StreamReader, peer: Peer) ->
         if not piece:
             return received_bytes
         if extend(0, piece) != expected:
-            raise DecodeError("a piece of the snapshot was damaged on its way")
+            raise DecodeError("a piece of the snapshot has a wrong checksum")
         received_bytes += length
         peer.counts.received_bytes += length
         await sink.write(piece)
 
 
 async def _read_status(reader: asyncio.StreamReader, timeout_s: float) -> int:
-    """Bytes that the receiver has. Raises SnapshotBroken with its words."""
+    """Reads the receiver's status and returns how many bytes it has. Raises SnapshotBroken if it refuses."""
     async with asyncio.timeout(timeout_s):
         status, offset, length = _STATUS.unpack(await reader.readexactly(_STATUS.size))
         if status not in (_OK, _REFUSED) or length > PIECE_BYTES:
@@ -203,7 +204,7 @@ def _write_status(writer: asyncio.StreamWriter, status: int, offset: int, text: 
 
 
 def _write(writer: asyncio.StreamWriter, data: bytes) -> None:
-    """Raises ConnectionResetError where uvloop would raise a RuntimeError: the other side has gone meanwhile."""
+    """Writes to the stream. Raises ConnectionResetError if it is closed, where uvloop would raise RuntimeError."""
     if writer.is_closing():
         raise ConnectionResetError("the peer has closed the connection")
     writer.write(data)

@@ -1,7 +1,7 @@
-"""The port to all peers that a member is given: who they are, what goes to whom, and who may come in.
+"""A member's transport: keeps the set of peers, routes messages to them and accepts their connections.
 
-Start: a member is opened with a transport -> `serve` in a task -> the peer port gives it connections by `take_over`.
-What is sent before `serve` or after it has ended is lost, as on any bad day of a network.
+The member is opened with the transport, `serve` runs in a task, and the peer port passes connections to `take_over`.
+Messages sent before `serve` starts or after it ends are dropped, which Raft tolerates.
 """
 
 import asyncio
@@ -26,9 +26,10 @@ from etcdcore.types import MemberId
 _log = get_logger()
 
 PEERS_MAX: Final = 64
-"""Strangers with the right cluster id are peers until the log tells of them; more than so many are not."""
+"""The limit on peers. An unknown member with the right cluster id is accepted, since this member's log may be behind.
+"""
 PINGS_PER_TIMEOUT: Final = 4
-"""Pings in the time after which a silent peer's connection is given up."""
+"""The number of pings within the silence timeout of a connection."""
 _REASONS: Final = {
     REMOVED: "refused a connection from a removed member",
     CLUSTER: "request cluster ID mismatch",
@@ -38,20 +39,20 @@ _REASONS: Final = {
 
 @final
 class PeerTransport(PeersPort):
-    """`silence_s`: a connection on which nothing was heard for so long is given up, and made anew.
+    """Implements `PeersPort` over the network. A connection that is silent for `silence_s` is closed and reopened.
 
-    It is also the peer port's `SecondaryProtocol` and the `Doorman` of incoming links, by its methods.
+    It also implements the peer port's `GuestProtocol` and the `LinkAcceptor` of incoming links.
     """
 
     def __init__(self, own: OwnMember, dialer: Dialer, silence_s: float, rng: Random, takes_peers: bool = True) -> None:
-        """May be called while the member is still being made. `takes_peers`: there is a port for them."""
+        """May be called while the member is still being built. `takes_peers` is whether the member has a peer port."""
         self._takes_peers: Final = takes_peers
         self._own: Final = own
         self._dialer: Final = dialer
         self._silence_s: Final = silence_s
         self._rng: Final = rng
         self._identity = Identity(0, 0, 0, ())
-        """Known once it serves."""
+        """A placeholder until `serve` starts."""
         self._peers: Final[dict[int, Peer]] = {}
         self._tasks: Final[dict[int, asyncio.Task[None]]] = {}
         self._group: asyncio.TaskGroup | None = None
@@ -87,7 +88,7 @@ class PeerTransport(PeersPort):
 
     def members_changed(self) -> None:
         if self._group is None:
-            return  # `serve` asks
+            return  # `serve` calls this again when it starts.
         removed = self._own.removed()
         for member in self._own.members():
             if member.member_id == self._identity.member_id:
@@ -100,20 +101,20 @@ class PeerTransport(PeersPort):
         for member_id in [known for known in self._peers if known in removed]:
             self._remove(member_id)
 
-    # --- facts ---
+    # --- statistics ---
 
     def counts(self) -> dict[int, PeerCounts]:
-        """By member id."""
+        """Returns each peer's counters, by member id."""
         return {member_id: peer.counts for member_id, peer in self._peers.items()}
 
     def active(self) -> list[int]:
-        """The ids of those to whom there is a way."""
+        """Returns the ids of the connected peers."""
         return [member_id for member_id, peer in self._peers.items() if peer.is_active]
 
-    # --- life ---
+    # --- lifecycle ---
 
     async def serve(self) -> None:
-        """Long-lived: until it is cancelled."""
+        """Keeps the connections to all peers open, until it is cancelled."""
         try:
             async with asyncio.TaskGroup() as group:
                 self._group = group
@@ -132,7 +133,7 @@ class PeerTransport(PeersPort):
     async def _serve_pings(self) -> None:
         while True:
             await asyncio.sleep(self._silence_s / PINGS_PER_TIMEOUT)
-            # A member's name comes with no membership change, and a roster may have more URLs for that name.
+            # A member publishes its name without a membership change, and the roster may have more URLs for that name.
             self.members_changed()
             for peer in self._peers.values():
                 peer.check_alive(self._silence_s)
@@ -156,7 +157,7 @@ class PeerTransport(PeersPort):
         _log.info("removed remote peer", **names)
 
     def _lost(self, member_id: MemberId) -> None:
-        """Told in a later turn: raft is in the middle of something."""
+        """Schedules a report that the peer is unreachable. Raft must not be called back while it is sending."""
         if not self._unreachable:
             asyncio.get_running_loop().call_soon(self._report_unreachable)
         self._unreachable[member_id] = None
@@ -180,8 +181,8 @@ class PeerTransport(PeersPort):
         return PREFACE
 
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
-        """A connection that began as a peer's does, and what came so far."""
-        with suppress(OSError):  # it may be gone already
+        """Adopts a connection that began with PREFACE. `data` holds the bytes received so far."""
+        with suppress(OSError):  # The connection may already be closed.
             tune(transport)
         IncomingLink(self).begin(transport, data)
 
@@ -203,7 +204,7 @@ class PeerTransport(PeersPort):
             fields |= {"local-member-cluster-id": f"{self._identity.cluster_id:x}", "remote-addr": address}
             _log.warning(_REASONS.get(answer.kind, "rejected remote peer"), **fields, reason=answer.refusal)
         elif known is None:
-            # This member's log may be behind, while the stranger leads already and waits for answers.
+            # This member's log may be behind, while the unknown member already leads and waits for responses.
             self._add(hello.sender, hello.peer_urls)
         return answer
 

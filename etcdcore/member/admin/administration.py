@@ -1,10 +1,11 @@
-"""What operators ask of a member: alarms and quota, members of the cluster, hashes, defragmentation, moving leaders.
+"""Serves operators' requests: alarms and quota, membership, hashes, defragmentation and leadership transfer.
 
-Cold paths: futures and tasks are allowed here. Refusals are raised as `CoreError`, everything else is a bug.
+These are cold paths, so they may use futures and tasks. A refusal is raised as a `CoreError`; any other exception is a
+bug.
 
 Invariants:
-1. Whatever others must know too goes through the log; here is only who asks, and what is asked before.
-2. Membership changes are checked and made one after the other: the next when the one before is applied.
+1. Every change that other members must see goes through the log. This module only checks and submits it.
+2. Membership changes are serialized: the next one is checked after the previous one is applied.
 """
 
 import asyncio
@@ -59,17 +60,16 @@ from etcdcore.slicing import current_slicer
 from etcdcore.types import MemberId
 
 HEALTHY_S: Final = 5.0
-"""A connection that is younger does not count in the strict check of membership changes, as in etcd."""
+"""A peer must have been connected this long to count in the strict check of membership changes, as in etcd."""
 HASH_STEP: Final = 1000
-"""Records hashed in one go: about a millisecond."""
+"""The number of records hashed in one step, which takes about a millisecond."""
 _NOT_HASHED: Final = ((META, b"consistent_index"), (META, b"term"), (META, b"storageVersion"))
 _VERSION: Final = compile_pattern(r"([0-9]{1,9})\.([0-9]{1,9})(?:\.[0-9]{1,9}(?:[-+].*)?)?")
 
 
 @final
 class Administration:
-    """One for each member, as `member.admin`; used on the member's loop. What operators may ask for is much, so it has
-    more than thirty methods."""
+    """The operations of etcd's Cluster and Maintenance services on one member (`member.admin`). Used on its loop."""
 
     __slots__ = (
         "_alarm_raised",
@@ -100,29 +100,32 @@ class Administration:
         self._state: Final = driver.state
         self._rewrite_engine: Final = rewrite_engine
         self.quota_bytes: Final = config.quota_bytes
-        """0 for none."""
+        """The limit on the size of the store, or 0 for no limit."""
         self._alarm_raised: Waiter | None = None
-        """This member's own alarm, on its way through the log."""
+        """The proposal of this member's last NOSPACE alarm, which may still be in flight."""
         self._grown_count = 0
-        """Puts and grants up to the last commit."""
+        """The number of puts and lease grants up to the engine's last commit."""
         self.is_learner = False
-        """Asked for each call."""
+        """Cached, because every client call checks it."""
         self.note_change()
         self.timeout_s: Final = config.request_timeout_s
 
     @property
     def state(self) -> AdminState:
-        """Auth, alarms and members as they are now; not to be kept, since a failed commit makes a new one."""
+        """The current auth data, alarms and members. Do not keep the object: a failed commit replaces it."""
         return self._state.applier.admin
 
     async def decide(self, command: Command) -> Outcome:
-        """What became of a command. Raises the refusal, or RequestTimedOut."""
+        """Submits a command and returns its result. Raises the command's error, or RequestTimedOut."""
         waiter = Waiter()
         self._driver.submit(command, waiter)
         return await self._wait(waiter)
 
     async def read_index(self) -> int:
-        """The revision at which a linearizable read may be made. Raises NoLeader, RequestTimedOut, ..."""
+        """Waits for a read barrier and returns the revision at which a linearizable read may be served.
+
+        Raises RequestTimedOut or ServerStopped.
+        """
         waiter = Waiter()
         self._driver.read_index(waiter)
         try:
@@ -147,15 +150,15 @@ class Administration:
     # Alarms and quota.
 
     async def activate_alarm(self, member_id: int, kind: int) -> list[Alarm]:
-        """Raises an alarm on all members; tells it, new or not."""
+        """Activates an alarm on all members and returns it, even if it was already active."""
         return _alarms_of(await self.decide(alarm_activate(member_id, kind)))
 
     async def deactivate_alarm(self, member_id: int, kind: int) -> list[Alarm]:
-        """Takes back exactly this alarm; member 0 is nobody."""
+        """Deactivates exactly this member's alarm of this kind. Member id 0 is not a wildcard."""
         return _alarms_of(await self.decide(alarm_deactivate(member_id, kind)))
 
     def check_quota(self, cost: int) -> CoreError | None:
-        """Whether there is room for what costs so much (`apply.costs`). Refuses NoSpace, and raises the alarm."""
+        """Returns NoSpace and activates the alarm if a write of this cost (`apply.costs`) would reach the quota."""
         quota = self.quota_bytes
         if not quota or not cost or self._state.size()[0] + cost < quota:
             return None
@@ -163,10 +166,10 @@ class Administration:
         return NoSpace()
 
     def note_commit(self) -> None:
-        """The engine has committed. What grew it since the last time may have gone past the quota, whoever wrote it.
+        """Activates the NOSPACE alarm if puts or lease grants since the last commit have filled the quota.
 
-        Nothing else raises the alarm: a store that is past its quota takes deletions, compactions and the end of the
-        alarm itself, and stays without one until somebody wants it to grow.
+        Called after each commit of the engine. Other commands never activate the alarm, so a store over its quota still
+        accepts deletions, compactions and the deactivation of the alarm.
         """
         quota = self.quota_bytes
         if not quota:
@@ -179,7 +182,7 @@ class Administration:
             self._raise_alarm()
 
     async def settle_alarm(self) -> None:
-        """Until the alarm that a refusal has raised is there: whoever was refused finds it listed."""
+        """Waits until a NOSPACE alarm in flight is applied, so that a refused client finds the alarm listed."""
         raised = self._alarm_raised
         if raised is not None:
             await asyncio.wait([raised.future], timeout=self.timeout_s)
@@ -193,19 +196,19 @@ class Administration:
     # The cluster.
 
     def members(self) -> list[ClusterMember]:
-        """As applied here, in order of their ids."""
+        """Returns the cluster's members as applied here, sorted by id."""
         return self.state.members.listed()
 
     def note_change(self) -> None:
-        """The table of members is another one, or has changed."""
+        """Refreshes `is_learner` after the member table has changed or been replaced."""
         own = self.state.members.members.get(self._driver.raft.member_id)
         self.is_learner = own is not None and own.is_learner
 
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool, now_s: int) -> ClusterMember:
-        """The new member, whose id is made of its URLs and the time, in seconds.
+        """Adds a member and returns it. Its id is derived from its peer URLs and the time `now_s`.
 
-        Refuses NotEnoughStartedMembers and UnhealthyCluster (the strict check), MemberExists, PeerUrlsExist,
-        TooManyLearners.
+        Raises MemberExists, PeerUrlsExist or TooManyLearners, and from the strict check NotEnoughStartedMembers or
+        UnhealthyCluster.
         """
         change = self._addition(peer_urls, is_learner, now_s)
         async with self._changes.changing:
@@ -213,17 +216,17 @@ class Administration:
                 if not is_learner and not self.state.members.can_add_voter():
                     raise NotEnoughStartedMembers
                 voters = len(self.state.members.voters())
-                # The new member counts as away: a quorum with it must be there without it.
+                # The new member is not running yet, so the existing voters must form the enlarged quorum.
                 if voters > 1 and self._connected_count() < (voters + 1) // 2 + 1:
                     raise UnhealthyCluster
                 if not is_learner and not self._peers.takes_peers():
-                    # Nobody could reach the second voter, and without it there would be no quorum any more.
+                    # Without a peer port a second voter could never connect, and the quorum would be lost.
                     raise self.state.check_change(change) or NoPeerPort
             await self._change(change)
         return change.member
 
     async def add_server(self, peer_urls: Sequence[str], is_learner: bool, now_s: int) -> ClusterMember:
-        """As `add_member`, but without the strict check for a learner: ZooKeeper takes one while a voter is away."""
+        """Like `add_member`, but skips the strict check for a learner: ZooKeeper adds one while a voter is down."""
         if not is_learner:
             return await self.add_member(peer_urls, False, now_s)
         change = self._addition(peer_urls, True, now_s)
@@ -236,32 +239,32 @@ class Administration:
         return MemberChange(CHANGE_ADD, added, self._config.learners_max)
 
     async def remove_member(self, member_id: int) -> None:
-        """Refuses MemberNotFound, NotEnoughStartedMembers, UnhealthyCluster."""
+        """Removes a member. Raises MemberNotFound, NotEnoughStartedMembers or UnhealthyCluster."""
         async with self._changes.changing:
             self.check_removal(member_id)
             await self._change(MemberChange(CHANGE_REMOVE, _member_with_id(member_id)))
 
     def check_removal(self, member_id: int) -> None:
-        """The strict check of `remove_member`, where it is on. Refuses NotEnoughStartedMembers, UnhealthyCluster."""
+        """Runs the strict check of `remove_member`, if enabled. Raises NotEnoughStartedMembers or UnhealthyCluster."""
         member = self.state.members.members.get(member_id)
         if not self._config.strict_reconfig_check or (member is not None and member.is_learner):
             return
         if not self.state.members.can_remove(member_id):
             raise NotEnoughStartedMembers
         voters = len(self.state.members.voters())
-        # Who is away is no part of the quorum that there is.
+        # Removing a disconnected member cannot weaken the current quorum.
         is_there = member_id == self._driver.raft.member_id or self._peers.is_connected(MemberId(member_id))
         if is_there and self._connected_count() - 1 < 1 + (voters - 1) // 2:
             raise UnhealthyCluster
 
     async def update_member(self, member_id: int, peer_urls: Sequence[str]) -> None:
-        """Other URLs for its peers. Refuses MemberNotFound, PeerUrlsExist."""
+        """Replaces a member's peer URLs. Raises MemberNotFound or PeerUrlsExist."""
         async with self._changes.changing:
             changed = ClusterMember(member_id, "", peer_urls, (), False)
             await self._change(MemberChange(CHANGE_UPDATE, changed))
 
     async def promote_member(self, member_id: int) -> None:
-        """A learner becomes a voter. Refuses MemberNotFound, LearnerNotReady, NotLearner, ..."""
+        """Promotes a learner to a voter. Raises a CoreError such as MemberNotFound, LearnerNotReady or NotLearner."""
         async with self._changes.changing:
             await self._changes.make(MemberChange(CHANGE_PROMOTE, _member_with_id(member_id)))
 
@@ -272,7 +275,7 @@ class Administration:
         await self._changes.make(change)
 
     def _connected_count(self) -> int:
-        """Voters to whom there has been a way for some time, this member included: who has just come may go again."""
+        """Counts the voters that have been connected for at least HEALTHY_S, including this member."""
         count = 0
         for voter in self.state.members.voters():
             member_id = MemberId(voter.member_id)
@@ -281,7 +284,7 @@ class Administration:
         return count
 
     async def move_leader(self, target_id: int) -> None:
-        """Hands leadership to a voter. Refuses NotLeader, BadLeaderTransferee, RequestTimedOutLeaderTransfer."""
+        """Transfers leadership to a voter. Raises NotLeader, BadLeaderTransferee or RequestTimedOutLeaderTransfer."""
         if not self._driver.raft.is_leader:
             raise NotLeader
         target = self.state.members.members.get(target_id)
@@ -290,13 +293,13 @@ class Administration:
         self._driver.transfer_leadership(MemberId(target_id))
         try:
             async with asyncio.timeout(self.timeout_s):
-                while self._driver.raft.leader_id != target_id:  # noqa: ASYNC110  # raft tells nobody
+                while self._driver.raft.leader_id != target_id:  # noqa: ASYNC110  # Raft has no event for it.
                     await asyncio.sleep(self._config.tick_ms / 1000)
         except TimeoutError as error:
             raise RequestTimedOutLeaderTransfer from error
 
     async def publish(self) -> None:
-        """Tells the cluster this member's name and client URLs, if they are news, and what version it is of."""
+        """Publishes this member's name and client URLs if they have changed, then updates the cluster version."""
         own = self.state.members.members.get(self._driver.raft.member_id)
         config = self._config
         if own is not None and (own.name, own.client_urls) != (config.name, config.client_urls):
@@ -304,7 +307,7 @@ class Administration:
         await self.update_version()
 
     async def update_version(self) -> None:
-        """The cluster's version, decided by the leader: its own, or the one that the cluster is on its way down to."""
+        """On the leader, sets the cluster version to the downgrade target, or else to this build's version."""
         members = self.state.members
         wanted = members.downgrade_target or CLUSTER_VERSION
         if self._driver.raft.is_leader and members.cluster_version != wanted:
@@ -313,9 +316,9 @@ class Administration:
     # Versions.
 
     async def validate_downgrade(self, version: str) -> str:
-        """The cluster's version, if it may go down to that one.
+        """Checks that the cluster may be downgraded to `version`, and returns its current version.
 
-        Refuses DowngradeVersionFormatWrong, ClusterVersionUnavailable, DowngradeVersionInvalid, DowngradeInProgress.
+        Raises DowngradeVersionFormatWrong, ClusterVersionUnavailable, DowngradeVersionInvalid or DowngradeInProgress.
         """
         target = _minor_of(version)
         if target is None:
@@ -332,7 +335,7 @@ class Administration:
         return _format_minor(members.cluster_version)
 
     async def enable_downgrade(self, version: str) -> str:
-        """Announces it; refuses as `validate_downgrade`."""
+        """Records the downgrade target in the log and returns the current version. Raises like `validate_downgrade`."""
         current = await self.validate_downgrade(version)
         target = _minor_of(version)
         assert target is not None, "the version was valid a moment ago"
@@ -340,7 +343,7 @@ class Administration:
         return current
 
     async def cancel_downgrade(self) -> str:
-        """As etcd does, answered alike whether there was one or not."""
+        """Cancels a downgrade and returns the cluster version. As in etcd, it also succeeds if there is none."""
         await self.read_index()
         if self.state.members.downgrade_target:
             await self.decide(downgrade_info(""))
@@ -349,13 +352,13 @@ class Administration:
     # The store.
 
     def last_compaction_hash(self) -> KvHash | None:
-        """The hash of what the last compaction had before it."""
+        """Returns the hash of the history that was computed for the last compaction, if there is one."""
         return self._state.hashes.newest()
 
     async def hash_kv(self, revision: int) -> KvHash:
-        """The hash over the history up to a revision, 0 for the current one. Refuses RevisionCompacted, ...InFuture.
+        """Returns the hash of the history up to `revision` (0: the current one). Raises for a compacted or future one.
 
-        For the revision of a compaction it is that compaction's hash, whether or not the member has made it yet.
+        For the revision of a compaction it returns that compaction's hash, even if the member has not computed it yet.
         """
         state = self._state
         while (kept := state.hashes.find(revision)) is None:
@@ -369,8 +372,9 @@ class Administration:
         return kept
 
     def _step_hash(self, run: HashRun, store: Store, revision: int, before: int | None) -> bool:
-        """False if the hash must start again: a snapshot has replaced the store, or a compaction at this revision has
-        come or begun to remove."""
+        """Hashes the next records. Returns False if the run must restart, because a snapshot has replaced the store or
+        the state of a compaction at `revision` has changed.
+        """
         if self._state.store is not store or self._compacted_before(revision) != before:
             return False
         error = run.step(HASH_STEP)
@@ -379,14 +383,14 @@ class Administration:
         return True
 
     def _compacted_before(self, revision: int) -> int | None:
-        """The compacted revision before a compaction at this revision whose hash is still due, or None."""
+        """If a compaction at `revision` still awaits its hash, returns the compacted revision that preceded it."""
         compaction = self._state.store.compaction
         if compaction is None or not self._config.hash_compactions or not revision:
             return None
         return compaction.unhashed.get(revision)
 
     async def hash_all(self) -> int:
-        """CRC-32C over every table but for the positions in the log; of what is written meanwhile, some or all."""
+        """Returns a CRC-32C of all tables, without the keys in `_NOT_HASHED`. It may include concurrent writes."""
         crc = 0
         for table in sorted(range(len(TABLE_NAMES)), key=TABLE_NAMES.__getitem__):
             crc = crc32c(TABLE_NAMES[table], crc)
@@ -404,7 +408,7 @@ class Administration:
         return crc, page[-1][0] + b"\0" if page else None
 
     async def defragment(self) -> None:
-        """Rewrites the engine's file without its holes. Reads go on meanwhile; writes are logged, and applied after."""
+        """Rewrites the engine's file without its free pages. Reads continue; writes are logged and applied later."""
         await self._rewrite_engine()
 
 
@@ -418,11 +422,11 @@ def _alarms_of(result: Outcome) -> list[Alarm]:
 
 
 def _minor_of(version: str) -> tuple[int, int] | None:
-    """Major and minor of `3.5`, `3.5.0` or `3.5.0-rc.1`; None for anything else."""
+    """Parses major and minor from `3.5`, `3.5.0` or `3.5.0-rc.1`. Returns None for any other format."""
     found = _VERSION.fullmatch(version)
     return None if found is None else (int(found[1]), int(found[2]))
 
 
 def _format_minor(version: str) -> str:
-    """Major and minor, as answers have it."""
+    """Shortens a version to `major.minor`, the form that responses use."""
     return ".".join(version.split(".")[:2])

@@ -1,12 +1,12 @@
-"""Passwords and tokens of one member: who a caller is, before it is asked what he may do.
+"""Checks passwords and tokens to establish a caller's identity. Permissions are checked elsewhere.
 
-Hashing a password takes a tenth of a second by design, so it is done in threads, never on the loop; and the plain
-password goes nowhere else: not into the log, not into a log line, not into the cache.
+Hashing a password takes a tenth of a second by design, so it runs in threads. A plain password never reaches the Raft
+log, a log line or the cache.
 
 Invariants:
-1. At most PASSWORDS_WAITING_MAX passwords are being hashed or wait for it; one more is refused.
-2. The cache of verified passwords is bounded, and what it holds are keyed digests bound to the stored hash: a changed
-   password is not found, and a dump of memory holds no password.
+1. At most PASSWORDS_WAITING_MAX passwords are being hashed or queued. Further ones are refused.
+2. The cache of verified passwords is bounded. It holds keyed digests that include the stored hash, so a changed
+   password misses the cache and a memory dump reveals no password.
 """
 
 import asyncio
@@ -38,18 +38,18 @@ if TYPE_CHECKING:
     from etcdcore.auth.jwt_tokens import JwtTokens
 
 PASSWORD_BYTES_MAX: Final = 72
-"""bcrypt looks at no more; etcd refuses to hash a longer one, and to compare it looks at these."""
+"""bcrypt ignores further bytes. Like etcd, we refuse to hash a longer password, and truncate it for a comparison."""
 PASSWORDS_WAITING_MAX: Final = 256
-"""About half a minute of work for two threads."""
+"""The limit on passwords that are being hashed or queued: about half a minute of work for two threads."""
 VERIFIED_MAX: Final = 1024
 ATTEMPTS_MAX: Final = 10
-"""A login begins anew when users or roles were changed meanwhile; so often in a row is refused."""
+"""A login is retried if users or roles changed while it ran. It fails after this many attempts."""
 _THREADS: Final = 2
 
 
 @final
 class Authentication:
-    """One for each member, as `member.authentication`. Raises ConfigError for token options that cannot be used."""
+    """Logs users in and verifies their tokens (`member.authentication`). Raises ConfigError for bad token options."""
 
     __slots__ = ("_admin", "_cost", "_jwt", "_secret", "_threads", "_verified", "_waiting_count")
 
@@ -66,9 +66,9 @@ class Authentication:
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     def identify(self, token: str) -> tuple[str, int] | CoreError:
-        """The user of a token, and the auth revision at which he was found to be who he is. Refuses InvalidAuthToken.
+        """Returns a token's user and the auth revision at which that user was verified, or else InvalidAuthToken.
 
-        The caller has waited for the log entry that a simple token names: see `api.token_wait`.
+        The caller must first wait for the log entry that a simple token names (`api.calls.token_wait`).
         """
         state = self._admin.state
         if self._jwt is not None:
@@ -77,7 +77,7 @@ class Authentication:
         return InvalidAuthToken() if user_name is None else (user_name, state.auth.revision)
 
     async def login(self, user_name: str, password: str) -> str:
-        """A token. Refuses AuthNotEnabled, AuthenticationFailed, NoPasswordUser."""
+        """Checks the password and returns a token. Raises AuthNotEnabled, AuthenticationFailed or NoPasswordUser."""
         if self._jwt is not None and not self._jwt.can_sign:
             raise TokenVerifyOnly
         admin = self._admin
@@ -102,7 +102,7 @@ class Authentication:
         raise AuthenticationFailed
 
     async def hash_password(self, password: str) -> bytes:
-        """For the log. Refuses PasswordTooLong, TooManyRequests."""
+        """Returns the bcrypt hash that is stored instead of the password. Raises PasswordTooLong or TooManyRequests."""
         data = password.encode()
         if len(data) > PASSWORD_BYTES_MAX:
             raise PasswordTooLong
@@ -134,18 +134,18 @@ class Authentication:
         self._waiting_count += 1
 
     def _hash(self, password: bytes) -> bytes:
-        import bcrypt  # late: a server without users does not load it
+        import bcrypt  # Imported late, so that a server without users does not load it.
 
         return bcrypt.hashpw(password, bcrypt.gensalt(self._cost, b"2a"))
 
 
 def _compare(password: bytes, stored: bytes) -> bool:
-    import bcrypt  # late, as above
+    import bcrypt  # Imported late, as above.
 
     try:
         return bcrypt.checkpw(password[:PASSWORD_BYTES_MAX], stored)
     except ValueError:
-        return False  # what is stored is no bcrypt hash, so no password fits
+        return False  # The stored value is not a bcrypt hash, so no password matches.
 
 
 def _random_prefix() -> str:
@@ -157,7 +157,7 @@ def _open_jwt(options_text: str) -> "JwtTokens | None":
         options = parse_token_options(options_text)
         if options.kind == "simple":
             return None
-        # Late: PyJWT and cryptography take long to load, and only this needs them.
+        # Imported late: PyJWT and cryptography are slow to load, and only JWT tokens need them.
         from etcdcore.auth.jwt_tokens import JwtTokens
 
         # Every byte of a shared secret counts, as in etcd: a line end or a byte-order mark is part of it.

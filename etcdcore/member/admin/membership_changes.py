@@ -1,16 +1,16 @@
-"""Membership changes: each is made once, whoever leads, and answered where it was asked for.
+"""Makes each membership change exactly once, and answers it on the member that received the request.
 
-follower: change 7 --MSG_CALL--> leader: has all that was logged before, makes change 7 unless the log has decided it
-          the follower answers its client when it applies the entry of change 7, and asks again until then
-
-So neither a lost message nor a change of leader leaves a client without an answer.
+A follower numbers the change and sends it to the leader in a MSG_CALL. It repeats the call until it applies the
+change's entry, and then answers its client. So neither a lost message nor a leader change leaves the client without an
+answer.
 
 Invariants:
-1. Every member remembers which changes its log has decided; a leader makes none of them again.
-2. A leader makes a change only once it has applied what leaders before it have logged.
-3. Changes that are asked for here are made one after the other.
-4. A member may never apply its own removal, since the others stop talking to it. Their refusal is its answer then.
-5. A snapshot does not carry the memory of I1. A change that it contains may therefore be checked again and fail
+1. Every member remembers the numbers of the changes in its log. A leader proposes none of them again.
+2. A leader proposes a change only after it has applied the entries of all earlier leaders.
+3. The changes requested on one member are serialized.
+4. A member may never apply its own removal, because the others stop replicating to it. Their refusal of its connection
+   then counts as success.
+5. A snapshot does not carry the numbers of I1. A change that it contains may therefore be checked again and fail
    against its own effect, so after a snapshot a refusal is reported as a timeout.
 """
 
@@ -48,17 +48,17 @@ from etcdcore.raft.messages import CHANGE_UPDATE as RAFT_UPDATE
 from etcdcore.types import MemberId
 
 LEARNER_READY: Final = 0.9
-"""How much of the leader's log a learner must have before it may vote."""
+"""The share of the leader's log that a learner must have before it can be promoted."""
 DECIDED_MAX: Final = 256
-"""Decided changes that are remembered. One is asked for again for some seconds at most."""
+"""The number of applied changes that a member remembers. A change is repeated for a few seconds at most."""
 PAUSE_S: Final = 0.05
-"""Until a change that found no leader is tried again."""
+"""The delay before a change that found no leader is retried."""
 _RAFT_KINDS: Final = {CHANGE_PROMOTE: CHANGE_ADD_VOTER, CHANGE_REMOVE: RAFT_REMOVE, CHANGE_UPDATE: RAFT_UPDATE}
 
 
 @final
 class MembershipChanges(MembershipHandler):
-    """`changing` is held by whoever checks and makes one (I3)."""
+    """Runs membership changes through the leader. The caller holds `changing` while it checks and makes one (I3)."""
 
     __slots__ = (
         "_asked",
@@ -83,18 +83,18 @@ class MembershipChanges(MembershipHandler):
         self._snapshot_count = 0
         self._is_removed = False
         self._leaving: asyncio.Timeout | None = None
-        """The time limit of this member's own removal, while somebody waits for that here."""
+        """The timeout of this member's own removal, while a local request waits for it."""
         self.changing: Final = asyncio.Lock()
 
     async def make(self, change: MemberChange) -> None:
-        """Returns once it is applied here. Raises its refusal, or RequestTimedOut: then nobody knows."""
+        """Returns once the change is applied here. Raises its refusal, or RequestTimedOut if the outcome is unknown."""
         numbered = change.numbered(self._calls.new_number())
         is_own_removal = change.kind == CHANGE_REMOVE and change.member.member_id == self._driver.raft.member_id
         snapshot_count = self._snapshot_count
         try:
             async with asyncio.timeout(self._timeout_s) as limit:
                 self._leaving = limit if is_own_removal else None
-                while not await self._try_change(numbered):  # noqa: ASYNC110  # raft tells nobody of a leader
+                while not await self._try_change(numbered):  # noqa: ASYNC110  # Raft has no event for a new leader.
                     await asyncio.sleep(PAUSE_S)
         except TimeoutError as error:
             if is_own_removal and self._is_removed:
@@ -115,18 +115,18 @@ class MembershipChanges(MembershipHandler):
         self._snapshot_count += 1
 
     def note_removal(self) -> None:
-        """A peer says that this member was removed. Whoever has asked for that here waits no longer (I4)."""
+        """Records a peer's report that this member was removed, and completes a local request for that removal (I4)."""
         self._is_removed = True
         if self._leaving is not None and not self._leaving.expired():
             self._leaving.reschedule(0)
 
     async def wait_removal_answered(self) -> None:
-        """After `note_removal`: returns when it has reached whoever waited, which takes a few turns of the loop."""
-        while self._leaving is not None:  # noqa: ASYNC110  # once in a member's life
+        """Waits, after `note_removal`, the few event-loop iterations until the removal request has returned."""
+        while self._leaving is not None:  # noqa: ASYNC110  # This runs at most once.
             await asyncio.sleep(0)
 
     async def _try_change(self, change: MemberChange) -> bool:
-        """False if the leader was lost meanwhile."""
+        """Makes the change through the current leader. Returns False if the leader was lost meanwhile."""
         try:
             if self._driver.raft.is_leader:
                 await self._make_as_leader(change)
@@ -150,7 +150,7 @@ class MembershipChanges(MembershipHandler):
             await self._make_as_leader(decode_change(encoded))
 
     async def _make_as_leader(self, change: MemberChange) -> None:
-        """As the leader, who counts promotions."""
+        """Makes the change on the leader, and counts successful and failed promotions for the metrics."""
         counts = self._driver.state.counts
         try:
             await self._decide(change)
@@ -180,7 +180,7 @@ class MembershipChanges(MembershipHandler):
         try:
             self._driver.propose_conf_change(ConfChangeV2((single,), context=change.encode()), waiter)
         except ConfChangeRefused as refused:
-            # The last voter cannot go; the strict check says so before, where it is on.
+            # The last voter cannot be removed. The strict check, if enabled, refuses that earlier.
             raise NotEnoughStartedMembers from refused
         except ProposalDropped as dropped:
             raise self._driver.write_state.refusal or NotLeader from dropped
@@ -196,7 +196,7 @@ class MembershipChanges(MembershipHandler):
         return error or self._driver.state.applier.admin.check_change(change)
 
     def _check_promotion(self, member_id: int) -> CoreError | None:
-        """What only the leader knows."""
+        """Checks that a learner may be promoted. Only the leader knows how far the learner's log reaches."""
         progress = self._driver.raft.status().progress
         learner = progress.get(MemberId(member_id))
         if learner is None:
@@ -208,7 +208,7 @@ class MembershipChanges(MembershipHandler):
         return None
 
     def decided(self, encoded: bytes, error: CoreError | None) -> None:
-        """The log has decided a change, on all members alike."""
+        """Records the outcome of an applied change and answers a local request that waits for it."""
         number = decode_change(encoded).number
         if len(self._decided) >= DECIDED_MAX:
             del self._decided[next(iter(self._decided))]

@@ -1,21 +1,23 @@
-"""Whether to look at the sockets once more before what has come is sent on together.
+"""Decides whether to delay a batch by one event-loop iteration, so that more requests can join it.
 
-Many clients who were answered together come back over several turns of the loop. Without this, the first of them would
-have a round of their own, for which all others wait.
+Clients that were answered together send their next requests over several iterations. Without a delay, the first of them
+would get a sync or a round trip of their own, and all others would wait for it.
 
-last time 20 | turn 1: 3 have come, wait | turn 2: 11, wait | turn 3: 20, send
+    last batch 20 | iteration 1: 3 requests, wait | iteration 2: 11, wait | iteration 3: 20, send
 """
 
 from typing import Final, final
 
 ITERATIONS_MAX: Final = 16
-"""A request waits for so many turns of the loop at most. A turn is a fraction of the time that a sync or a round trip
-takes, and no timer is involved."""
+"""The longest delay, in event-loop iterations. An iteration is much shorter than a sync or a round trip.
+
+No timer is used, because the process would stand idle while it runs.
+"""
 
 
 @final
 class BatchDelay:
-    """Decides it for one kind of requests: a member's commands, or its reads."""
+    """The delay policy for one kind of request: a member's commands, or its read barriers."""
 
     __slots__ = ("_count", "_iteration_count", "_sent_count")
 
@@ -23,10 +25,10 @@ class BatchDelay:
         self._count = 0
         self._iteration_count = 0
         self._sent_count = 0
-        """How many went last time: as many clients at least seem to be at it."""
+        """The size of the last batch, which estimates the number of active clients."""
 
     def should_wait(self, count: int) -> bool:
-        """Asked once a turn: true if fewer are here than last time, and more come with every turn."""
+        """Returns True while the batch is smaller than the last one and still growing. Call it once per iteration."""
         if count >= self._sent_count or count == self._count or self._iteration_count >= ITERATIONS_MAX:
             return False
         self._count = count
@@ -34,7 +36,7 @@ class BatchDelay:
         return True
 
     def sent(self, count: int) -> None:
-        """All that were here have gone."""
+        """Records that a batch of `count` requests was sent."""
         self._count = self._iteration_count = 0
         if count:
             self._sent_count = count

@@ -1,6 +1,6 @@
-"""Committed entries, applied in slices of time; whoever proposed what is in them is answered.
+"""Applies committed entries in time slices and answers their proposals.
 
-Invariant: applying never waits for a disk, since the log is what is durable.
+Invariant: applying never waits for a disk sync, because the log already makes the entries durable.
 """
 
 from collections import deque
@@ -24,12 +24,16 @@ from etcdcore.raft.messages import ENTRY_CONF_CHANGE, Entry
 from etcdcore.raft.raw_node import RawNode
 
 APPLY_SLICE_S: Final = 0.02
-"""After so long the apply loop lets others have the loop; an entry is never cut in two."""
+"""The apply loop yields to the event loop after this long. It never splits an entry.
+
+This is not the budget of `etcdcore.slicing`: every write waits for the apply loop, so it must not queue behind long
+work.
+"""
 
 
 @final
 class CommittedEntries:
-    """One owner, the driver."""
+    """The queue of committed entries, and the loop that applies them. The driver owns it."""
 
     __slots__ = (
         "_clock",
@@ -84,25 +88,25 @@ class CommittedEntries:
         self._is_apply_scheduled = False
 
     def apply_soon(self) -> None:
-        """Asks for a turn, once until it has come."""
+        """Schedules `Driver.run_apply`, unless it is already scheduled."""
         if not self._is_apply_scheduled:
             self._is_apply_scheduled = True
             self._host.want_apply()
 
     def begin_apply(self) -> None:
-        """The turn has come; the next one may be asked for."""
+        """Records that the scheduled run has begun, so that `apply_soon` schedules another."""
         self._is_apply_scheduled = False
 
     def add(self, entries: Sequence[Entry]) -> None:
-        """These follow those that wait."""
+        """Queues newly committed entries."""
         self._entries.extend(entries)
 
     def clear(self) -> None:
-        """They will not be applied here."""
+        """Discards the queued entries without applying them."""
         self._entries.clear()
 
     def apply(self) -> bool:
-        """Applies what waits, for one slice of time. True if that was all: raft may have more by now."""
+        """Applies queued entries for one time slice. Returns True if it emptied the queue, so Raft may have more."""
         entries = self._entries
         state = self._state
         if not entries or state.is_paused:
@@ -128,7 +132,7 @@ class CommittedEntries:
             if entries and now_s >= deadline_s:
                 self.apply_soon()
                 break
-        for listener in list(self._listeners):  # some leave when what they send cannot be sent
+        for listener in list(self._listeners):  # A listener may unsubscribe during the call.
             listener.batch_applied()
         ended_s = clock.now_s()
         if ended_s - began_s >= self._grace.long_step_s:
@@ -144,7 +148,7 @@ class CommittedEntries:
             submissions.term_applied(entry.term)
             self._leadership.update()
         if isinstance(payload, Batch):
-            # Proposed here. The log may keep the entry for long, but nobody needs the decoded form again.
+            # The batch was proposed here. The log may keep the entry for long, so release the decoded form.
             entry.payload = None
             state.apply_batch(payload, self._listeners)
             submissions.batch_applied(payload)
@@ -165,6 +169,6 @@ class CommittedEntries:
             self.commit()
 
     def commit(self) -> None:
-        """Ends the engine's open batch."""
+        """Commits the engine's open batch, and records whether the disk had space for it."""
         self._write_state.set_engine_full(not self._state.commit())
         self._host.committed()

@@ -1,13 +1,14 @@
-"""The driver of one member: proposals in, Ready carried out in order, committed entries applied. No loop, no thread.
+"""Drives one member's Raft: proposes commands, processes each Ready in order and applies committed entries.
 
-submit -> one flush a turn -> raft entry -> log port -> durable -> committed -> applied -> the proposal is answered
+    submit -> flush -> Raft entry -> log port -> durable -> committed -> applied -> the proposal is answered
 
-It acts through the ports of `ports` and is called by one owner, the member's loop or a simulator. All methods may raise
-what a listener, the engine or an assertion raises; the owner then calls `fail`, once, and nothing else after it.
+The driver has no loop or thread. It acts through `member.ports`, and one owner calls it: the member or a simulator. Any
+method may raise an exception from a listener, the engine or an assertion. The owner then calls `fail` once, and nothing
+after it.
 
 Invariants:
-1. The steps of a Ready are done in the order that `raft.raw_node` documents.
-2. Each proposal is answered exactly once: applied, or dropped.
+1. The steps of a Ready run in the order that `raft.raw_node` documents.
+2. Each proposal is answered exactly once, by `applied` or `dropped`.
 3. A command is dropped as undecided only when the member stops or installs a snapshot, and then with an error for which
    `is_outcome_unknown` holds. Any other error means that no member will ever apply the command.
 """
@@ -44,17 +45,19 @@ from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import MemberId, Term
 
 GROUP_COMMANDS_MANY: Final = 128
-"""So many commands go to the log as soon as it is free, and the disk works while what it has just synced is applied.
-Fewer wait for that: those who are answered send more, and the log's thread, which gets the interpreter only between the
-steps of the loop, costs more than it saves if it is woken for a few."""
+"""With this many commands waiting, the next log write starts before the last one is applied, so that both overlap.
+
+Fewer commands wait, because the clients that are answered meanwhile will send more. The log's thread gets the GIL only
+between steps of the loop, so waking it for a few commands costs more than it saves.
+"""
 
 
 @final
 class Driver:
-    """`raft` reads from `log`, the log in memory; `state` is what entries are applied to.
+    """The entry point for every event of a member: requests, ticks, peer messages and completed log writes.
 
-    Whatever happens to a member comes in here, each kind by a method of its own. What follows from it is the matter of
-    the owners below: commands on their way (`submissions`), barriers, writes of the log, committed entries.
+    It delegates to one owner for each kind of state: submissions, read barriers, log writes and committed entries.
+    `raft` reads from `log`, the log in memory. Entries are applied to `state`.
     """
 
     def __init__(
@@ -70,7 +73,7 @@ class Driver:
         host: Host,
         nonce: int,
     ) -> None:
-        """`nonce`: of 8 bytes, another one at each start."""
+        """`nonce` is a 64-bit number that must differ for each start of the member."""
         self.raft: Final = raft
         self._log: Final = log
         self.state: Final = state
@@ -117,21 +120,21 @@ class Driver:
         )
         self._stall: Final = StallWatch(config.election_ticks)
         self._held: Ready | None = None
-        """A Ready with a snapshot: it is carried out, and the next one asked for, when the snapshot is installed."""
+        """A Ready with a snapshot. It and all later ones wait until the snapshot is installed."""
         self._held_token = 0
-        """The token of the snapshot's marker in the log, until that is durable."""
+        """The token of the held snapshot's marker in the log, or 0 once the marker is durable."""
 
     # --- requests ---
 
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool = False) -> None:
-        """Commands are decided in the order in which they come here, whoever leads; without a leader they wait for one.
+        """Queues a command. Commands wait for a leader, and are applied in submission order across leader changes.
 
-        What is `leader_only` is dropped unless this member is the writer, and stays it until the command is decided.
+        A `leader_only` command is dropped unless this member is the writer and the command enters the log in its term.
         """
         self.submissions.submit(command, proposal, leader_only)
 
     def read_index(self, proposal: Proposal) -> None:
-        """A linearizable barrier: the proposal is applied with the revision, once all that is committed now is."""
+        """Starts a read barrier. `proposal` receives the revision once everything committed by now is applied here."""
         if not self._lifecycle.accepts_requests:
             proposal.dropped(ServerStopped(), True)
             return
@@ -139,18 +142,17 @@ class Driver:
         self._reads.asked.append(proposal)
 
     def is_current(self) -> bool:
-        """Whether a linearizable read may be served at once: the read index is known here, and applied.
+        """Returns whether a linearizable read may be served at once, without `read_index`.
 
-        So it is on the only voter, but for the moments when what it has committed is not applied yet. Otherwise
-        `read_index` finds out when it is.
+        That holds only on a cluster's sole voter, while it has applied everything that it has committed.
         """
         index = self.raft.lone_read_index()
         return NO_INDEX < index <= self.state.applied_index and self._lifecycle.accepts_requests
 
     def propose_conf_change(self, change: ConfChangeV2, proposal: Proposal) -> None:
-        """A membership change, answered when it is applied; its context is a `MemberChange`.
+        """Proposes a membership change whose context is a `MemberChange`. `proposal` is answered when it is applied.
 
-        Raises ProposalDropped, ConfChangeRefused: then the proposal hears nothing.
+        Raises ProposalDropped or ConfChangeRefused; the proposal is not called then.
         """
         if self.write_state.refusal is not None:
             raise ProposalDropped(self.write_state.refusal.text)
@@ -158,15 +160,15 @@ class Driver:
         self._committed.apply_soon()
 
     def transfer_leadership(self, target: MemberId) -> None:
-        """Begins to; it is given up after an election timeout."""
+        """Starts a leadership transfer, which is abandoned after one election timeout."""
         self.raft.transfer_leadership(target)
         self._committed.apply_soon()
 
-    # --- what happens ---
+    # --- events ---
 
     def start(self) -> None:
-        """The only voter need not wait for a leader that might still be there."""
-        # What was asked for before the host could give a turn is asked for again.
+        """Starts processing. A sole voter campaigns at once, since no other leader can exist."""
+        # The host could not schedule anything before the start, so repeat the requests.
         self._committed.begin_apply()
         self.submissions.begin_flush()
         self.submissions.flush_soon()
@@ -175,11 +177,11 @@ class Driver:
         self.process_ready()
 
     def tick(self) -> None:
-        """One tick of raft's clock."""
+        """Advances Raft's clock and the driver's timeouts by one tick."""
         self.grace.tick()
         self.raft.tick()
         if self.raft.take_snapshot_request():
-            # The message that raft sends for it names a position; whoever sends it copies the state of then.
+            # This only records a position for Raft's message. The sender makes its own copy of the state.
             self._log.create_snapshot(self.state.applied_index, self.membership.conf_state)
         self.submissions.tick()
         self._reads.tick(self.raft)
@@ -188,7 +190,7 @@ class Driver:
         self.state.tokens.advance(self.now_ms())
 
     def _blocking_token(self) -> int:
-        """What a leader's disk makes all others wait for: the oldest write under way, or room. 0: nothing."""
+        """Returns what blocks this leader's disk: the token of the oldest write in flight, DISK_FULL, or 0."""
         if not self.raft.is_leader:
             return 0
         return self.log_writes.oldest or (DISK_FULL if self.write_state.is_full else 0)
@@ -205,11 +207,11 @@ class Driver:
         return successor
 
     def step(self, message: Message) -> None:
-        """A peer's message, in any order, late, or more than once."""
+        """Processes a peer's message. Messages may arrive out of order, late or repeated."""
         snapshot = message.snapshot
         is_ahead = snapshot is not None and snapshot.meta.index > self.raft.commit_index
         if snapshot is not None and is_ahead and not self._host.has_snapshot(snapshot):
-            return  # a repeated one: its state was given up
+            return  # The message is a repeat, and the state that came with it has been discarded.
         kind = message.kind
         if kind == MSG_FORWARD:
             self.submissions.forwarded(message)
@@ -220,15 +222,15 @@ class Driver:
         self._committed.apply_soon()
 
     def peer_unreachable(self, member_id: MemberId) -> None:
-        """A message to the member was not delivered."""
+        """Reports to Raft that a message to the member was not delivered."""
         self.raft.report_unreachable(member_id)
 
     def snapshot_sent(self, member_id: MemberId, is_delivered: bool) -> None:
-        """What became of a snapshot message."""
+        """Reports to Raft whether a snapshot reached the member."""
         self.raft.report_snapshot(member_id, is_delivered)
 
     def run_flush(self) -> None:
-        """The turn that `Host.want_flush` asked for."""
+        """Proposes the waiting commands and read barriers, unless their batch is delayed. See `Host.want_flush`."""
         submissions = self.submissions
         submissions.begin_flush()
         has_work = False
@@ -239,8 +241,8 @@ class Driver:
         elif self._reads.asked:
             self._reads.propose(self.raft)
             has_work = True
-        # While a group is being synced the log's thread would not take another one; what comes meanwhile becomes
-        # one entry and one write when that one is done (see durable), instead of one for each turn of the loop.
+        # The log's thread takes no new group during a sync. Commands that arrive meanwhile become one entry when the
+        # sync ends (see `durable`), instead of one entry per event-loop iteration.
         is_log_busy = self.log_writes.is_syncing and self.raft.is_leader
         if not (is_log_busy or submissions.is_delaying()):
             submissions.flush()
@@ -249,12 +251,12 @@ class Driver:
             self.process_ready()
 
     def run_apply(self) -> None:
-        """The turn that `Host.want_apply` asked for."""
+        """Processes Raft's output and applies committed entries. See `Host.want_apply`."""
         self._committed.begin_apply()
         self.process_ready()
 
     def durable(self, token: int) -> None:
-        """Everything up to this token is on the disk."""
+        """Handles the log's report that all writes up to `token` are durable."""
         log_writes = self.log_writes
         log_writes.durable(token)
         if self._held is not None and self._held.snapshot is not None and 0 < self._held_token <= token:
@@ -268,29 +270,29 @@ class Driver:
             submissions.flush_soon()
 
     def set_log_full(self, is_full: bool) -> None:
-        """The log found no room, or has room again."""
+        """Records that the log's disk is full, or has space again."""
         self.write_state.set_log_full(is_full)
         if is_full:
             self._host.progressed()
 
     def commit(self) -> None:
-        """Ends the engine's open batch."""
+        """Commits the engine's open batch."""
         self._committed.commit()
 
     def work_resumed(self) -> None:
-        """Applying was paused, and goes on."""
+        """Resumes applying entries after a pause for defragmentation."""
         self._committed.apply_soon()
 
     def fail(self, error: BaseException) -> None:
-        """What is in flight is dropped, and the listeners are told. The life has moved before."""
+        """Drops everything in flight and notifies the listeners. The caller has already set the lifecycle to FAILED."""
         self.write_state.stop(ServerStopped())
         self.drop_all(ServerStopped())
-        for listener in list(self.listeners):  # some leave when they hear of it
+        for listener in list(self.listeners):  # A listener may unsubscribe during the call.
             listener.member_failed(error)
         self._host.progressed()
 
     def drop_all(self, error: CoreError) -> None:
-        """Whatever waits: commands (see `Submissions.drop_all`), membership changes (fate unknown), reads."""
+        """Fails all waiting commands (see `Submissions.drop_all`), membership changes (as undecided) and barriers."""
         self._committed.clear()
         self.membership.drop_waiting(error)
         self.submissions.drop_all(error)
@@ -310,7 +312,7 @@ class Driver:
     # --- Ready ---
 
     def process_ready(self) -> None:
-        """Carries out what raft has ready, and applies what is committed, for one slice of time."""
+        """Processes every pending Ready, and applies committed entries for one time slice."""
         raft = self.raft
         while True:
             while self._held is None and raft.has_ready():
@@ -323,19 +325,19 @@ class Driver:
                 return
 
     def _hold(self, ready: Ready, snapshot: Snapshot) -> None:
-        """The log says first that the snapshot takes its place: a crash from then on ends with the snapshot's state."""
+        """Holds a Ready and logs its snapshot's marker. Once that is durable, a restart finishes the installation."""
         self._held = ready
-        # Raft has the snapshot's configuration already, so that changes before it cannot be applied any more.
+        # Raft already has the snapshot's configuration, so earlier membership changes can no longer be applied.
         self._committed.clear()
         self._held_token = self.log_writes.append_snapshot(snapshot.meta, True)
 
     def snapshot_installed(self) -> None:
-        """The state is the snapshot's now."""
+        """Resumes with the held Ready after the host has replaced the state with the snapshot's."""
         ready = self._held
         assert ready is not None and ready.snapshot is not None
         self._held = None
         meta = ready.snapshot.meta
-        # A change that was skipped may have been applied or not: nobody here knows.
+        # The snapshot may or may not contain a change that was proposed here.
         self.membership.drop_waiting(LeaderChanged())
         self._log.apply_snapshot(ready.snapshot)
         self.raft.persisted(meta.index, meta.term)

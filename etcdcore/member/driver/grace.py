@@ -1,4 +1,4 @@
-"""The grace period after a long apply step, in which silence is no sign of failure. Pure.
+"""The grace period after a long apply step, during which a peer's silence does not count as a failure.
 
 A log entry is applied in one step, and some entries take seconds: the deletion of 500,000 keys, for example. Every
 member pauses for such an entry, each at its own time, and reads neither heartbeats nor renewals meanwhile.
@@ -6,7 +6,7 @@ member pauses for such an entry, each at its own time, and reads neither heartbe
     the step              the wait                                   the margin
     this member applies   until every connected member has applied   for renewals and reconnects to arrive
 
-During the grace period, raft counts connected members as heard, the transport keeps silent connections, and leases and
+During the grace period, Raft counts connected members as active, the transport keeps silent connections, and leases and
 sessions expire by the time at which the step began.
 
 Invariants:
@@ -25,18 +25,18 @@ from etcdcore.raft.raw_node import RawNode
 from etcdcore.types import LogIndex, MemberId
 
 LONG_STEP_ELECTIONS: Final = 0.25
-"""A step is long from this share of an election timeout on, because another member may need several times as long."""
+"""An apply step counts as long from this share of an election timeout, since a peer may need several times as long."""
 WAIT_STEPS: Final = 4
-"""The wait lasts at most this many times as long as the step..."""
+"""The wait for the other members lasts at most this many times as long as the apply step."""
 WAIT_ELECTIONS_MAX: Final = 60
-"""...and at most this many election timeouts."""
+"""The wait for the other members lasts at most this many election timeouts."""
 MARGIN_STEPS: Final = 2
 MARGIN_ELECTIONS_MAX: Final = 4
 
 
 @final
 class _LongStep:
-    """`index` is the last entry that the step applied. The counts are the ticks that remain."""
+    """A long apply step: the last entry that it applied, and the ticks left of its wait and its margin."""
 
     __slots__ = ("began_ms", "index", "margin_ticks", "wait_ticks")
 
@@ -49,7 +49,7 @@ class _LongStep:
 
 @final
 class Grace:
-    """The driver owns it. `awaited` lists the members that the caller must probe, since their answers end the wait."""
+    """Tracks the grace periods of one member. The caller probes the members in `awaited`, whose replies end a wait."""
 
     __slots__ = ("_applied", "_config", "_membership", "_peers", "_raft", "_state", "_steps", "awaited", "long_step_s")
 
@@ -71,7 +71,7 @@ class Grace:
         return len(self._steps) > 0
 
     def expiry_delay_ms(self, now_ms: int) -> int:
-        """How far the clock by which leases and sessions expire is behind."""
+        """Returns how far the clock by which leases and sessions expire lags behind `now_ms`."""
         return now_ms - self._steps[0].began_ms if self._steps else 0
 
     def begin(self, began_s: float, ended_s: float) -> None:
@@ -85,12 +85,12 @@ class Grace:
         self._state.lessor.hold_expiry(self._steps[0].began_ms)
 
     def note_applied(self, member_id: MemberId, index: int) -> None:
-        """A member has reported its applied index."""
+        """Records the applied index that another member has reported."""
         if self._steps:
             self._applied[member_id] = index
 
     def tick(self) -> None:
-        """Called before raft's tick."""
+        """Excuses the silence of connected members and counts the grace periods down. Call it before Raft's tick."""
         steps = self._steps
         if not steps:
             return

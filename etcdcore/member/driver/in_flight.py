@@ -1,10 +1,14 @@
-"""Batches that were submitted here and are not applied yet, in order, and which of them the term's leader was given.
+"""The queue of batches that were submitted here and are not applied yet.
 
-given: 17 18 19 | waiting: 20 21      17 is applied, 20 is given:    18 19 20 | 21
-The next leader's term begins:        | 18 19 20 21                  nothing is given yet
-This term's leader lacks from 19 on:  18 | 19 20 21
+Its front part has been sent to the current term's leader; the rest is waiting.
 
-Invariant: batches leave at the head only, in the order in which they came; but the leader's own leave with its term.
+    event                             sent       | waiting
+    at first                          17 18 19   | 20 21
+    17 is applied, 20 is sent         18 19 20   | 21
+    the leader lacks 19 and later     18         | 19 20 21
+    a new term begins                            | 18 19 20 21
+
+Invariant: batches leave in submission order, except that leader-only batches are dropped when their term ends.
 """
 
 from collections import deque
@@ -17,7 +21,7 @@ from etcdcore.member.proposals import Proposal
 
 @final
 class InFlight:
-    """`position` is that of the head in what the leader of this term is given, counted from 0."""
+    """The unapplied batches of one member. `position` is the head's number in this term's stream, counted from 0."""
 
     __slots__ = ("_sent", "_waiting", "count", "position")
 
@@ -25,16 +29,16 @@ class InFlight:
         self._sent: deque[Batch] = deque()
         self._waiting: deque[Batch] = deque()
         self.count = 0
-        """Commands."""
+        """The number of commands in all batches."""
         self.position = 0
 
     @property
     def end_position(self) -> int:
-        """The position that the next batch will be given at."""
+        """The stream position of the next batch to be sent."""
         return self.position + len(self._sent)
 
     def has_sent(self) -> bool:
-        """Whether the leader was given something that is not applied yet."""
+        """Returns whether the leader was sent a batch that is not applied yet."""
         return len(self._sent) > 0
 
     def add(self, batch: Batch, now_s: float) -> None:
@@ -43,22 +47,25 @@ class InFlight:
         self.count += len(batch.commands)
 
     def next_waiting(self) -> Batch | None:
-        """The next one to give."""
+        """Returns the next batch to send, or None."""
         return self._waiting[0] if self._waiting else None
 
     def mark_sent(self) -> None:
-        """The leader was given what `next_waiting` says."""
+        """Records that the batch from `next_waiting` was sent to the leader."""
         batch = self._waiting.popleft()
         batch.was_sent = True
         self._sent.append(batch)
 
     def resend_from(self, position: int) -> None:
-        """The leader lacks what it was given from this position on, or did when it said so: it is given again."""
+        """Queues the batches from `position` on to be sent again, because the leader has reported them missing."""
         while self._sent and self.end_position > position:
             self._waiting.appendleft(self._sent.pop())
 
     def begin_term(self) -> list[Batch]:
-        """What is left was given to earlier leaders, and never will be applied. Returns a leader's own, now out."""
+        """Queues all batches for the new term's leader. Removes and returns the leader-only ones.
+
+        No copy that was sent to an earlier leader can be applied any more.
+        """
         self.resend_from(0)
         self.position = 0
         own: list[Batch] = []
@@ -74,19 +81,19 @@ class InFlight:
         return own
 
     def head(self) -> Batch | None:
-        """The oldest one. It may be applied although it is to be given again."""
+        """Returns the oldest batch. It may be applied even while it is queued to be sent again."""
         if self._sent:
             return self._sent[0]
         return self._waiting[0] if self._waiting else None
 
     def remove_head(self) -> None:
-        """It was applied."""
+        """Removes the oldest batch, which has been applied."""
         batch = self._sent.popleft() if self._sent else self._waiting.popleft()
         self.count -= len(batch.commands)
         self.position += 1
 
     def proposed_before(self, time_s: float) -> list[Proposal | None]:
-        """Those who have waited since before then."""
+        """Returns the proposals of the batches that were packed before `time_s`."""
         proposals: list[Proposal | None] = []
         for batches in (self._sent, self._waiting):
             for batch in batches:
@@ -96,7 +103,7 @@ class InFlight:
         return proposals
 
     def drop_sent(self, error: CoreError) -> None:
-        """Nobody will be told of their fate here, though they may be applied, or have been."""
+        """Drops as undecided every batch that a leader may have. These may be applied, or may have been already."""
         batches = [*self._sent, *self._waiting]
         self._sent.clear()
         self._waiting = deque(batch for batch in batches if not batch.was_sent)
@@ -109,7 +116,7 @@ class InFlight:
             drop_proposals(proposals, error, False)
 
     def drop_all(self, error: CoreError) -> None:
-        """Those that no leader was given are surely without effect."""
+        """Drops all batches: the sent ones as undecided, the others as certainly without effect."""
         self.drop_sent(error)
         batches, self._waiting = self._waiting, deque()
         self.count = 0

@@ -1,4 +1,4 @@
-"""What follows for this member when another one leads, or it does itself: leases, barriers, commands, listeners."""
+"""Propagates a change of leader to leases, read barriers, the write state and listeners."""
 
 from typing import Final, final
 
@@ -19,7 +19,7 @@ from etcdcore.types import Term
 
 @final
 class Leadership:
-    """One owner, the driver."""
+    """Reacts to changes of Raft's leader, role and term. The driver owns it."""
 
     __slots__ = (
         "_clock",
@@ -59,12 +59,12 @@ class Leadership:
         self._clock: Final = clock
         self._host: Final = host
         self._lease_extension_ms: Final = config.tick_ms * config.election_ticks
-        """Clients may have renewed their leases for so long while nobody led."""
+        """A new leader extends every lease by this much, because clients could not renew during the election."""
         self._leader_seen = NO_MEMBER
         self._reported = (NO_MEMBER, Term(0), False)
 
     def role_changed(self, soft_state: SoftState) -> None:
-        """Raft has another leader or role."""
+        """Handles a new leader or role: promotes or demotes the lessor, and retries the read barriers."""
         if soft_state.leader_id not in (NO_MEMBER, self._leader_seen):
             self._leader_seen = soft_state.leader_id
             self._state.counts.leader_changes += 1
@@ -79,15 +79,12 @@ class Leadership:
         self.update()
 
     def term_changed(self, term: Term) -> None:
-        """The hard state has been set, with this term or the one of before."""
+        """Handles a new hard state, whose term may be unchanged."""
         if term != self._reported[1]:
             self.update()
 
     def update(self) -> None:
-        """A leader is known, or another one, or the first entry of its term was applied: then commands are taken.
-
-        What is the same as last time is not told again.
-        """
+        """Recomputes whether this member is the writer, and notifies the listeners of a new leader, term or writer."""
         is_open = self._submissions.is_open
         self._write_state.set_role(None if is_open else NoLeader(), is_open and self._raft.is_leader)
         leadership = (self._raft.leader_id, self._raft.term, self._write_state.is_writer)

@@ -1,10 +1,10 @@
-"""What is on its way to the disk, and the messages that may leave only when it is there.
+"""Tracks the log writes in flight, and holds back the messages that depend on them.
 
-append 7 -> token 7 to the log port ... `durable(7)` -> raft counts the entries here, the messages of 7 leave
+    append with token 7 ... `durable(7)` -> Raft counts the entries as persisted, and write 7's messages are sent
 
 Invariants:
-1. Tokens grow, and the port reports them in order.
-2. A message that speaks of what is written here is sent only when that is durable.
+1. Tokens increase, and the log port reports them in order.
+2. A message that acknowledges a write of this member is sent only after that write is durable.
 """
 
 from collections import deque
@@ -20,7 +20,7 @@ from etcdcore.types import LogIndex, Term
 
 @final
 class _Write:
-    """One group of records under way: what to tell raft, and whom to tell, once it is durable."""
+    """One log write in flight: its last entry's position, and the messages to send once it is durable."""
 
     __slots__ = ("index", "messages", "term", "token")
 
@@ -33,7 +33,7 @@ class _Write:
 
 @final
 class LogWrites:
-    """Those of one driver, oldest first."""
+    """One driver's log writes in flight, oldest first."""
 
     __slots__ = ("_disk", "_in_flight", "_peers", "_raft", "_syncing_count", "_token", "growth")
 
@@ -43,24 +43,24 @@ class LogWrites:
         self._peers: Final = peers
         self._in_flight: Final[deque[_Write]] = deque()
         self._syncing_count = 0
-        """Counts the writes under way that carry entries."""
+        """The number of writes in flight that carry entries."""
         self._token = 0
         self.growth: Final = LogGrowth()
 
     @property
     def is_syncing(self) -> bool:
-        """Whether entries are under way."""
+        """Whether a write with entries is in flight."""
         return self._syncing_count > 0
 
     @property
     def oldest(self) -> int:
-        """The token of the oldest write under way; 0 if there is none."""
+        """The token of the oldest write in flight, or 0 if there is none."""
         return self._in_flight[0].token if self._in_flight else 0
 
     def append(
         self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, messages: list[Message]
     ) -> None:
-        """`messages` leave when the records are durable."""
+        """Starts a write of entries and hard state. `messages` are sent once it is durable."""
         self._token += 1
         index, term = LogIndex(0), Term(0)
         if entries:
@@ -71,25 +71,25 @@ class LogWrites:
         self.growth.note(entries)
 
     def send_when_durable(self, messages: list[Message]) -> None:
-        """Sends once all that was appended so far is durable."""
+        """Sends the messages once all earlier writes are durable."""
         if self._in_flight:
             self._in_flight[-1].messages.extend(messages)
         else:
             self._peers.send(messages)
 
     def append_snapshot(self, meta: SnapshotMeta, is_installed: bool) -> int:
-        """See `LogPort.append_snapshot`. Returns the marker's token."""
+        """Starts a write of a snapshot marker (`LogPort.append_snapshot`) and returns its token."""
         self._token += 1
         self._disk.append_snapshot(meta, is_installed, self._token)
         return self._token
 
     def truncate(self, meta: SnapshotMeta) -> None:
-        """The engine is on the disk up to there: the log is not needed below."""
+        """Writes a marker and releases the log up to `meta.index`. The engine must be synced up to that index."""
         self.append_snapshot(meta, False)
         self._disk.release_before(LogIndex(meta.index + 1))
 
     def durable(self, token: int) -> None:
-        """Everything up to this token is on the disk."""
+        """Reports the writes up to `token` to Raft as persisted, and sends their messages."""
         in_flight = self._in_flight
         while in_flight and in_flight[0].token <= token:
             done = in_flight.popleft()

@@ -1,4 +1,4 @@
-"""Raft's configuration as it is applied here, and who waits for a change of it."""
+"""Applies Raft configuration changes and answers their proposals."""
 
 from typing import Final, final
 
@@ -16,7 +16,7 @@ from etcdcore.types import LogIndex
 
 @final
 class Membership:
-    """One owner, the driver."""
+    """The applied Raft configuration, and the proposals that wait for a change of it. The driver owns it."""
 
     __slots__ = ("_host", "_peers", "_raft", "_state", "_waiting", "conf_state")
 
@@ -27,14 +27,14 @@ class Membership:
         self._host: Final = host
         self.conf_state = conf_state
         self._waiting: Final[dict[LogIndex, Proposal]] = {}
-        """By the entry that holds the change."""
+        """The waiting proposals, by the index of their entry."""
 
     def propose(self, change: ConfChangeV2, proposal: Proposal) -> None:
-        """Raises ProposalDropped, ConfChangeRefused: then the proposal hears nothing."""
+        """Proposes a change. Raises ProposalDropped or ConfChangeRefused; the proposal is not called then."""
         self._waiting[self._raft.propose_conf_change(change)] = proposal
 
     def apply(self, entry: Entry) -> None:
-        """What does not fit the table of members any more is a change of nobody, on all members alike."""
+        """Applies a committed change. If the member table refuses it, it is a no-op on every member."""
         change = decode_conf_change(entry.data)
         error = self._state.apply_change(change)
         wanted = change.context
@@ -48,7 +48,7 @@ class Membership:
             proposal.applied(AdminResult(self._state.store.current_revision) if error is None else error)
 
     def replaced(self, conf_state: ConfState) -> None:
-        """A snapshot brought another table of members."""
+        """Adopts the configuration of an installed snapshot."""
         self.conf_state = conf_state
         self._notify(b"", None)
 
@@ -57,7 +57,7 @@ class Membership:
         self._peers.members_changed()
 
     def drop_waiting(self, error: CoreError) -> None:
-        """What they proposed may be applied or not: nobody here knows."""
+        """Drops the waiting proposals as undecided: their changes may still be applied."""
         waiting = list(self._waiting.values())
         self._waiting.clear()
         drop_proposals(waiting, error, False)

@@ -1,7 +1,7 @@
-"""Tells a member that is cut off from one that waits for an election: only the second still hears a majority. Pure.
+"""Distinguishes a network partition from an election: only in an election does a member still reach a majority.
 
-Followers say nothing to each other while they have a leader. So a member that misses its heartbeats probes all voters,
-and they answer without their disks. Silence is counted in ticks, and a pause of this process is one tick.
+Followers send each other nothing while they have a leader. So a member that misses its heartbeats probes all voters,
+which answer without touching their disks. Silence is counted in ticks, and a pause of this process counts as one tick.
 """
 
 from typing import Final, final
@@ -12,12 +12,12 @@ from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Message
 from etcdcore.types import MemberId
 
 PROBE_TICKS: Final = 3
-"""Probes begin after so much silence. A heartbeat comes with every tick, so a healthy cluster sends none."""
+"""Probes begin after this many silent ticks. A heartbeat comes with every tick, so a healthy cluster sends none."""
 
 
 @final
 class MajorityContact:
-    """Knows when each member was heard last. A leader stands for a majority, since it steps down without one."""
+    """Tracks when each member last sent a message. A leader counts as a majority, since it steps down without one."""
 
     __slots__ = ("_contact_ticks", "_member_id", "_membership", "_peers", "_reached_tick", "_tick")
 
@@ -35,10 +35,10 @@ class MajorityContact:
             self._reached_tick = self._tick
 
     def tick(self) -> list[MemberId]:
-        """Returns the voters that are to be probed now."""
+        """Advances by one tick and returns the voters to probe now."""
         self._tick += 1
         self._contact_ticks[self._member_id] = self._tick
-        # A change of the members must not make the past silent.
+        # Keep the last contact, so that a membership change cannot make it seem older.
         self._reached_tick = self._tick - self.silent_ticks()
         if self._tick - self._reached_tick < PROBE_TICKS:
             return []
@@ -46,21 +46,21 @@ class MajorityContact:
         return sorted(set(conf_state.voters + conf_state.voters_outgoing) - {self._member_id})
 
     def silent_ticks(self) -> int:
-        """Counts the ticks since a leader or a majority was heard."""
+        """Returns the number of ticks since the last contact with a leader or a majority."""
         conf_state = self._membership.conf_state
         majority_tick = min(self._majority_tick(conf_state.voters), self._majority_tick(conf_state.voters_outgoing))
         return self._tick - max(self._reached_tick, majority_tick)
 
     def relies_on_survivors(self) -> bool:
-        """Whether a voter's connection has ended, and those that stand still make a majority.
+        """Returns whether some voter is disconnected while the connected ones still form a majority.
 
-        So it is when a process has died. A cut link ends no connection at first, or ends them all.
+        That indicates a dead process. A network partition at first closes no connection, and later closes all of them.
         """
         voters = self._membership.conf_state.voters
         return len(voters) // 2 < self._connected_count(voters) < len(voters)
 
     def is_majority_connected(self) -> bool:
-        """Whether the connected voters, with this member, make a quorum. A process that ends closes its connections."""
+        """Returns whether this member and the connected voters form a quorum. A dead process disconnects at once."""
         conf_state = self._membership.conf_state
         for voters in (conf_state.voters, conf_state.voters_outgoing):
             if voters and self._connected_count(voters) <= len(voters) // 2:

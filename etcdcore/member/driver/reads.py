@@ -1,12 +1,12 @@
-"""Linearizable barriers: all that arrive in one turn of the loop, or in a few (`gathering`), share one read index.
+"""Read barriers. All that arrive in one event-loop iteration, or in a few (`batch_delay`), share one ReadIndex.
 
-asked -> `propose` -> in a round -> `take_states` -> waiting for an index -> `answer`
+    asked -> `propose` -> in a round -> `take_states` -> waiting for the index to be applied -> `answer`
 
-Raft's answer to a round can be lost, and with it its leader: the barriers are asked for again then. An index that is
-known later than it was asked for does no harm, so an answer serves every barrier that came before its round, however
-late it is. Only time ends a barrier without an answer, or the end of the member.
+A round's response can be lost, so the request is repeated periodically and after a leader change. A later read index is
+always safe, so a response serves every barrier that arrived before its round began. A barrier fails only by timeout or
+when the member stops.
 
-Invariant: a barrier is answered exactly once.
+Invariant: each barrier is answered exactly once.
 """
 
 from collections import deque
@@ -23,14 +23,14 @@ from etcdcore.statistics import MemberCounts
 from etcdcore.types import LogIndex
 
 RETRY_TICKS: Final = 5
-"""As etcd, which asks again after 500 ms."""
+"""The interval at which an unanswered ReadIndex request is repeated. etcd repeats it after 500 ms."""
 
 _CONTEXT: Final = Struct(">QQ")
 
 
 @final
 class _Group:
-    """Barriers that were asked for together. The answer to `first_round`, or to any later one, serves them."""
+    """Barriers that arrived together. The response to `first_round`, or to any later round, serves them."""
 
     __slots__ = ("first_round", "proposals", "since_tick")
 
@@ -42,7 +42,7 @@ class _Group:
 
 @final
 class ReadBarriers:
-    """`asked` are those that no round was asked for yet."""
+    """The pending read barriers of one member. `asked` holds the new ones, which no round covers yet."""
 
     __slots__ = (
         "_counts",
@@ -58,8 +58,10 @@ class ReadBarriers:
     )
 
     def __init__(self, counts: MemberCounts, ticks_max: int, nonce: int) -> None:
-        """After `ticks_max` without an answer it is RequestTimedOut. `nonce` is another one at each start: a late
-        answer to the process before would be too old an index."""
+        """A barrier without a read index fails with RequestTimedOut after `ticks_max`.
+
+        `nonce` must differ for each start, because a late response to the previous process would carry a stale index.
+        """
         self._nonce: Final = nonce
         self._counts: Final = counts
         self._ticks_max: Final = ticks_max
@@ -67,22 +69,22 @@ class ReadBarriers:
         self.asked: list[Proposal] = []
         self._delay: Final = BatchDelay()
         self._groups: Final[deque[_Group]] = deque()
-        """Those without an index yet, the oldest first."""
+        """The groups that have no read index yet, oldest first."""
         self._last_round = 0
         self._is_round_due = False
         self._waiting: Final[deque[tuple[LogIndex, _Group]]] = deque()
 
     @property
     def is_waiting(self) -> bool:
-        """Whether an index is waited for."""
+        """Whether a barrier has its read index and waits for that index to be applied."""
         return len(self._waiting) > 0
 
     def is_delaying(self) -> bool:
-        """Whether the index is asked for only in a later turn."""
+        """Returns whether to delay the ReadIndex request by one event-loop iteration."""
         return self._delay.should_wait(len(self.asked))
 
     def propose(self, raft: RawNode) -> None:
-        """Asks for the index, if there is a leader to be asked."""
+        """Starts a round for the new barriers, or a retry that is due, if a leader is known."""
         if self.asked:
             self._delay.sent(len(self.asked))
             self._groups.append(_Group(self.asked, self._tick, self._last_round + 1))
@@ -94,7 +96,7 @@ class ReadBarriers:
             raft.read_index(_CONTEXT.pack(self._nonce, self._last_round))
 
     def tick(self, raft: RawNode) -> None:
-        """Ends what has waited too long, and asks again for what may be lost."""
+        """Times out old barriers, and repeats the request for the others."""
         groups = self._groups
         if not groups:
             return
@@ -107,7 +109,7 @@ class ReadBarriers:
         self.propose(raft)
 
     def ask_again(self) -> None:
-        """The next proposal begins a round though no barrier is new: who was asked before may lead no more."""
+        """Makes the next `propose` start a round even without new barriers, since the last request may be lost."""
         self._is_round_due = True
 
     def take_states(self, states: list[ReadState]) -> None:
@@ -126,7 +128,7 @@ class ReadBarriers:
                 proposal.applied(revision)
 
     def drop_all(self, error: CoreError) -> None:
-        """In the order in which they were asked."""
+        """Fails all barriers, in the order in which they arrived."""
         groups = [group for _, group in self._waiting] + list(self._groups)
         proposals = [proposal for group in groups for proposal in group.proposals] + self.asked
         self._waiting.clear()

@@ -1,14 +1,17 @@
-"""Sees that a leader's disk has stood still for an election timeout: it holds up all, and should hand over. Pure."""
+"""Detects that a leader's disk has stalled for an election timeout. Such a leader should transfer leadership."""
 
 from typing import Final, final
 
 DISK_FULL: Final = -1
-"""In a write's place: there is none, since the disk is full."""
+"""Passed instead of a write's token when no write is in flight and the disk is full."""
 
 
 @final
 class StallWatch:
-    """Asked with every tick. Example, 10 ticks: a write under way from tick 1 on has stalled at 11, and at 21."""
+    """Counts the ticks for which one log write is in flight.
+
+    Example, election timeout 10 ticks: a write in flight from tick 1 is reported at ticks 11, 21 and so on.
+    """
 
     __slots__ = ("_election_ticks", "_ticks", "_token")
 
@@ -18,7 +21,10 @@ class StallWatch:
         self._ticks = 0
 
     def has_stalled(self, token: int) -> bool:
-        """`token` is the oldest write under way, or `NO_ROOM`; 0 for neither."""
+        """Advances by one tick, and returns True after each election timeout for which `token` has not changed.
+
+        `token` is that of the oldest write in flight, DISK_FULL, or 0 if the disk is idle.
+        """
         if token != self._token:
             self._token, self._ticks = token, 0
         elif token:

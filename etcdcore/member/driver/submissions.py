@@ -1,17 +1,19 @@
-"""What is submitted here, on its way into the log: gathered, packed, and given to the leader of the term.
+"""Packs this member's commands into batches and gets each batch into the leader's log exactly once.
 
-submit -> one flush a turn -> batches -> raft, if this member leads; else, by message, the leader -> the log -> applied
+    submit -> flush -> batches -> Raft on the leader, MSG_FORWARD on a follower -> the log -> applied
 
 Invariants:
-1. Commands enter the log in the order in which they were submitted here, each once, whoever leads meanwhile.
-2. A leader is given nothing before an entry of its term was applied here. By then all that was given to earlier leaders
-   is applied, or never will be: terms never decrease along the log. So it is given again, to the new leader.
-3. What only a leader may say (`leader_only`) is dropped in the place of being given to another.
+1. Commands enter the log once each and in submission order, across leader changes.
+2. A leader is sent nothing before an entry of its term is applied here. Terms never decrease along the log, so by then
+   every batch sent to an earlier leader has been applied or never will be. The rest is sent to the new leader.
+3. A `leader_only` command is dropped rather than sent to another leader.
 
-Messages between members may be lost, late or repeated. The follower numbers its batches anew in each term; the leader
-takes each number once and in order, and says what it lacks (`forwarded`). A follower that hears of no progress asks.
-A snapshot hides from a follower what became of its batches: it gives up those, and begins a new stream, after which the
-leader takes nothing of the one before (I1).
+Messages may be lost, late or repeated. A follower numbers its batches from 0 in each term; they form a stream. The
+leader accepts each number once and in order, and reports a gap (`forwarded`). A follower that sees no progress asks the
+leader how many batches it has.
+
+A snapshot hides the outcome of a follower's batches. The follower drops them as undecided and starts a new stream,
+after which the leader accepts nothing from the old one (I1).
 """
 
 from struct import Struct
@@ -40,15 +42,18 @@ from etcdcore.statistics import MemberCounts
 from etcdcore.types import LogIndex, MemberId, Term
 
 FORWARD_BYTES_MAX: Final = 1 << 20
-"""The batches of one message have this size at most, but for one batch that is larger."""
+"""The limit on the bytes of the batches in one MSG_FORWARD. A larger batch travels alone."""
 QUIET_TICKS: Final = 3
-"""After so many ticks without progress a follower asks the leader what it has; a commit takes less than one."""
+"""After this many ticks without progress, a follower asks the leader for its count of batches. A commit needs less."""
 STREAMS_MAX: Final = 4096
-"""Starts of other members' processes whose batches a leader takes within one term; it remembers each, so that a late
-message of a dead process is not taken twice. A member that starts more often forwards nothing until the next term."""
+"""The limit on the follower processes whose streams a leader remembers in one term.
+
+The leader remembers them so that it never accepts a dead process's late message twice. Beyond the limit, a restarted
+member can forward nothing until the next term.
+"""
 
 SNAPSHOT_BITS: Final = 20
-"""The low bits of a stream's nonce count the snapshots that its process has installed; the others are the process's."""
+"""The low bits of a stream's nonce count the snapshots that its process has installed. The rest names the process."""
 
 _UNLIMITED_BYTES: Final = 1 << 60
 _NONCE: Final = Struct(">Q")
@@ -56,8 +61,10 @@ _NONCE: Final = Struct(">Q")
 
 @final
 class _Stream:
-    """What the leader knows of one process's batches: `taken` of them are in its log. `asked` is what `taken` was when
-    the leader last asked for a batch that it lacks."""
+    """The leader's record of one follower's stream of batches.
+
+    `taken` batches are in the leader's log. `asked` is the value of `taken` when the leader last reported a gap.
+    """
 
     __slots__ = ("asked", "nonce", "taken")
 
@@ -69,7 +76,10 @@ class _Stream:
 
 @final
 class Submissions:
-    """One owner, the driver. `applied_term` is that of the last entry applied here."""
+    """Sends this member's commands to the leader and, on the leader, accepts forwarded ones. The driver owns it.
+
+    `applied_term` is the term of the last entry applied here.
+    """
 
     __slots__ = (
         "_clock",
@@ -108,7 +118,7 @@ class Submissions:
         nonce: int,
         applied_term: Term,
     ) -> None:
-        """`nonce`: of 8 bytes, another one at each start of the process."""
+        """`nonce` is a 64-bit number that must differ for each start of the process."""
         self._config: Final = config
         self._raft: Final = raft
         self._peers: Final = peers
@@ -118,20 +128,20 @@ class Submissions:
         self._counts: Final = counts
         self._numbering: Final = BatchNumbering(raft.member_id, nonce)
         self._nonce = nonce >> SNAPSHOT_BITS << SNAPSHOT_BITS
-        """Marks what is forwarded, which begins anew when a snapshot has hidden what became of the batches before."""
+        """Identifies the current stream. It increases with each installed snapshot."""
         self.applied_term = applied_term
         self.in_flight: Final = InFlight()
-        # Waiting for the next flush; all of one kind.
+        # These wait for the next flush. Either all of them are leader-only, or none is.
         self._commands: list[Command] = []
         self._proposals: list[Proposal | None] = []
         self._is_leader_only = False
         self._waiting_since_s = 0.0
-        """When the first of them came."""
+        """The arrival time of the oldest command that waits for a flush."""
         self._is_flush_due = False
         self._delay: Final = BatchDelay()
         self._quiet_ticks = 0
         self._credit_bytes = _UNLIMITED_BYTES
-        """Batches go to the leader while this is positive. See `grant`."""
+        """Batches are sent to the leader only while this is positive. See `grant`."""
         # The leader's side: the latest stream of each process.
         self._streams: Final[dict[tuple[MemberId, int], _Stream]] = {}
         self._streams_term = Term(0)
@@ -140,7 +150,7 @@ class Submissions:
     # --- requests ---
 
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool) -> None:
-        """See `Driver.submit`."""
+        """Queues a command for the next flush, or drops it if writes are refused. See `Driver.submit`."""
         write_state = self._write_state
         refusal = write_state.refusal
         if refusal is None and leader_only and not write_state.is_writer:
@@ -162,7 +172,7 @@ class Submissions:
             self._notify_ordered(command)
 
     def subscribe(self, listener: OrderListener) -> None:
-        """It hears from now on."""
+        """Adds a listener for the commands that this member orders as the leader."""
         self._order_listeners.append(listener)
 
     def _notify_ordered(self, command: Command) -> None:
@@ -171,24 +181,26 @@ class Submissions:
 
     @property
     def count(self) -> int:
-        """Commands that wait for a flush."""
+        """The number of commands that wait for a flush."""
         return len(self._commands)
 
     @property
     def is_idle(self) -> bool:
-        """Whether nobody waits for a command."""
+        """Whether no command is waiting or in flight."""
         return not self._commands and not self.in_flight.count
 
     def overdue(self, age_s: float) -> list[Proposal | None]:
-        """Those who have waited longer than that for what they proposed: the disk has stalled, or there is no leader.
-        They are answered when it goes on, as everybody is; until then this tells them again."""
+        """Returns the proposals that have waited longer than `age_s`, because the disk has stalled or no leader exists.
+
+        They stay queued and are answered as usual later. Until then every call returns them again.
+        """
         before_s = self._clock.now_s() - age_s
         waiting = self.in_flight.proposed_before(before_s)
         if self._commands and self._waiting_since_s < before_s:
             waiting.extend(self._proposals)
         return waiting
 
-    # --- on the way to the leader ---
+    # --- sending to the leader ---
 
     def flush_soon(self) -> None:
         if not self._is_flush_due:
@@ -196,13 +208,13 @@ class Submissions:
             self._host.want_flush()
 
     def grant(self, credit_bytes: int) -> None:
-        """Until the next call, batches wait once so many bytes have gone to the leader. Without a call none waits."""
+        """Limits the bytes sent to the leader until the next call. Before the first call there is no limit."""
         self._credit_bytes = credit_bytes
         if self.in_flight.next_waiting() is not None:
             self.flush_soon()
 
     def propose_ahead(self, compaction: Compaction) -> bool:
-        """On the leader: appends the compaction before all batches that wait. False while it hands leadership over."""
+        """On the leader, appends a compaction ahead of all waiting batches. Returns False during a transfer."""
         try:
             self._raft.propose(encode_batch([compaction]))
         except ProposalDropped:
@@ -211,18 +223,18 @@ class Submissions:
         return True
 
     def begin_flush(self) -> None:
-        """The turn has come; the next one may be asked for."""
+        """Records that the scheduled flush has begun, so that `flush_soon` schedules another."""
         self._is_flush_due = False
 
     def is_delaying(self) -> bool:
-        """Whether the log gets its next entry only in a later turn, which is asked for."""
+        """Returns whether to delay the flush by one event-loop iteration, and schedules it again if so."""
         if not self._delay.should_wait(len(self._commands)):
             return False
         self.flush_soon()
         return True
 
     def flush(self) -> None:
-        """Gives the leader what waits; without one it goes on waiting."""
+        """Packs the waiting commands and sends them to the leader. Without a leader they stay queued."""
         count = len(self._commands)
         if count:
             excess = self.in_flight.count + count - self._config.pending_commands_max
@@ -235,7 +247,7 @@ class Submissions:
 
     @property
     def is_open(self) -> bool:
-        """Whether there is a leader that may be given something (I2)."""
+        """Whether a leader is known and an entry of its term is applied here, so that batches may be sent (I2)."""
         raft = self._raft
         return self.applied_term == raft.term and raft.leader_id != NO_MEMBER
 
@@ -269,7 +281,7 @@ class Submissions:
             try:
                 self._raft.propose(batch.data, batch)
             except ProposalDropped:
-                return  # it hands its leadership over; what comes of that is known within an election timeout
+                return  # A leadership transfer is in progress. It ends within an election timeout.
             self._credit_bytes -= len(batch.data)
             in_flight.mark_sent()
             batch = in_flight.next_waiting()
@@ -301,7 +313,7 @@ class Submissions:
         )
 
     def tick(self) -> None:
-        """Sees to it that nothing waits for a message that was lost."""
+        """Retries waiting batches, and asks the leader for its count if forwarded ones make no progress."""
         if not self.is_open:
             return
         if self._commands or self.in_flight.next_waiting() is not None:
@@ -315,7 +327,7 @@ class Submissions:
             self._peers.send([self._to_leader(self.in_flight.end_position, [])])
 
     def answered(self, message: Message) -> None:
-        """The leader says how many of the batches it has."""
+        """Handles the leader's count of the batches that it has, and queues the missing ones to be sent again."""
         is_current = message.term == self._raft.term and message.context == _NONCE.pack(self._nonce)
         if is_current and message.index < self.in_flight.end_position:
             self.in_flight.resend_from(message.index)
@@ -324,7 +336,7 @@ class Submissions:
     # --- the leader's side ---
 
     def forwarded(self, message: Message) -> None:
-        """Another member's batches, or without any the question how many of them are here."""
+        """On the leader, appends a follower's new batches in order. A gap or an empty message gets the count back."""
         raft = self._raft
         if not raft.is_leader or message.term != raft.term:
             return
@@ -340,12 +352,12 @@ class Submissions:
                 try:
                     self._propose_forwarded(entry.data)
                 except ProposalDropped:
-                    break  # the member asks, and gives it again
+                    break  # The follower will ask for the count and send the batch again.
                 taken += 1
             stream.taken = taken
         elif message.entries:
             if stream.asked == taken:
-                return  # once is enough for all that follows a lost message
+                return  # One report covers all messages that follow a lost one.
             stream.asked = taken
         if not message.entries or message.index > taken:
             answer = Message(
@@ -359,19 +371,19 @@ class Submissions:
             self._peers.send([answer])
 
     def _propose_forwarded(self, data: bytes) -> None:
-        """Raises ProposalDropped."""
+        """Appends a forwarded batch and notifies the order listeners. Raises ProposalDropped."""
         if not self._order_listeners:
             self._raft.propose(data)
             return
         self._credit_bytes += _UNLIMITED_BYTES
-        self.flush()  # The listeners rely on it that the batch overtakes nothing.
+        self.flush()  # The listeners rely on the batch following all commands submitted here.
         self._credit_bytes -= _UNLIMITED_BYTES
         self._raft.propose(data)
         for command in decode_batch(data):
             self._notify_ordered(command)
 
     def _stream_of(self, message: Message) -> _Stream | None:
-        """None if the leader takes nothing of it: the process has begun a later one, or there are too many."""
+        """Returns the message's stream, or None if a later stream has replaced it or STREAMS_MAX is reached."""
         nonce = int(_NONCE.unpack(message.context)[0])
         process = (message.sender, nonce >> SNAPSHOT_BITS)
         stream = self._streams.get(process)
@@ -381,24 +393,24 @@ class Submissions:
             stream = self._streams[process] = _Stream(nonce)
         return stream if stream.nonce == nonce else None
 
-    # --- back from the log ---
+    # --- applied entries ---
 
     def find(self, data: bytes) -> Batch | None:
-        """The batch that an entry holds, if it was submitted here and is waited for."""
+        """Returns the oldest batch in flight if `data` is its encoding, else None."""
         head = self.in_flight.head()
         return head if head is not None and data == head.data else None
 
     def batch_applied(self, batch: Batch) -> None:
-        """It was the oldest one in flight (I1)."""
+        """Removes an applied batch, which must be the oldest one in flight (I1)."""
         assert self.in_flight.head() is batch, "a batch was applied before those that came first"
         self.in_flight.remove_head()
         self._quiet_ticks = 0
 
     def term_applied(self, term: Term) -> None:
-        """The first entry of a term is about to be applied (I2, I3)."""
+        """Starts a new term's stream, just before that term's first entry is applied (I2, I3)."""
         self.applied_term = term
         if self._is_leader_only:
-            self._pack()  # so that they are dropped with the others
+            self._pack()  # This drops the unpacked leader-only commands together with the batches.
         for batch in self.in_flight.begin_term():
             self._counts.proposals_failed += len(batch.commands)
             drop_proposals(batch.proposals, NotLeader(), True)
@@ -406,13 +418,13 @@ class Submissions:
             self.flush_soon()
 
     def state_replaced(self, term: Term, error: CoreError) -> None:
-        """A snapshot skipped entries: what is in flight may be among them."""
+        """Drops the sent batches as undecided and starts a new stream, because a snapshot may contain them."""
         self.in_flight.drop_sent(error)
         self._nonce = (self._nonce + 1) % (1 << 64)
         self.term_applied(term)
 
     def drop_all(self, error: CoreError) -> None:
-        """In order: in flight (fate unknown), and not yet given to anybody (surely without effect)."""
+        """Drops all commands in order: the sent ones as undecided, the others as certainly without effect."""
         self.in_flight.drop_all(error)
         proposals, self._proposals, self._commands = self._proposals, [], []
         drop_proposals(proposals, error, True)

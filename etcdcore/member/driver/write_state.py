@@ -1,4 +1,4 @@
-"""Whether commands are taken, and whether they get on: told to the listeners when it changes."""
+"""Tracks whether the member accepts commands and can commit them, and notifies the listeners of changes."""
 
 from collections.abc import Sequence
 from typing import Final, final
@@ -10,11 +10,11 @@ from etcdcore.member.proposals import RevisionListener
 
 @final
 class WriteState:
-    """`refusal` is None while commands are taken. The graver reason counts: stopped, no room. Without a leader they are
-    taken and wait, which is told as well.
+    """Combines the conditions that stop writes: shutdown, a full disk, a missing leader and an alarm.
 
-    An alarm refuses nothing here, since commands that free room are taken all the same; but the listeners are told, as
-    of a full disk, and whoever asks in a user's name is refused when his command is applied.
+    `refusal` is ServerStopped, else NoSpace, else None while commands are accepted. Without a leader commands are
+    accepted and wait. An alarm refuses nothing here, because commands that free space must pass; a user's write is
+    refused when it is applied. Listeners are notified of all four conditions.
     """
 
     __slots__ = (
@@ -36,7 +36,7 @@ class WriteState:
         self._host: Final = host
         self._wait: CoreError | None = NoLeader()
         self.is_writer = False
-        """Whether this member leads, and has applied all that came before its term."""
+        """Whether this member leads and has applied all entries of earlier terms."""
         self._is_log_full = False
         self._is_engine_full = False
         self._stopped: CoreError | None = None
@@ -51,7 +51,7 @@ class WriteState:
 
     @property
     def is_open(self) -> bool:
-        """Whether commands are taken and there is a leader for them."""
+        """Whether commands are accepted and a leader can take them."""
         return self.refusal is None and self._wait is None
 
     @property
@@ -59,7 +59,7 @@ class WriteState:
         return self._is_log_full or self._is_engine_full
 
     def set_role(self, wait: CoreError | None, is_writer: bool) -> None:
-        """`wait`: what commands wait for; None if a leader takes them."""
+        """Records the member's role. `wait` is the reason why commands must wait, or None if a leader takes them."""
         self._wait = wait
         self.is_writer = is_writer
         self._update()
@@ -73,19 +73,19 @@ class WriteState:
         self._update()
 
     def set_alarm(self, error: CoreError | None) -> None:
-        """What an alarm makes of commands that grow the store; None: there is none."""
+        """Records the error that an active alarm causes for commands that grow the store, or None without an alarm."""
         if error != self._alarm:
             self._alarm = error
             self._update()
 
     def stop(self, error: CoreError) -> None:
-        """For good."""
+        """Refuses all commands with `error` from now on."""
         self._stopped = error
         self._update()
 
     @property
     def is_stopped(self) -> bool:
-        """Whether the refusal is one for good."""
+        """Whether commands are refused permanently."""
         return self._stopped is not None
 
     def _update(self) -> None:

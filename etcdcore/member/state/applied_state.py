@@ -1,12 +1,12 @@
-"""The store with everything built on it, how far the log is applied to it, and what the engine's disk knows of that.
+"""The state machine: the store, leases and admin data, with the applied and the committed log index.
 
-Example: entries 1 to 90 applied, committed to the engine up to 80, synced up to 60. If a commit fails (no room), store
-and lessor are built anew at 80 and entries 81 to 90 are applied again, in silence: the listeners have heard of them.
-Reads go on; the commit is tried again once there is room.
+Example: entries up to 90 are applied, and the engine has committed up to 80. If the next commit fails on a full disk,
+the store and the lessor are reloaded at 80. Entries 81 to 90 are applied again, without notifying the listeners a
+second time. Reads continue, and the commit is retried once there is space.
 
 Invariants:
 1. The applied index is in the same engine batch as the effects of the entries up to it.
-2. The log in memory holds every entry behind `committed_index`.
+2. The log in memory holds every entry after `committed_index`.
 """
 
 from collections.abc import Sequence
@@ -40,18 +40,18 @@ APPLIED_INDEX: Final = b"consistent_index"
 CONF_STATE: Final = b"confState"
 _INDEX: Final = Struct(">Q")
 _DONE: Final = Compaction(0)
-"""Stands where a command was."""
+"""A placeholder that replaces each command in its batch once it is applied."""
 
 
 def read_applied_index(engine: Engine) -> LogIndex:
-    """Up to where the log is applied in the engine."""
+    """Returns the index of the last log entry whose effects the engine holds."""
     data = engine.get(META, APPLIED_INDEX)
     return LogIndex(0 if data is None else _INDEX.unpack(data)[0])
 
 
 @final
 class LoadedState:
-    """What an engine holds, as it is kept in memory. It may be made in another thread, for an engine not in use."""
+    """The in-memory structures built from an engine. A thread may build them if the engine is not in use."""
 
     __slots__ = ("applied_index", "applier", "engine", "lessor", "store")
 
@@ -65,9 +65,10 @@ class LoadedState:
 
 @final
 class AppliedState:
-    """One owner, the member. `is_full`: the last commit found no room, what is behind it is in memory only.
+    """The state that committed entries are applied to. The member owns it.
 
-    `is_paused`: the engine's file is being rewritten, nothing is applied or committed meanwhile; reads go on.
+    `is_full`: the last commit failed for lack of disk space, so the latest changes exist only in memory.
+    `is_paused`: the engine is being defragmented. Nothing is applied or committed meanwhile, but reads continue.
     """
 
     __slots__ = (
@@ -106,7 +107,7 @@ class AppliedState:
         self.is_paused = False
         stored = engine.get(META, CONF_STATE)
         self.conf_state = None if stored is None else decode_conf_state(stored)
-        """Raft's configuration at the applied index; None as long as no change of it was applied."""
+        """Raft's configuration at the applied index, or None if no change has been applied yet."""
         self._is_conf_state_new = False
         self._size: tuple[int, int] | None = None
         self.hashes: Final = CompactionHashes()
@@ -115,7 +116,7 @@ class AppliedState:
         self.watch_hub: Final = WatchHub(self.store)
 
     def load(self, engine: Engine) -> LoadedState:
-        """What this state would be over the engine. In another thread, if nobody else is at that engine."""
+        """Builds the in-memory state of an engine. It may run in a thread if nothing else uses that engine."""
         return LoadedState(engine, self.tokens, self._initial_members)
 
     def _take(self, loaded: LoadedState, counts: StoreCounts) -> None:
@@ -127,7 +128,7 @@ class AppliedState:
         self.applier = loaded.applier
 
     def replace(self, loaded: LoadedState, conf_state: ConfState) -> None:
-        """Goes on from a snapshot: the engine gives way to the one that holds it. Raises EngineSwapFailed."""
+        """Replaces the engine and the state with those of a snapshot. Raises EngineSwapFailed."""
         self.engine.replace_with(loaded.engine)
         self.engine = loaded.engine
         self._take(loaded, self.store.counts)
@@ -137,9 +138,9 @@ class AppliedState:
         self.watch_hub.restore(self.store)
 
     def apply_batch(self, batch: Batch, listeners: list[RevisionListener]) -> None:
-        """The hot loop: a direct call for each listener and proposal, and nothing kept.
+        """Applies a batch's commands, notifies the listeners and answers the proposals. This is the hot loop.
 
-        Each command and proposal leaves the batch when it is done, while the processor still has it at hand.
+        Each command and proposal is released as soon as it is done, while it is still in the CPU cache.
         """
         applier = self.applier
         commands = batch.commands
@@ -181,7 +182,7 @@ class AppliedState:
                 if proposal is not None:
                     proposal.applied(result)
         except BaseException:
-            batch.proposals = proposals[position:]  # these get to hear that the member failed
+            batch.proposals = proposals[position:]  # These proposals are dropped when the member fails.
             raise
 
     def _notify(
@@ -196,7 +197,7 @@ class AppliedState:
                 listener.note_applied(revision, note, proposal)
 
     def apply_change(self, change: ConfChangeV2) -> CoreError | None:
-        """The table's part of a membership change; when it refuses, raft must not make the change either."""
+        """Applies a membership change to the member table. If it returns an error, Raft must skip the change too."""
         self.uncommitted_count += 1
         if not change.context:
             return None
@@ -208,12 +209,12 @@ class AppliedState:
         return error
 
     def set_conf_state(self, conf_state: ConfState) -> None:
-        """What raft made of the change."""
+        """Records Raft's new configuration, which the next commit stores."""
         self.conf_state = conf_state
         self._is_conf_state_new = True
 
     def commit(self) -> bool:
-        """Ends the engine's batch, if there is anything in it. False when there was no room for it."""
+        """Commits the engine's open batch, if it has changes. Returns False if the disk has no space for it."""
         if self.is_paused or (self.uncommitted_count == 0 and self.committed_index == self.applied_index):
             return True
         try:
@@ -238,30 +239,30 @@ class AppliedState:
         return True
 
     def size(self) -> tuple[int, int]:
-        """Bytes of the engine's file and bytes in use, as of the last commit: asked for each write under a quota."""
+        """Returns the size of the engine's file and the bytes in use. Cached per commit, for the quota check."""
         size = self._size
         if size is None:
             size = self._size = self.engine.size()
         return size
 
     def forget_size(self) -> None:
-        """The file has been rewritten."""
+        """Clears the cached size after the engine's file was rewritten."""
         self._size = None
 
     def step_compaction(self, budget: int) -> None:
-        """Goes on with the compaction in progress; its removals are part of the open batch like any change."""
+        """Advances the running compaction by `budget` records. Its removals join the engine's open batch."""
         if not self.is_paused:
             self.store.step_compaction(budget)
             self.uncommitted_count += 1
 
     def _rebuild(self) -> None:
-        """From the engine's last commit, by the log, to where we were."""
+        """Reloads the state from the engine's last commit, and replays the log up to the applied index."""
         reached = self.applied_index
         revision = self.store.current_revision
         was_primary = self.lessor.is_primary
         now_ms = self.lessor.now_ms
         counts = self.store.counts
-        self._take(self.load(self.engine), StoreCounts())  # what is applied again below was counted before
+        self._take(self.load(self.engine), StoreCounts())  # The replayed commands are already counted.
         self._is_conf_state_new = self.conf_state is not None
         for entry in self._log.entries(LogIndex(self.applied_index + 1), LogIndex(reached + 1), NO_LIMIT):  # I2
             self.applier.admin.entry_index = entry.index
@@ -276,5 +277,5 @@ class AppliedState:
         self.store.counts = self.lessor.counts = counts
         self.watch_hub.restore(self.store)
         if was_primary:
-            # Renewals are not in the log: every lease has its full time again.
+            # Renewals are not in the log, so every lease gets its full TTL again.
             self.lessor.promote(now_ms, 0)

@@ -1,11 +1,11 @@
-"""When the engine is synced, and up to where the log may be cut then.
+"""Checkpoints: syncs the engine so that the log can be truncated.
 
-commit -> sync in a thread -> snapshot marker, durable -> marker in the log -> segments and entries below go
+    commit -> sync in a thread -> durable marker file -> marker in the log -> older segments and entries are dropped
 
 Invariants:
-1. At most one sync is under way, and none when the engine is closed.
-2. The log is cut only below an applied index that the engine has durably, and that a marker names.
-3. A sync of the engine's pages that has failed is never tried again, even if the cause was a full disk.
+1. At most one sync is in progress, and none when the engine is closed.
+2. The log is truncated only below an applied index that is durable in the engine and named by a marker.
+3. A failed sync of the engine's pages is never retried, even if the cause was a full disk.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ from etcdcore.types import LogIndex
 
 @final
 class Checkpoints:
-    """Used on the loop; only the sync itself is in a thread. In memory nothing is ever synced, and so nothing cut."""
+    """Schedules and takes checkpoints, and defragments the engine. An in-memory store takes no checkpoints."""
 
     __slots__ = ("_config", "_growth", "_interval", "_log_bytes_max", "_parts", "_state", "_syncing", "synced_index")
 
@@ -34,7 +34,7 @@ class Checkpoints:
         self._parts: Final = parts
         self._state: Final = state
         self._interval: Interval | None = None
-        """It begins at the first look: a member is opened before there is a loop to tell the time."""
+        """Created by the first `is_due`, because a member is opened before the loop and its clock exist."""
         self._growth: Final = growth
         self._log_bytes_max: Final = parts.space.fit(config.checkpoint_bytes)
         self._syncing: asyncio.Future[bool] | None = None
@@ -42,7 +42,7 @@ class Checkpoints:
 
     @property
     def credit_bytes(self) -> int:
-        """On a small volume: how much may be written until the next checkpoint is considered. 0: any amount."""
+        """The bytes that may be written between two checkpoint checks on a small volume, or 0 for no limit."""
         return self._log_bytes_max if self._log_bytes_max < self._config.checkpoint_bytes else 0
 
     def is_due(self, now_s: float) -> bool:
@@ -57,7 +57,7 @@ class Checkpoints:
         return (is_time or is_full) and self._state.applied_index > self.synced_index
 
     async def sync(self, conf_state: ConfState) -> SnapshotMeta | None:
-        """Commits, syncs and marks. The log may be cut below the position that comes back; None: not this time."""
+        """Commits and syncs the engine and saves a marker. Returns the marker, or None if no checkpoint was taken."""
         state = self._state
         if (
             self._config.in_memory
@@ -71,7 +71,7 @@ class Checkpoints:
         meta = SnapshotMeta(state.committed_index, self._parts.log.term(state.committed_index), conf_state)
         self._syncing = asyncio.get_running_loop().run_in_executor(None, self._sync_engine, meta)
         try:
-            # Shielded: who cancels us still has to wait for the thread before the engine is closed.
+            # Shielded, because the engine may be closed only after the thread has finished.
             is_marked = await asyncio.shield(self._syncing)
         except asyncio.CancelledError:
             raise
@@ -87,7 +87,10 @@ class Checkpoints:
         return meta
 
     async def rewrite(self) -> None:
-        """The engine's file without its holes; nothing is applied meanwhile. Refuses NoSpace. Raises EngineError."""
+        """Rewrites the engine's file without its free pages, and pauses applying meanwhile.
+
+        Raises NoSpace, ServerStopped or EngineError.
+        """
         state = self._state
         await self.wait_free()
         if not state.commit():
@@ -96,7 +99,7 @@ class Checkpoints:
         work = self._syncing = asyncio.get_running_loop().run_in_executor(None, self._rewrite_engine)
         try:
             has_space = await asyncio.shield(work)
-            while state.engine.has_open_view and self._syncing is not None:  # noqa: ASYNC110  # one opened meanwhile
+            while state.engine.has_open_view and self._syncing is not None:  # noqa: ASYNC110  # This wait is rare.
                 await asyncio.sleep(REWRITE_PAUSE_S)
             if self._syncing is None:
                 raise ServerStopped
@@ -113,12 +116,12 @@ class Checkpoints:
             raise NoSpace
 
     async def wait_free(self) -> None:
-        """Until the engine may be replaced in this turn: no thread is at it."""
-        while self._syncing is not None or self._state.is_paused:  # noqa: ASYNC110  # rare, and a thread sets nothing
+        """Waits until no sync or rewrite is running. The engine may then be replaced in this event-loop iteration."""
+        while self._syncing is not None or self._state.is_paused:  # noqa: ASYNC110  # This wait is rare.
             await asyncio.sleep(REWRITE_PAUSE_S)
 
     def _resume(self, done: asyncio.Future[bool]) -> None:
-        """What a thread met for a caller who has gone is nobody's: the old file is as it was."""
+        """Ends the pause of a rewrite. A cancelled caller's error is discarded, since the old file is intact."""
         if not done.cancelled():
             done.exception()
         self._syncing = None
@@ -126,7 +129,7 @@ class Checkpoints:
         self._state.is_paused = False
 
     def _rewrite_engine(self) -> bool:
-        """In a thread. False when the disk had no room for it."""
+        """Writes the new file, in a thread. Returns False if the disk has no space for it."""
         try:
             self._state.engine.rewrite()
         except EngineFull:
@@ -134,8 +137,11 @@ class Checkpoints:
         return True
 
     def truncate_memory(self, meta: SnapshotMeta, retained: LogIndex | None) -> None:
-        """Forgets the entries in memory, but for those behind `retained`, the index of a snapshot that is being sent,
-        and those that a member close behind may still want."""
+        """Drops old entries from the log in memory after a checkpoint.
+
+        It keeps a tail for slow followers, and all entries after `retained`, the index of a snapshot that is being
+        sent.
+        """
         log = self._parts.log
         conf_state = meta.conf_state
         kept = 0 if len(conf_state.voters) + len(conf_state.learners) == 1 else self._config.kept_entries
@@ -144,21 +150,26 @@ class Checkpoints:
         log.compact(LogIndex(index if retained is None else min(index, retained)))
 
     async def wait_idle(self) -> None:
-        """Until no thread is at the engine. Raises what made a sync fail whose caller has gone: the system tells of
-        lost pages once, so the next sync would succeed without them."""
+        """Waits until no thread uses the engine, and raises the error of a sync whose caller was cancelled.
+
+        The kernel reports lost pages only once, so the next sync would succeed without them.
+        """
         work, is_rewrite = self._syncing, self._state.is_paused
         if work is not None:
             await asyncio.wait([work])
             self._syncing = None
-            if not is_rewrite:  # whose failure leaves the old file as it was
+            if not is_rewrite:  # A failed rewrite leaves the old file intact.
                 work.result()
 
     def has_space(self) -> bool:
-        """Whether it is worth trying to commit again after the disk was full."""
+        """Returns whether the disk has enough free space to retry a failed commit."""
         return self._parts.data_dir.free_bytes() >= FREE_BYTES_MIN
 
     def _sync_engine(self, meta: SnapshotMeta) -> bool:
-        """In a thread. False when there was no room for one of the small files, which a later call writes again."""
+        """Syncs the engine and saves the marker, in a thread.
+
+        Returns False if the disk had no space for one of the small files, which the next checkpoint writes again.
+        """
         started = perf_counter()
         try:
             self._state.engine.sync()
@@ -176,8 +187,8 @@ class Checkpoints:
 
 
 KEPT_BYTES_MAX: Final = 128 << 20
-"""Of the entries that are kept for members close behind. Their number alone would allow gigabytes."""
+"""The limit on the log tail kept for slow followers. A limit on the entry count alone would allow gigabytes."""
 REWRITE_PAUSE_S: Final = 0.01
-"""How often a rewrite that waits for a sync looks again."""
+"""The polling interval of a rewrite or an installation that waits for the engine."""
 FREE_BYTES_MIN: Final = 1 << 20
-"""With less room than this a commit is not tried again."""
+"""The free disk space below which a failed commit is not retried."""

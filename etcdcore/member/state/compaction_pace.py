@@ -1,30 +1,29 @@
-"""How much of the loop a compaction takes. Pure: the caller brings the times.
+"""Limits the share of the event loop that a compaction uses. Pure: the caller passes the times.
 
-What is due at once is bound by nothing: one revision may have deleted thousands of keys. So a compaction that meets
-other work takes a tenth of the loop, and more the longer it goes on. After a minute, while nobody else has work, or
-when an operator waits for it, it holds back no more: its steps end by their number of records alone, and only the least
-pause lies between them.
+A compaction's work is unbounded, because one revision may have deleted thousands of keys. Beside other work it starts
+with a tenth of the loop's time, and its share grows. After a minute, on an idle loop, or when an operator waits for it,
+it is no longer throttled: steps end by their record count alone, with the minimum pause between them.
 
-Worked example, least pause 2 ms, beside others: at first steps of 1 ms and pauses of 9; after half a minute (a share of
-0.55) steps of 2.4 ms and pauses of 2.
+Example, minimum pause 2 ms, on a busy loop: at first steps of 1 ms and pauses of 9 ms; after half a minute (a share of
+0.55) steps of 2.4 ms and pauses of 2 ms.
 
-Invariant: no pause is shorter than the least one.
+Invariant: no pause is shorter than the minimum.
 """
 
 from typing import Final, final
 
 STEP_S: Final = 0.001
-"""A step goes on for at least this long, if there are records for it."""
+"""A compaction step runs at least this long, if it has records left."""
 SHARE_MIN: Final = 0.1
-"""A compaction gets this part of the loop's time at least."""
+"""The smallest share of the loop's time that a compaction gets."""
 FULL_SHARE_AFTER_S: Final = 60.0
 BUSY_PART: Final = 0.25
-"""With more of a pause used by others, as processor time of the loop's thread, they have work."""
+"""The loop counts as busy if other work used more than this share of a pause, measured in thread CPU time."""
 
 
 @final
 class CompactionPace:
-    """From `begin` until nothing is left to compact; times in seconds, `cpu_s` is the thread's processor time."""
+    """Computes the length of a compaction's steps and pauses. Times are seconds; `cpu_s` is the thread's CPU time."""
 
     __slots__ = ("_began_s", "_pause_s_min", "_paused_cpu_s", "_paused_s", "_share", "_stepped_s")
 
@@ -49,12 +48,12 @@ class CompactionPace:
         self._stepped_s = now_s
 
     def is_step_over(self, now_s: float) -> bool:
-        """When with the pause behind it, the least one or longer, it makes the share."""
+        """Returns whether the current step has used up its share, given that at least the minimum pause follows."""
         stepped_s = now_s - self._stepped_s
         return stepped_s >= STEP_S and stepped_s * (1 - self._share) >= self._pause_s_min * self._share
 
     def step_ends(self, now_s: float, cpu_s: float) -> float:
-        """The pause until the next."""
+        """Ends the step and returns the pause until the next one."""
         self._paused_s = now_s
         self._paused_cpu_s = cpu_s
         return max((now_s - self._stepped_s) * (1 / self._share - 1), self._pause_s_min)

@@ -1,8 +1,9 @@
-"""Raft's configuration as etcd's meta table has it: JSON, empty lists left out.
+"""Encodes Raft's configuration as in etcd's meta table: JSON without the empty lists.
 
 `{"voters":[1,2],"learners":[3],"voters_outgoing":[…],"learners_next":[…],"auto_leave":false}`
-It is in the same engine batch as the applied index: entries up to there are not applied again, and so neither are the
-membership changes among them.
+
+It is stored in the same engine batch as the applied index, because a restart does not apply the membership changes up
+to that index again.
 """
 
 import json
@@ -28,7 +29,7 @@ def encode_conf_state(state: ConfState) -> bytes:
 
 
 def decode_conf_state(data: bytes) -> ConfState:
-    """Raises EngineCorrupt."""
+    """Parses a stored configuration. Raises EngineCorrupt."""
     try:
         fields = json.loads(data)
         return ConfState(

@@ -1,9 +1,9 @@
-"""A member that lost the others for good goes on alone: `--force-new-cluster`.
+"""Implements `--force-new-cluster`: makes a survivor the only member of its cluster.
 
-log as it is ... 93 94 | remove b, remove c     all of it counts as committed from now on
+    existing log ... 93 94 | remove b, remove c     all of it now counts as committed
 
-What the log holds may have been acknowledged when there still was a majority, so nothing of it is given up. Differs:
-etcd drops what this member does not know to be committed.
+Any entry in the log may have been acknowledged while a majority existed, so all are kept. This differs from etcd, which
+drops the entries that this member does not know to be committed.
 """
 
 from etcdcore.apply.admin import CHANGE_PROMOTE, CHANGE_REMOVE, MemberChange
@@ -28,9 +28,9 @@ from etcdcore.types import LogIndex, MemberId, Term
 
 
 def force_single_member(parts: OpenedParts, applied_index: LogIndex) -> None:
-    """Writes the changes that leave this member as the only one; without others it writes nothing.
+    """Appends and commits the changes that remove all other members. Writes nothing if there are none.
 
-    Raises DataDirUnusable if the member has never had a place in a cluster.
+    Raises DataDirUnusable if this member is not part of its own configuration.
     """
     log, wal = parts.log, parts.wal
     own = parts.identity.member_id
@@ -63,7 +63,7 @@ def force_single_member(parts: OpenedParts, applied_index: LogIndex) -> None:
 
 
 def was_always_alone(parts: OpenedParts, members: Members, applied_index: LogIndex) -> bool:
-    """Looks into the log too: after a crash it may hold changes that the store has lost."""
+    """Returns whether no other member ever existed. It also scans the log, which may be ahead of the store."""
     if len(members.members) > 1 or members.removed:
         return False
     log = parts.log
@@ -81,7 +81,7 @@ def _change(kind: str, raft_kind: int, member_id: MemberId) -> ConfChangeV2:
 
 
 def _last_configuration(parts: OpenedParts, applied_index: LogIndex) -> Configuration:
-    """With all changes of the log."""
+    """Returns the configuration that results from all changes in the log, committed or not."""
     log = parts.log
     config = configuration_from(log.initial_state()[1])
     for entry in log.entries(LogIndex(applied_index + 1), LogIndex(log.last_index() + 1), NO_LIMIT):
@@ -89,5 +89,5 @@ def _last_configuration(parts: OpenedParts, applied_index: LogIndex) -> Configur
             try:
                 config = apply_change(config, decode_conf_change(entry.data))
             except ConfChangeRefused:
-                continue  # the table of members refuses it too when it is applied
+                continue  # The member table also refuses this change when it is applied.
     return config

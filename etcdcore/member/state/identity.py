@@ -1,11 +1,11 @@
-"""Who a member is: its id, its cluster's, and with whom it begins. Derived once, and kept in the log's metadata.
+"""A member's identity: its id, its cluster's id and the first members. It is derived once and kept in the log.
 
-`metadata: member id u64 LE | cluster id u64 LE | kind u8 | known members, a line of JSON each`. Only the two ids stand
-there for a member that has begun alone: it knows itself by its configuration.
+`metadata: member id u64 LE | cluster id u64 LE | kind u8 | known members, a line of JSON each`. A member that began
+alone stores only the two ids, and takes its name and URLs from its settings.
 
 Invariants:
-1. All founders of one cluster derive the same ids, the same table of members and the same first configuration.
-2. A member that joins a running cluster has no configuration: a snapshot of the leader's brings it.
+1. All initial members of a cluster derive the same ids, the same member table and the same first configuration.
+2. A joining member has no configuration until the leader's snapshot brings one.
 """
 
 import json
@@ -18,14 +18,14 @@ from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId
 
 METADATA: Final = struct.Struct("<QQ")
-"""Member id, cluster id."""
+"""The fixed start of the log's metadata: the member id and the cluster id."""
 _INITIAL: Final = 0
 _JOINED: Final = 1
 
 
 @final
 class Identity:
-    """`members` stand in for the table of members as long as the store has none."""
+    """The ids of a member and its cluster. `members` serves as the member table until the store has one."""
 
     __slots__ = ("cluster_id", "is_joining", "member_id", "members")
 
@@ -38,7 +38,7 @@ class Identity:
         self.is_joining: Final = is_joining
 
     def first_configuration(self) -> ConfState:
-        """Raft's, before the first entry of the log."""
+        """Returns Raft's configuration before the first log entry."""
         if self.is_joining:
             return ConfState()  # I2
         return ConfState(
@@ -55,7 +55,7 @@ class Identity:
 
 
 def new_identity(config: MemberConfig) -> Identity:
-    """Makes the identity of a member whose data directory is being made. Raises ConfigError."""
+    """Derives the identity of a member with a new data directory. Raises ConfigError."""
     joined = config.joined
     if joined is not None:
         known = [
@@ -82,7 +82,7 @@ def new_identity(config: MemberConfig) -> Identity:
 
 
 def read_identity(metadata: bytes, config: MemberConfig) -> Identity:
-    """Reads the identity of a member that has a log."""
+    """Decodes the identity from the metadata of an existing log."""
     member_id, cluster_id = METADATA.unpack_from(metadata)
     if len(metadata) == METADATA.size:
         return Identity(member_id, cluster_id, (ClusterMember(member_id, config.name, config.peer_urls, (), False),))

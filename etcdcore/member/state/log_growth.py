@@ -1,4 +1,4 @@
-"""How much the log has grown since it was cut last."""
+"""Counts how much the log has grown since the last checkpoint."""
 
 from collections.abc import Sequence
 from typing import final
@@ -8,7 +8,7 @@ from etcdcore.raft.messages import Entry
 
 @final
 class LogGrowth:
-    """Counted where entries are appended; whoever cuts the log starts it anew."""
+    """The number of entries and bytes appended to the log since the last checkpoint."""
 
     __slots__ = ("bytes", "entries", "total_bytes")
 
@@ -16,10 +16,10 @@ class LogGrowth:
         self.bytes = 0
         self.entries = 0
         self.total_bytes = 0
-        """Since the member was opened."""
+        """The bytes appended since the member was opened. `reset` does not clear it."""
 
     def note(self, entries: Sequence[Entry]) -> None:
-        """These were appended."""
+        """Counts newly appended entries."""
         self.entries += len(entries)
         added = 0
         for entry in entries:
@@ -28,5 +28,5 @@ class LogGrowth:
         self.total_bytes += added
 
     def reset(self) -> None:
-        """The log is being cut."""
+        """Restarts the count at a checkpoint."""
         self.bytes = self.entries = 0

@@ -1,12 +1,14 @@
-"""Opens what a member's data directory holds, and says what it found. Blocking: runs before the loop is needed.
+"""Opens a member's data directory and recovers from a crash. These calls block; they run before the member serves.
 
 Invariants:
-1. The engine is never older than the newest snapshot marker, else entries that it needs are gone: refused.
-2. The engine is never ahead of the log once `check_applied` is through. If it was, the log had lost something that was
-   durable: the only voter starts a new log behind what the engine has, any other member is refused.
+1. The engine is never older than the newest snapshot marker. Otherwise it needs entries that are gone, and the
+   directory is refused.
+2. After `check_applied`, the engine is never ahead of the log. If it was, the log has lost durable entries. A sole
+   voter then starts a new log after the engine's index; any other member is refused.
 
-Why the only voter may go on: whatever was applied was committed, so the engine holds a later state of the same history,
-and nobody else counts on this member's log. A voter of several may have acknowledged the lost entries to a leader.
+A sole voter may continue because whatever was applied was committed: the engine holds a later state of the same
+history, and no other member relies on this log. One voter of several may have acknowledged the lost entries to a
+leader.
 """
 
 from dataclasses import dataclass, field
@@ -35,27 +37,27 @@ _log = get_logger()
 
 @dataclass(slots=True)
 class RecoveryReport:
-    """For the log and for people: nothing in it is an error."""
+    """Describes what recovery found, for the startup log. None of it is an error."""
 
     is_new: bool = False
     applied_index: int = 0
-    """Where the engine stood."""
+    """The engine's applied index at the start."""
     replayed_entries: int = 0
-    """Entries of the log behind it: applied again before the member is writable."""
+    """The number of log entries after that index. They are applied again before the member is writable."""
     torn_tail: TornTail | None = None
-    """A write that had not finished, hence was acknowledged to nobody, was cut."""
+    """An unfinished, hence unacknowledged, write that was truncated from the end of the log."""
     lost_entries: int = 0
-    """Entries that the log had lost although they were durable: the engine has their effects, the log is new."""
+    """The number of durable entries that the log had lost. The engine has their effects, and the log was restarted."""
     engine_restored: bool = False
-    """The engine had commits that were not synced, and went back to its last synced state."""
+    """Whether the engine had unsynced commits and was rolled back to its last synced state."""
     was_always_alone: bool = False
-    """Neither the store nor the log tells of any other member, present or removed."""
+    """Whether neither the store nor the log mentions another member, present or removed."""
     unreadable_markers: list[SnapshotUnreadable] = field(default_factory=list)
 
 
 @dataclass(slots=True)
 class OpenedParts:
-    """Everything on disk, open; the member owns it from here on."""
+    """The opened contents of a data directory. The member takes ownership of them."""
 
     data_dir: DataDir
     wal: Wal
@@ -67,13 +69,16 @@ class OpenedParts:
     space: SpacePlan
 
     def close(self) -> None:
-        """Drops what the engine has not committed; the log's file is closed by its writer."""
+        """Closes the engine without a commit and unlocks the directory. The log is closed by its writer."""
         self.engine.close()
         self.data_dir.close()
 
 
 def open_parts(config: MemberConfig, file_ops: FileOps | None, engine: Engine | None) -> OpenedParts:
-    """`engine` takes the place of the one on disk. Raises StorageError (say, locked) and EngineError."""
+    """Locks and opens the data directory. A given `engine` is used instead of the one on disk.
+
+    Raises StorageError (if the directory is locked, for example) or EngineError.
+    """
     data_dir = DataDir.open(config.data_dir, file_ops)
     try:
         return _open_locked(config, data_dir, file_ops, engine)
@@ -83,7 +88,7 @@ def open_parts(config: MemberConfig, file_ops: FileOps | None, engine: Engine | 
 
 
 def check_applied(parts: OpenedParts, applied_index: int) -> None:
-    """Asserts I1 and I2 once the store says where it stands."""
+    """Checks the engine's applied index against the log (I1, I2), and completes the report. Raises DataDirUnusable."""
     first, last = parts.log.first_index(), parts.log.last_index()
     if applied_index + 1 < first:
         raise DataDirUnusable(
@@ -101,10 +106,10 @@ def check_applied(parts: OpenedParts, applied_index: int) -> None:
 
 
 def _start_log_after(parts: OpenedParts, applied_index: LogIndex) -> None:
-    """Makes the engine's state the snapshot that the log begins with. A crash in between finds the same to do."""
+    """Restarts the log with the engine's state as its snapshot. After a crash halfway, the next start repeats it."""
     log, wal = parts.log, parts.wal
     hard_state, conf_state = log.initial_state()
-    # The entry at the index is gone and with it its term; none can have been later than the last that is known of.
+    # The term of the entry at that index is lost with it, but cannot exceed the last known term.
     term = Term(max(hard_state.term, log.term(log.last_index()), 1))
     meta = SnapshotMeta(applied_index, term, conf_state)
     parts.report.lost_entries = applied_index - wal.last_index
@@ -139,7 +144,7 @@ def _open_locked(
         identity = read_identity(contents.metadata, config)
         installed = contents.installed
         if installed is not None and (marker is None or marker.index < installed.index):
-            marker = installed  # the first checkpoint behind it has not been
+            marker = installed  # No checkpoint has followed the installation yet.
         log = MemoryStorage(identity.first_configuration())
         if marker is not None:
             log.apply_snapshot(Snapshot(marker))
@@ -170,8 +175,10 @@ def _open_locked(
 
 
 def _settle_successor(engine: Engine, marker: SnapshotMeta | None) -> Engine:
-    """A snapshot that was complete when the process died takes the engine's place if the log says that it was
-    installed; else raft had never taken it over, and it goes."""
+    """Resolves a received snapshot that a crash left beside the engine, and returns the engine to use.
+
+    The snapshot replaces the engine if the log has its marker. Otherwise Raft never accepted it, and it is deleted.
+    """
     successor = engine.open_successor()
     if successor is not None:
         index = read_applied_index(successor)

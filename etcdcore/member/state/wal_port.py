@@ -1,4 +1,4 @@
-"""The driver's log port in the product: the write-ahead log, written by a thread."""
+"""Implements the driver's `LogPort` with the write-ahead log and its writer thread."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -13,7 +13,7 @@ from etcdcore.types import LogIndex
 
 @final
 class WalLog(LogPort):
-    """The open log; its writer's thread lives from `start` to `close`. Nothing is appended before the start."""
+    """The `LogPort` of a real member. Its writer thread runs from `start` to `close`; append only in between."""
 
     def __init__(self, wal: Wal) -> None:
         self._wal: Final = wal
@@ -21,7 +21,7 @@ class WalLog(LogPort):
 
     @property
     def writer(self) -> WalWriter:
-        """For its counts; only once started."""
+        """The log's writer. It exists only after `start`."""
         assert self._writer is not None, "the log was not started"
         return self._writer
 
@@ -31,7 +31,7 @@ class WalLog(LogPort):
         on_durable: Callable[[int], None],
         on_event: Callable[[WalEvent], None],
     ) -> None:
-        """Both are called on the loop from now on."""
+        """Starts the writer thread. It calls `on_durable` and `on_event` (a full disk, an error) on `loop`."""
         self._writer = WalWriter(self._wal, loop, on_durable, on_event)
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
@@ -44,7 +44,7 @@ class WalLog(LogPort):
         self.writer.release_before(index)
 
     async def close(self) -> None:
-        """Writes what is pending and ends the thread."""
+        """Writes the pending records, ends the thread and closes the files."""
         if self._writer is None:
             self._wal.files.close()
         else:
