@@ -33,7 +33,7 @@ from zkbridge.server.connection.pipeline import Intake
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.drain import drain
 from zkbridge.server.ensemble.leader import PlanRules
-from zkbridge.server.ensemble_mode import quorum_rooms
+from zkbridge.server.ensemble.mode import quorum_rooms
 from zkbridge.server.feed import RevisionFeed
 from zkbridge.server.flag_names import with_own_flags
 from zkbridge.server.frontend.dispatcher import Dispatcher
@@ -41,7 +41,7 @@ from zkbridge.server.frontend.listener import Listener
 from zkbridge.server.frontend.read_requests import ReadRequests
 from zkbridge.server.frontend.sasl import SaslHandler
 from zkbridge.server.loading import load_tree
-from zkbridge.server.modes import write_side_of
+from zkbridge.server.mode import write_side_of
 from zkbridge.server.monitoring.four_letter import LiveFourLetterHandler, LiveStatus
 from zkbridge.server.monitoring.pauses import note_pauses
 from zkbridge.server.sessions.expirer import SessionExpirer

@@ -28,11 +28,11 @@ from zkbridge.plan.plan import Plan
 from zkbridge.server.availability import Availability
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.registry import OpenConnections
+from zkbridge.server.ensemble.link import WriterLink
 from zkbridge.server.frontend.dispatcher import Dispatcher
 from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.sessions.tracker import SessionTracker
 from zkbridge.server.statistics import ServerStatistics
-from zkbridge.server.writer.link import WriterLink
 from zkbridge.server.writer.role import WriterRole, writer_of
 from zkbridge.tree.changes import Change
 from zkbridge.tree.replica import Replica

@@ -20,7 +20,7 @@ from tests.simulation.harness.planted import is_caught
 from tests.simulation.harness.zookeeper.checkers import check_refused
 from tests.simulation.harness.zookeeper.history import OK, Broken, History, Kind
 from zkbridge.errors import NO_NODE, SYSTEM_ERROR
-from zkbridge.server import modes as write_sides
+from zkbridge.server import mode as write_sides
 
 SEEDS_PER_CHUNK = 10
 CHUNKS = scaled(14)

@@ -19,9 +19,9 @@ from zkbridge.plan.plan import Plan, encode_answer
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
+from zkbridge.server.ensemble.link import ForwardedRequest, WriterLink
 from zkbridge.server.sessions.moves import ReturningClient
 from zkbridge.server.sessions.opener import LocalSessionOpener, SessionApplicant, SessionOpener
-from zkbridge.server.writer.link import ForwardedRequest, WriterLink
 from zkbridge.server.writer.role import WritePermit
 from zkbridge.server.writes.callbacks import ClientWaiter, PipelineOwner, mark_submitted
 from zkbridge.server.writes.local import LocalWriteHandler, WriteHandler

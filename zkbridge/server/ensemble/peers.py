@@ -20,8 +20,8 @@ from zkbridge.commit.bridge_messages import (
 )
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.ensemble.leader import ForwardedWrites
+from zkbridge.server.ensemble.link import WriterLink
 from zkbridge.server.sessions.touches import TouchReporter
-from zkbridge.server.writer.link import WriterLink
 from zkbridge.server.writer.role import FencedRole
 
 _log = structlog.get_logger()

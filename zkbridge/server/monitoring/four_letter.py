@@ -26,11 +26,11 @@ from zkbridge.server.availability import Availability
 from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.registry import OpenConnections
+from zkbridge.server.ensemble.status import QuorumView
 from zkbridge.server.frontend.dispatcher import Dispatcher
 from zkbridge.server.frontend.listener import FourLetterHandler, SecureClients
 from zkbridge.server.monitoring.environment import environment_of_process
 from zkbridge.server.monitoring.metrics import Meters, process_metrics
-from zkbridge.server.monitoring.quorum import QuorumView
 from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.statistics import ServerStatistics
 from zkbridge.sessions.table import SessionTable

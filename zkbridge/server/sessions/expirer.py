@@ -26,7 +26,7 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import STALL, PendingWrite, Plan, server_context
 from zkbridge.plan.session import plan_close_session, plan_settle_parents
 from zkbridge.server.clock import monotonic_ms, wall_ms
-from zkbridge.server.sessions.lease_close import LargeSessions
+from zkbridge.server.ensemble.lease_close import LargeSessions
 from zkbridge.server.writer.role import WriterTask
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable

@@ -14,7 +14,7 @@ from typing import Final, final
 from zkbridge.backend.interface import Backend, Ensemble
 from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, encode_message
 from zkbridge.server.clock import monotonic_ms
-from zkbridge.server.writer.link import WriterLink
+from zkbridge.server.ensemble.link import WriterLink
 from zkbridge.server.writer.role import WritePermit, WriterTask
 from zkbridge.sessions.table import SessionTable
 

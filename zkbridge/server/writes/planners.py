@@ -26,7 +26,7 @@ from zkbridge.plan.session import plan_close_session
 from zkbridge.plan.set_acl import plan_set_acl
 from zkbridge.plan.set_data import plan_set_data
 from zkbridge.server.clock import wall_ms
-from zkbridge.server.sessions.lease_close import LargeSessions
+from zkbridge.server.ensemble.lease_close import LargeSessions
 from zkbridge.tree.overlay import Overlay
 
 _BODY: Final = 8

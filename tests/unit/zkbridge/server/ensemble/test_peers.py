@@ -30,9 +30,9 @@ from zkbridge.jute.records import (
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.four_letter import monitor_values
 from zkbridge.server.app import Bridge
+from zkbridge.server.ensemble import lease_close as large_sessions
 from zkbridge.server.ensemble import reconfig as reconfiguration
 from zkbridge.server.ensemble.config_node import LOOKS
-from zkbridge.server.sessions import lease_close as large_sessions
 
 PATIENT_MS = 60_000
 """So long a bridge keeps its clients without a leader, and longer."""

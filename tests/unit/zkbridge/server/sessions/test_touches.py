@@ -2,10 +2,10 @@
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from tests.unit.etcdcore.member.fakes import on_loop
-from tests.unit.zkbridge.server.writer.test_link import WRITER, Way
+from tests.unit.zkbridge.server.ensemble.test_link import WRITER, Way
 from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, decode_messages
+from zkbridge.server.ensemble.link import WriterLink
 from zkbridge.server.sessions.touches import TouchReporter
-from zkbridge.server.writer.link import WriterLink
 from zkbridge.server.writer.role import WritePermit
 from zkbridge.sessions.table import SessionTable
 

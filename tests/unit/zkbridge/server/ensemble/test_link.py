@@ -8,7 +8,7 @@ from zkbridge.backend.interface import Ensemble, EnsembleListener, EnsembleMembe
 from zkbridge.commit.bridge_messages import NumberedMessage, OpenSession, UnderFence, decode_messages, encode_message
 from zkbridge.commit.decisions import Answer
 from zkbridge.plan.plan import Plan
-from zkbridge.server.writer.link import ForwardedRequest, WriterLink
+from zkbridge.server.ensemble.link import ForwardedRequest, WriterLink
 
 HERE, WRITER, NEXT_WRITER = 1, 2, 3
 

@@ -14,7 +14,7 @@ from zkbridge.server.connection.pipeline import BARRIER
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.ensemble.member_lines import line_of, lines_of
 from zkbridge.server.ensemble.peers import LeadershipWatcher
-from zkbridge.server.modes import WriteSide
+from zkbridge.server.mode import WriteSide
 from zkbridge.tree.paths import CONFIG_PATH
 from zkbridge.tree.replica import Replica
 

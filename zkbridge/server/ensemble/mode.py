@@ -16,8 +16,8 @@ from zkbridge.server.ensemble.config_node import MembershipRecord
 from zkbridge.server.ensemble.peers import LeadershipWatcher
 from zkbridge.server.ensemble.quorum_monitor import LeaderReach
 from zkbridge.server.ensemble.reconfig import Reconfiguration
-from zkbridge.server.modes import WriteSide
-from zkbridge.server.monitoring.quorum import QuorumView
+from zkbridge.server.ensemble.status import QuorumView
+from zkbridge.server.mode import WriteSide
 from zkbridge.tree.replica import Replica
 
 

@@ -21,6 +21,7 @@ from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.server.ensemble.follower import EnsembleSessionOpener, EnsembleWriteHandler
 from zkbridge.server.ensemble.leader import ForwardedWrites, PlanRules
+from zkbridge.server.ensemble.link import WriterLink
 from zkbridge.server.ensemble.peers import EnsembleBridge, LeadershipWatcher
 from zkbridge.server.external.role import ExternalRole
 from zkbridge.server.external.writes import ExternalWriteHandler
@@ -29,7 +30,6 @@ from zkbridge.server.sessions.moves import SessionMoves
 from zkbridge.server.sessions.opener import LocalSessionOpener, SessionOpener
 from zkbridge.server.sessions.touches import TouchReporter
 from zkbridge.server.sessions.tracker import SessionTracker
-from zkbridge.server.writer.link import WriterLink
 from zkbridge.server.writer.role import FencedRole, WritePermit, WriterRole, WriterTask
 from zkbridge.server.writes.local import LocalWriteHandler, WriteHandler
 from zkbridge.server.writes.planners import WriteRequests
