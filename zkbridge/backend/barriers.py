@@ -22,10 +22,10 @@ class _Barrier(BarrierToken):
         self.is_reached: Final[asyncio.Future[bool]] = asyncio.get_running_loop().create_future()
 
     def barrier_reached(self, revision: int) -> None:
-        self._end(True)
+        self._end(is_reached=True)
 
     def barrier_dropped(self, reason: str) -> None:
-        self._end(False)
+        self._end(is_reached=False)
 
     def _end(self, is_reached: bool) -> None:
         if not self.is_reached.done():

@@ -39,7 +39,7 @@ class RevisionGone(BackendError):
 class StoreEvent:
     """One key after one revision: its record if `is_put`; a deletion has no value, create_revision or lease.
 
-    `version` counts the key's puts since it was created. Only a shared store has to fill it in.
+    `version` counts the key's puts since it was created. Only an external store has to fill it in.
     """
 
     __slots__ = ("create_revision", "is_put", "key", "lease", "mod_revision", "value", "version")
@@ -89,6 +89,7 @@ class StoreStatistics:
 
     def __init__(
         self,
+        *,
         sync_ms: Summary,
         checkpoint_ms: Summary,
         checkpoint_revision: int,
@@ -148,7 +149,10 @@ class BarrierToken(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class RevisionSink(ABC):
-    """Who is told. Calls are direct, on the loop, and must not await; an exception out of one stops the store."""
+    """Receives the revisions of any store, and the outcomes of this server's writes.
+
+    Calls are direct, on the loop, and must not await; an exception out of one stops the store.
+    """
 
     __slots__ = ()
 
@@ -161,31 +165,13 @@ class RevisionSink(ABC):
     def revision_applied(self, revision: int, events: list[StoreEvent]) -> None:
         """One whole revision that somebody else has made."""
 
-    def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """What another bridge has decided as the writer, told by its note. Without events it has changed nothing, and
-        the revision is the last one once more."""
-        raise AssertionError("this store has one bridge")
-
-    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
-        """A fenced store will apply somebody else's write behind the writes submitted so far, and before later ones.
-        It may change these keys, each given with its range end as in etcd's requests."""
-        return
-
-    def reach_changed(self, reason: str) -> None:
-        """The store was not heard for so long that clients should go elsewhere; empty: it is back."""
-        raise AssertionError("this store can't go away")
-
-    def bridges_changed(self, live: frozenset[str]) -> None:
-        """The names of all bridges that live now, where there can be several."""
-        raise AssertionError("this store has one bridge")
-
+    @abstractmethod
     def state_read(self, pairs: list[StoreEvent]) -> None:
         """A page of the store's state, which is read anew since its history is gone. `state_replaced` ends it."""
-        raise AssertionError("this store keeps its history")
 
+    @abstractmethod
     def state_replaced(self, revision: int) -> None:
         """All pages were handed over, and are the state as of this revision, the next that the sink knows."""
-        raise AssertionError("this store keeps its history")
 
     @abstractmethod
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
@@ -201,6 +187,27 @@ class RevisionSink(ABC):
     @abstractmethod
     def batch_applied(self) -> None:
         """Nothing more comes for now: time to write to the sockets."""
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class FencedStoreListener(ABC):
+    """Receives the notifications that only a `FencedBackend` sends. The rules of `RevisionSink` apply."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
+        """Another server made this revision as the writer, and `note` describes it. The sink does not receive it.
+
+        Without events the transaction changed nothing, and `revision` repeats the last one.
+        """
+
+    @abstractmethod
+    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
+        """The store will apply an etcd client's write after the writes submitted so far, and before later ones.
+
+        The write may change the keys in `intervals`, which are pairs of key and range end as in etcd's requests.
+        """
 
     @abstractmethod
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
@@ -218,11 +225,22 @@ class RevisionSink(ABC):
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
+class LeadershipListener(ABC):
+    """Receives the changes of leader that this server's member observes."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
+        """`leader_id` is 0 if none is known. With `is_writer` this server may put the fence, until the next call."""
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Backend(ABC):
     """A store with etcd's model: revisions, leases, linearizable barriers. How it is written to is the subclasses'.
 
-    Life: `serve` runs in a task of the caller's group, `wait_writable` returns once writes go through; `subscribe`,
-    then `load` at the revision it returned, holding back what the sink hears meanwhile; `stop` ends `serve`.
+    Life: `serve` runs in a task of the caller's group; `wait_writable` returns once writes go through; the caller calls
+    the subclass's `subscribe`, then `load` at the revision that it returned; `stop` ends `serve`.
     """
 
     __slots__ = ()
@@ -249,11 +267,6 @@ class Backend(ABC):
     @abstractmethod
     async def stop(self) -> None:
         """Finish what is in flight, make it durable, close. Later writes are dropped."""
-
-    @abstractmethod
-    def subscribe(self, sink: RevisionSink, prefix: bytes) -> int:
-        """From now on the sink hears of every revision, with the events of keys under the prefix. Returns the current
-        revision, the last one it will not hear of."""
 
     @abstractmethod
     def load(self, prefix: bytes, revision: int, page: int) -> AsyncIterator[list[StoreEvent]]:
@@ -298,6 +311,23 @@ class FencedBackend(Backend):
 
     __slots__ = ()
 
+    @property
+    @abstractmethod
+    def member_id(self) -> int:
+        """The id of this server's member. It is 0 while the member bootstraps, and final once the store is writable."""
+
+    @abstractmethod
+    def has_other_members(self) -> bool:
+        """Whether the cluster has another member. Without one, no server reads notes and no other writer can exist."""
+
+    @abstractmethod
+    def subscribe(self, sink: RevisionSink, listener: FencedStoreListener, prefix: bytes) -> int:
+        """Reports every later revision, with the events of the keys under the prefix. Returns the current revision."""
+
+    @abstractmethod
+    def watch_leadership(self, listener: LeadershipListener) -> None:
+        """Reports the current leader and every change. Until this call the member avoids becoming the leader."""
+
     @abstractmethod
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:
         """Put the fence key. The revision that the sink gets with the token is the fence."""
@@ -316,15 +346,6 @@ class FencedBackend(Backend):
         (key, value, lease); else, if the fence holds, put the fence key. No key may occur twice. Other bridges hear the
         note with the revision."""
 
-    def ensemble(self) -> "Ensemble | None":
-        """The way to the bridges beside the other members; None for a store that can have no others."""
-        return None
-
-
-def as_fenced(backend: Backend) -> FencedBackend | None:
-    """None if it is of another kind. Plain modules ask here, since `isinstance` misleads them on the compiled build."""
-    return backend if isinstance(backend, FencedBackend) else None
-
 
 @final
 class EnsembleMember:
@@ -332,7 +353,7 @@ class EnsembleMember:
 
     __slots__ = ("is_learner", "member_id", "name", "peer_urls")
 
-    def __init__(self, member_id: int, name: str, peer_urls: tuple[str, ...], is_learner: bool) -> None:
+    def __init__(self, member_id: int, name: str, peer_urls: tuple[str, ...], *, is_learner: bool) -> None:
         self.member_id: Final = member_id
         self.name: Final = name
         self.peer_urls: Final = peer_urls
@@ -346,7 +367,7 @@ class Follower:
 
     __slots__ = ("is_heard", "is_learner", "is_synced", "member_id")
 
-    def __init__(self, member_id: int, is_learner: bool, is_heard: bool, is_synced: bool) -> None:
+    def __init__(self, member_id: int, *, is_learner: bool, is_heard: bool, is_synced: bool) -> None:
         self.member_id: Final = member_id
         self.is_learner: Final = is_learner
         self.is_heard: Final = is_heard
@@ -359,7 +380,7 @@ class MembershipRefused(Exception):
     The members stay as they are, unless `is_undecided`: then the change may have been applied, or may still be.
     """
 
-    def __init__(self, reason: str, may_heal: bool, is_undecided: bool = False) -> None:
+    def __init__(self, reason: str, *, may_heal: bool, is_undecided: bool = False) -> None:
         super().__init__(reason)
         self.is_undecided = is_undecided
         self.may_heal = may_heal
@@ -367,13 +388,9 @@ class MembershipRefused(Exception):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class EnsembleListener(ABC):
-    """What a bridge hears of the other members and from the bridges beside them."""
+    """Receives the messages of the other servers of an ensemble."""
 
     __slots__ = ()
-
-    @abstractmethod
-    def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """0: no leader is known. `is_writer`: this bridge may put the fence, from now until it is told otherwise."""
 
     @abstractmethod
     def data_received(self, member_id: int, data: bytes) -> None:
@@ -393,12 +410,7 @@ class Ensemble(ABC):
     @property
     @abstractmethod
     def member_id(self) -> int:
-        """This bridge's own member."""
-
-    @property
-    @abstractmethod
-    def is_alone(self) -> bool:
-        """Whether there is no other member: then nobody reads notes, and a view needs no confirmation."""
+        """The id of this server's member; see `FencedBackend.member_id`."""
 
     @property
     @abstractmethod
@@ -462,8 +474,8 @@ class Ensemble(ABC):
         """The last write to the log, the shortest and the longest; -1 before there was one."""
 
     @abstractmethod
-    def join(self, audience: EnsembleListener) -> None:
-        """From now on the audience hears; first of all who leads."""
+    def join(self, listener: EnsembleListener) -> None:
+        """Passes the other servers' messages to the listener from now on."""
 
     @abstractmethod
     def send(self, member_id: int, data: bytes) -> bool:

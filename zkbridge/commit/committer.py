@@ -12,7 +12,6 @@ from abc import ABC, abstractmethod
 
 from mypy_extensions import mypyc_attr
 
-from zkbridge.keyspace.revisions import KeyRevisions
 from zkbridge.plan.plan import PendingWrite, Plan
 
 
@@ -47,10 +46,6 @@ class Committer(ABC):
         """Sends a plan on its way, whose fate `write` will be told. The planner has recorded it on the overlay."""
 
     @abstractmethod
-    def follow(self, write: PendingWrite) -> None:
-        """`write` hears what becomes of the view as it is now, which shows at least one plan in flight."""
-
-    @abstractmethod
     def confirm(self, write: PendingWrite) -> bool:
         """Whether an answer about the view as it is now may leave at once. If not, `write` hears: applied if the view
         was true, refused if it never was."""
@@ -65,19 +60,6 @@ class Committer(ABC):
         return
 
     # For the feed, which hears the store
-
-    def key_revisions(self) -> KeyRevisions | None:
-        """The table from which transactions take their compares, if they need one. The feed keeps it current."""
-        return None
-
-    def reload(self, reason: str) -> None:
-        """The replica may have missed events. Only called on a committer that has `key_revisions`."""
-        raise NotImplementedError
-
-    def foreign_write_ordered(self) -> None:
-        """Somebody else will change the tree behind the plans in flight. It is nothing to a committer whose
-        transactions compare what their plans have read."""
-        return
 
     @abstractmethod
     def plan_applied(self, plan: Plan) -> None:

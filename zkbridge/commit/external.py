@@ -1,4 +1,4 @@
-"""The optimistic committer: any number of writers on one store, none of whom owns it.
+"""The external mode's committer, which uses optimistic concurrency: any number of servers write to one store.
 
 A request is planned on the replica alone, never on plans in flight. Its transaction takes effect only if each key that
 the plan reads or writes has exactly the mod_revision that the replica holds for it (`keyspace.revisions`). So a lost
@@ -126,7 +126,7 @@ class _Barrier(BarrierToken):
         self._committer.answer_fresh(self._write)
 
     def barrier_dropped(self, reason: str) -> None:
-        self._write.dropped(_NO_PLAN, reason, False)
+        self._write.dropped(_NO_PLAN, reason, is_decided=False)
 
 
 @final
@@ -238,9 +238,6 @@ class ExternalCommitter(Committer):
             waiters = by_key[obstacle.key] = deque()
         waiters.append(_Waiter(plan, write))
 
-    def follow(self, write: PendingWrite) -> None:
-        raise AssertionError("no plan is made on a view that shows plans in flight")  # I1
-
     def confirm(self, write: PendingWrite) -> bool:
         return self.confirm_codes(write, ())
 
@@ -269,7 +266,7 @@ class ExternalCommitter(Committer):
                 if znode is not None and znode.children is not None:
                     name = min(islice(znode.children, _CHILDREN_SCANNED_MAX))
                     guards.append(self._guard(self._keyspace.znode_key(f"{path.rstrip('/')}/{name}")))
-        self._ask(write, guards, False)
+        self._ask(write, guards, is_outdated=False)
         return False
 
     def _ask(self, write: PendingWrite, guards: list[tuple[bytes, int]], is_outdated: bool) -> None:
@@ -286,7 +283,7 @@ class ExternalCommitter(Committer):
         if not unchanged:
             self.answer_fresh(write)
         elif len(unchanged) < len(guards):
-            self._ask(write, unchanged, True)
+            self._ask(write, unchanged, is_outdated=True)
         else:
             self.reload(_UNEXPLAINED_LOSS)
             self._backend.request_barrier(_Barrier(self, write))
@@ -312,10 +309,12 @@ class ExternalCommitter(Committer):
 
     # For the feed, which hears the store
 
-    def key_revisions(self) -> KeyRevisions | None:
+    def key_revisions(self) -> KeyRevisions:
+        """Returns the table from which transactions take their compares. The feed keeps it current."""
         return self._revisions
 
     def reload(self, reason: str) -> None:
+        """Reloads the tree, because the replica may have missed events."""
         self._backend.reload(reason)
 
     def plan_applied(self, plan: Plan) -> None:

@@ -15,14 +15,15 @@ Where other bridges follow the log, every transaction has a note that tells them
 a view without plans in flight waits for an empty transaction: a writer that is cut off from the majority answers
 nothing.
 
-The overlay does not show what an etcd client writes to the tree's keys. So an empty transaction follows such a write,
-and nothing is planned until that is decided: by then the replica shows the write. If the store drops that transaction,
-the fence is given up, and the next take-over follows the write in its place.
+The overlay does not show unplanned changes: an etcd client's write to the tree's keys, or the revocation of an open
+session's lease. So an empty transaction follows such a change, and nothing is planned until that transaction is
+decided: by then the replica shows the change. If the store drops the transaction, the committer gives up the fence, and
+the next take-over follows the change instead.
 
 Invariants:
 1. `in_flight` holds the submitted, undecided plans, oldest first; sequences in it rise by one.
-2. While the overlay may show refused or dropped plans, or lack a foreign write, nothing is planned: `can_submit` is
-   false.
+2. While the overlay may show refused or dropped plans, or lack an unplanned change, nothing is planned:
+   `can_submit` is false.
 3. A fence is replaced only by a revision that this writer's own transaction made.
 """
 
@@ -50,12 +51,11 @@ class OrderedCommitter(Committer):
 
     __slots__ = (
         "_backend",
-        "_behind_foreign",
-        "_ensemble",
+        "_behind_unplanned",
         "_fence",
         "_in_flight",
-        "_is_foreign_last",
         "_is_tainted",
+        "_is_unplanned_last",
         "_overlay",
         "_refused",
         "fence_key",
@@ -67,7 +67,6 @@ class OrderedCommitter(Committer):
     def __init__(self, backend: FencedBackend, overlay: Overlay, fence_key: bytes) -> None:
         super().__init__()
         self._backend: Final = backend
-        self._ensemble: Final = backend.ensemble()
         self._overlay: Final = overlay
         self.fence_key: Final = fence_key
         self.take_over_token: Final = TakeOver()
@@ -76,10 +75,10 @@ class OrderedCommitter(Committer):
         self._in_flight: deque[Plan] = deque()
         self._refused: list[Plan] = []
         self._is_tainted = False
-        self._is_foreign_last = False
-        """Whether a foreign write is on its way that nothing of ours follows yet."""
-        self._behind_foreign: Plan | None = None
-        """The empty plan that follows foreign writes. There is one at a time, and it is the newest in flight."""
+        self._is_unplanned_last = False
+        """Whether an unplanned change is in flight that no transaction of this writer follows yet."""
+        self._behind_unplanned: Plan | None = None
+        """The empty plan that follows unplanned changes. There is one at a time, and it is the newest in flight."""
         self.is_deposed = False
 
     # Becoming the writer
@@ -87,7 +86,7 @@ class OrderedCommitter(Committer):
     def take_over(self, fence_value: bytes) -> None:
         """Puts the fence key; `fence_taken` follows when the store has applied it. The value names this take-over."""
         self.fence_value = fence_value
-        self._is_foreign_last = False
+        self._is_unplanned_last = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
 
     def fence_taken(self, token: WriteToken, revision: int) -> bool:
@@ -96,7 +95,7 @@ class OrderedCommitter(Committer):
             return False
         self._fence = Fence(self.fence_key, revision, self.fence_value)
         self.is_deposed = False
-        self._follow_foreign()
+        self._follow_unplanned()
         return True
 
     def lose_fence(self) -> None:
@@ -122,15 +121,29 @@ class OrderedCommitter(Committer):
         self._send(fence, plan, write)
 
     def foreign_write_ordered(self) -> None:
-        self._is_foreign_last = True
-        self._follow_foreign()
+        """Suspends planning until the replica shows the write that an etcd client has just submitted."""
+        self._suspend_planning()
 
-    def _follow_foreign(self) -> None:
-        if self._is_foreign_last and self._fence is not None and self._behind_foreign is None:
-            self._is_foreign_last = False
+    def revoke_session(self, session_id: int, follower: PendingWrite) -> None:
+        """Ends an open session by revoking its lease, and suspends planning until the replica shows that.
+
+        `follower` is notified at that point, unless this writer has lost the fence.
+        """
+        self._backend.revoke_lease(session_id)
+        self._suspend_planning()
+        if self._in_flight:
+            self.follow(follower)
+
+    def _suspend_planning(self) -> None:
+        self._is_unplanned_last = True
+        self._follow_unplanned()
+
+    def _follow_unplanned(self) -> None:
+        if self._is_unplanned_last and self._fence is not None and self._behind_unplanned is None:
+            self._is_unplanned_last = False
             self._is_tainted = True
-            self._behind_foreign = empty_plan()
-            self._send(self._fence, self._behind_foreign, NOBODY)
+            self._behind_unplanned = empty_plan()
+            self._send(self._fence, self._behind_unplanned, NOBODY)
 
     def _send(self, fence: Fence, plan: Plan, write: PendingWrite) -> None:
         self.last_sequence += 1
@@ -138,14 +151,14 @@ class OrderedCommitter(Committer):
         plan.write = write
         self._overlay.record(plan)
         self._in_flight.append(plan)
-        ensemble = self._ensemble
-        if ensemble is None or ensemble.is_alone:
+        if not self._backend.has_other_members():
             self._backend.submit(fence, plan.session_key, plan.puts, plan.deletes, plan)
         else:
             note = plan.note or encode_plan_note(NOBODYS, plan)
             self._backend.submit(fence, plan.session_key, plan.puts, plan.deletes, plan, note)
 
     def follow(self, write: PendingWrite) -> None:
+        """Notifies `write` of the outcome of the newest plan in flight. There must be one."""
         newest = self._in_flight[-1]
         followers = newest.followers
         if followers is None:
@@ -155,7 +168,7 @@ class OrderedCommitter(Committer):
 
     def confirm(self, write: PendingWrite) -> bool:
         if not self._in_flight:
-            if self._ensemble is None or self._ensemble.is_alone:
+            if not self._backend.has_other_members():
                 return True
             self.submit(empty_plan(), NOBODY)
         self.follow(write)
@@ -201,7 +214,7 @@ class OrderedCommitter(Committer):
 
     def plan_dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         self._in_flight.remove(plan)
-        if plan is self._behind_foreign:
+        if plan is self._behind_unplanned:
             self._fence = None
             self.is_deposed = True
         self._is_tainted = True
@@ -222,8 +235,8 @@ class OrderedCommitter(Committer):
             refused.write.refused(refused)
             for follower in refused.followers or ():
                 follower.refused(refused)
-        self._behind_foreign = None
-        self._follow_foreign()
+        self._behind_unplanned = None
+        self._follow_unplanned()
         return plans
 
 

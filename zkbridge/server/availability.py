@@ -14,7 +14,7 @@ class Availability:
 
     __slots__ = ("_offers_read_only", "is_read_only", "newcomers_reason", "reason")
 
-    def __init__(self, offers_read_only: bool = False) -> None:
+    def __init__(self, *, offers_read_only: bool = False) -> None:
         self._offers_read_only: Final = offers_read_only
         self.reason = STARTING
         self.is_read_only = False

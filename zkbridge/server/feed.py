@@ -13,30 +13,25 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import Final, final
+from typing import Final
 
 import structlog
 
 from zkbridge import opcodes
-from zkbridge.backend.interface import REFUSED_NO_SPACE, REFUSED_SESSION, RevisionSink, StoreEvent, WriteToken
+from zkbridge.backend.interface import RevisionSink, StoreEvent, WriteToken
 from zkbridge.commit.committer import Committer
-from zkbridge.commit.decisions import decode_decision, head_of_asker
 from zkbridge.keyspace.changes import changes_from_events, unsettled_parents
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.replacement import Replacement
+from zkbridge.keyspace.revisions import KeyRevisions
 from zkbridge.plan.plan import Plan
-from zkbridge.server.availability import Availability
-from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.registry import OpenConnections
-from zkbridge.server.ensemble.link import WriterLink
-from zkbridge.server.frontend.dispatcher import Dispatcher
-from zkbridge.server.sessions.expirer import SessionExpirer
+from zkbridge.server.sessions.parent_repair import ParentRepair
 from zkbridge.server.sessions.tracker import SessionTracker
+from zkbridge.server.state import ServerState
 from zkbridge.server.statistics import ServerStatistics
-from zkbridge.server.writer.role import WriterRole, writer_of
 from zkbridge.tree.changes import Change
 from zkbridge.tree.replica import Replica
-from zkbridge.types import hex_of
 from zkbridge.watches.table import WatchTable
 
 _log = structlog.get_logger()
@@ -44,59 +39,42 @@ _log = structlog.get_logger()
 CURE_FOREIGN_WRITE: Final = (
     "an etcd client wrote below the bridge's prefix: set or delete that znode by a ZooKeeper client, or mend the key"
 )
-CURE_NO_SPACE: Final = "free some space there: writes and new sessions are taken again by themselves; reads go on"
 
 
-@final
 class RevisionFeed(RevisionSink):
-    """What the store tells, handed on."""
+    """Applies revisions in every mode. Each kind of store has a subclass that adds its own steps."""
 
     def __init__(
-        self,
-        replica: Replica,
-        watches: WatchTable,
-        committer: Committer,
-        role: WriterRole,
-        dispatcher: Dispatcher,
-        keeper: SessionTracker,
-        closer: SessionExpirer,
-        keyspace: Keyspace,
-        connections: OpenConnections,
-        statistics: ServerStatistics,
-        availability: Availability,
-        link: WriterLink | None,
-        member_id: int,
+        self, state: ServerState, committer: Committer, tracker: SessionTracker, parents: ParentRepair
     ) -> None:
-        """`member_id` is the member's beside which this bridge is, if there are others."""
-        self._availability: Final = availability
-        self._replica: Final = replica
-        self._watches: Final = watches
+        self._replica: Final[Replica] = state.replica
+        self._watches: Final[WatchTable] = state.watches
+        self._keyspace: Final[Keyspace] = state.keyspace
+        self._connections: Final[OpenConnections] = state.connections
+        self._statistics: Final[ServerStatistics] = state.statistics
         self._committer: Final = committer
-        self.key_revisions: Final = committer.key_revisions()
-        self._role: Final = role
-        self._dispatcher: Final = dispatcher
-        self._keeper: Final = keeper
-        self._closer: Final = closer
-        self._keyspace: Final = keyspace
-        self._connections: Final = connections
-        self._statistics: Final = statistics
-        self._link: Final = link
-        self._own_head: Final = head_of_asker(member_id)
-        self._held: list[Callable[[], None]] | None = []
+        self._keeper: Final = tracker
+        self._parents: Final = parents
+        self.held: list[Callable[[], None]] | None = []
+        """The notifications that wait until the replica is loaded, or None once it is."""
         self._replacement: Replacement | None = None
         self._has_told_foreign = False
-        self._is_ending = False
+        self.is_ending = False
         self._decided: asyncio.Event | None = None
         self._awaited_sequence = 0
 
+    def key_revisions(self) -> KeyRevisions | None:
+        """Returns the table in which a load has to record each key's revision, if the committer needs one."""
+        return None
+
     def load_again(self) -> None:
         """The replica is loaded anew, as of now: what was held back is in it."""
-        self._held = []
+        self.held = []
 
     def loaded(self, fence_value: bytes) -> None:
         """The replica is whole: what was held back meanwhile follows. The value is that of the fence key as loaded."""
         self._fence_seen(fence_value)
-        held, self._held = self._held, None
+        held, self.held = self.held, None
         for tell in held or []:
             tell()
 
@@ -111,17 +89,17 @@ class RevisionFeed(RevisionSink):
                 plans.append(token)
             else:
                 self._replica.apply(revision, [])
-                self._role.fence_applied(token, revision)
+                self._fence_applied(token, revision)
         for plan in plans:  # I2
             self._committer.tell_applied(plan)
 
     def revision_applied(self, revision: int, events: list[StoreEvent]) -> None:
-        if self._held is not None:
-            self._held.append(partial(self.revision_applied, revision, events))
+        if self.held is not None:
+            self.held.append(partial(self.revision_applied, revision, events))
         elif events:
             if events[0].key == self._keyspace.fence_key:
                 self._fence_seen(events[0].value)
-            self._apply_events(revision, events, False)
+            self._apply_events(revision, events, is_read_anew=False)
         else:
             self._replica.apply(revision, [])
 
@@ -129,14 +107,8 @@ class RevisionFeed(RevisionSink):
         strange: list[str] = []
         foreign_keys: list[bytes] = []
         changes = changes_from_events(events, self._replica, self._keyspace, strange, foreign_keys)
-        if self.key_revisions is not None and not is_read_anew:
-            # An event that the tree cannot take may rest on a missed one: an ephemeral on its session's opening, say.
-            key = self.key_revisions.key_with_gap(events)
-            if key or strange:
-                reason = f"an earlier event of key {key!r} is missing" if key else strange[0]
-                self._committer.reload(f"revision {revision} does not fit the replica: {reason}")
-                return
-            self.key_revisions.record_events(events)
+        if not is_read_anew and not self._accept_events(revision, events, strange):
+            return
         if foreign_keys and not self._has_told_foreign:
             # The first key alone: whoever writes there may have a whole tree.
             self._has_told_foreign = True
@@ -146,85 +118,40 @@ class RevisionFeed(RevisionSink):
         unsettled = unsettled_parents(changes, self._replica, is_read_anew)
         self._apply(revision, changes)
         self._keeper.changes_applied(changes)
-        self._closer.settle_later(unsettled)
+        self._parents.add(unsettled)
 
-    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
-        if any(self._keyspace.overlaps(key, range_end) for key, range_end in intervals):
-            self._committer.foreign_write_ordered()
+    def _accept_events(self, revision: int, events: list[StoreEvent], strange: list[str]) -> bool:
+        """Returns whether the revision may be applied. `strange` describes the events that do not fit the tree."""
+        return True
 
-    def reach_changed(self, reason: str) -> None:
-        """As ZooKeeper's servers do without a quorum: clients are cut and sent away until it is back."""
-        was_read_only = self._availability.is_read_only
-        self._availability.change(reason)
-        if reason:
-            _log.error(
-                "store_out_of_reach",
-                reason=reason,
-                is_read_only=self._availability.is_read_only,
-                cure="clients can go on with other servers; look at those that keep the store",
-            )
-            self._connections.cut()
-        else:
-            _log.warning("store_back_in_reach")
-            if was_read_only:
-                self._connections.cut()  # They may have more than reading now, and their sessions may be over.
-        self._role.reach_changed(not reason)
+    def _fence_applied(self, token: WriteToken, revision: int) -> None:
+        """The store has applied this server's take-over."""
 
     def _fence_seen(self, value: bytes) -> None:
-        if self._link is not None:
-            self._link.fence_seen(value, writer_of(value))
-            self._role.fence_seen(value)
+        """The fence key has this value, and no take-over of this server put it."""
 
-    def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """The same steps as at the writer, and the answer if a client of this bridge has asked."""
-        if self._held is not None:
-            self._held.append(partial(self.decision_applied, revision, events, note))
-            return
-        decision = decode_decision(note, events, self._keyspace, self._own_head)
-        outcome = decision.outcome
-        if isinstance(outcome, Plan):
-            self._apply(revision, outcome.changes)
-            if outcome.opcode <= opcodes.CREATE_SESSION:
-                self._keeper.changes_applied(outcome.changes)
-                self._closer.plan_seen(outcome)
-        else:
-            self._replica.apply(revision, [])
-        if self._link is not None:
-            self._link.decided(decision)
-
-    def bridges_changed(self, live: frozenset[str]) -> None:
-        _log.info("bridges_changed", live=sorted(live))
-        self._closer.bridges_changed(live)
+    def _tree_replaced(self, fence_value: bytes) -> None:
+        """The replica has skipped revisions, and now shows the store's current state."""
 
     def state_read(self, pairs: list[StoreEvent]) -> None:
-        if self._held is not None:
-            self._held.append(partial(self.state_read, pairs))
+        if self.held is not None:
+            self.held.append(partial(self.state_read, pairs))
             return
         if self._replacement is None:
-            self._replacement = Replacement(self._replica, self._keyspace, self.key_revisions)
+            self._replacement = Replacement(self._replica, self._keyspace, self.key_revisions())
         self._replacement.add(pairs)
 
     def state_replaced(self, revision: int) -> None:
-        """Watches fire for the difference; what became nothing meanwhile is not told.
-
-        So a member of an ensemble then closes the connections that still have watches, as ZooKeeper does when it has to
-        catch up. Their clients come back, set them again, and know that they may have missed events.
-        """
-        if self._held is not None:
-            self._held.append(partial(self.state_replaced, revision))
+        """Fires watches for the difference. A change that was undone in the skipped revisions fires none."""
+        if self.held is not None:
+            self.held.append(partial(self.state_replaced, revision))
             return
         replacement, self._replacement = self._replacement, None
         assert replacement is not None, "a tree without any key has no format"
         events = replacement.finish(revision)
         _log.warning("tree_read_anew", keys_changed=len(events), revision=revision, zxid=hex(self._replica.zxid))
-        self._apply_events(revision, events, True)
-        if self._link is not None:
-            for watcher in self._watches.waiting_watchers():
-                if isinstance(watcher, Connection):
-                    watcher.close_refused()
-            self._link.lose_all()
-            # The writer may be another one by now, and puts its fence only once.
-            self._fence_seen(replacement.fence_value)
+        self._apply_events(revision, events, is_read_anew=True)
+        self._tree_replaced(replacement.fence_value)
 
     def _apply(self, revision: int, changes: list[Change]) -> None:
         """The tree first, then the events of its watchers."""
@@ -233,25 +160,18 @@ class RevisionFeed(RevisionSink):
         self._statistics.note_changes(changes)
 
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
-        if not isinstance(token, Plan):
-            self._role.fence_dropped()
-            return
-        if reason == REFUSED_SESSION:
-            _log.warning("write_refused", reason=reason, session_id=hex_of(token.session_id), op=token.opcode)
+        assert isinstance(token, Plan), f"expected a plan, got {token!r}"
         self._committer.plan_refused(token, reason, revision)
-        self._role.look_at_fence()
         self._connections.flush_dirty()
 
     def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
-        if isinstance(token, Plan):
-            self._committer.plan_dropped(token, reason, is_decided)
-            self._connections.flush_dirty()
-        else:
-            self._role.fence_dropped()
+        assert isinstance(token, Plan), f"expected a plan, got {token!r}"
+        self._committer.plan_dropped(token, reason, is_decided)
+        self._connections.flush_dirty()
 
     def ending(self) -> None:
         """That the store takes no more writes is what was asked for from now on."""
-        self._is_ending = True
+        self.is_ending = True
 
     async def wait_decided(self) -> None:
         """Returns once the writes that are in flight now are decided. Other servers may go on forwarding more."""
@@ -266,22 +186,4 @@ class RevisionFeed(RevisionSink):
 
     def batch_applied(self) -> None:
         self._connections.flush_dirty()
-        self._role.store_progressed()
         self._note_decided()
-
-    def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        if self._held is not None:
-            return lease_ids  # Nobody knows yet which of them are sessions, whose clients had nobody to speak to.
-        return self._closer.leases_expired(lease_ids)
-
-    def write_state_changed(self, reason: str | None) -> None:
-        if reason is None:
-            _log.warning("writes_resumed")
-            self._role.store_writable()
-        elif not self._is_ending:
-            cure = CURE_NO_SPACE if reason == REFUSED_NO_SPACE else "the log says why; reads go on until the end"
-            _log.error("writes_refused", reason=reason, cure=cure)
-        self._dispatcher.write_state_changed(reason)
-
-    def backend_failed(self, error: BaseException) -> None:
-        _log.error("backend_failed", error=repr(error))

@@ -27,17 +27,16 @@ RETRY_S: Final = 0.1
 
 
 async def load_tree(
-    backend: Backend, feed: RevisionFeed, replica: Replica, keyspace: Keyspace, stop: asyncio.Event
+    backend: Backend, feed: RevisionFeed, replica: Replica, keyspace: Keyspace, revision: int, stop: asyncio.Event
 ) -> ReplicaLoader | None:
-    """Subscribes the feed, and fills the replica. None if `stop` was set while the store was waited for.
+    """Fills the replica as of `revision`, after which the feed is subscribed. Returns None if `stop` was set first.
 
     Raises KeyspaceError, BackendError.
     """
-    revision = backend.subscribe(feed, keyspace.prefix)
     while True:
         try:
             pages = backend.load(keyspace.prefix, revision, LOAD_PAGE)
-            return await load_changes(pages, replica, keyspace, revision, feed.key_revisions)
+            return await load_changes(pages, replica, keyspace, revision, feed.key_revisions())
         except RevisionGone as error:
             _log.warning("tree_loaded_anew", reason=str(error))
         if not await unless_stopped(_catch_up(backend), stop):

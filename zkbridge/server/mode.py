@@ -1,184 +1,183 @@
-"""What stores differ in for those who write: the view that is planned on, the committer, the desks, the writer's role.
+"""The base class of the three modes. `app.open_mode` chooses one; no other code asks which one it is.
 
-| store | view | committer | who writes |
-|---|---|---|---|
-| in this process (`FencedBackend`) | the replica under plans in flight | ordered | who has the fence; others ask |
-| shared (`ExternalBackend`) | the replica alone | optimistic | every bridge |
+| mode | store | which server writes | committer | a session's close |
+|---|---|---|---|---|
+| `standalone` | embedded, one member | this one | ordered | planned |
+| `ensemble` | embedded, replicated | the leader; followers forward | ordered | planned, or by its lease if large |
+| `external` | an etcd cluster | every server | external | planned; the committer splits a large one |
 """
 
 from __future__ import annotations
 
-import os
+import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
-from typing import Final, final
+from collections.abc import Callable, Coroutine
+from typing import ClassVar, Final
 
-from zkbridge.backend.external.interface import ExternalBackend, as_shared
-from zkbridge.backend.interface import Backend, FencedBackend, as_fenced
+import structlog
+
+from zkbridge.backend.interface import Backend
 from zkbridge.commit.committer import Committer
-from zkbridge.commit.external import ExternalCommitter
-from zkbridge.commit.ordered import OrderedCommitter
-from zkbridge.keyspace.keys import Keyspace
-from zkbridge.server.ensemble.follower import EnsembleSessionOpener, EnsembleWriteHandler
-from zkbridge.server.ensemble.leader import ForwardedWrites, PlanRules
-from zkbridge.server.ensemble.link import WriterLink
-from zkbridge.server.ensemble.peers import EnsembleBridge, LeadershipWatcher
-from zkbridge.server.external.role import ExternalRole
-from zkbridge.server.external.writes import ExternalWriteHandler
+from zkbridge.keyspace.changes import ReplicaLoader
+from zkbridge.protocol.quorum import QuorumStatus
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.drain import drain
+from zkbridge.server.feed import RevisionFeed
+from zkbridge.server.frontend.dispatcher import Dispatcher
+from zkbridge.server.frontend.read_requests import ReadRequests
+from zkbridge.server.frontend.sasl import SaslHandler
+from zkbridge.server.sessions.close_policy import ClosePolicy
 from zkbridge.server.sessions.expirer import SessionExpirer
-from zkbridge.server.sessions.moves import SessionMoves
-from zkbridge.server.sessions.opener import LocalSessionOpener, SessionOpener
+from zkbridge.server.sessions.opener import SessionOpener
+from zkbridge.server.sessions.parent_repair import ParentRepair
 from zkbridge.server.sessions.touches import TouchReporter
 from zkbridge.server.sessions.tracker import SessionTracker
-from zkbridge.server.writer.role import FencedRole, WritePermit, WriterRole, WriterTask
-from zkbridge.server.writes.local import LocalWriteHandler, WriteHandler
-from zkbridge.server.writes.planners import WriteRequests
-from zkbridge.sessions.ids import SERVER_ID_MAX
-from zkbridge.sessions.owners import SessionOwners, bridge_name
-from zkbridge.sessions.table import SessionTable
+from zkbridge.server.state import ServerState
+from zkbridge.server.writer.format_mark import FormatMark
+from zkbridge.server.writer.reaper import Reaper
+from zkbridge.server.writer.role import WriterRole, WriterTask
+from zkbridge.server.writes.callbacks import Reconfigurer
+from zkbridge.server.writes.local import WriteHandler
+from zkbridge.sessions.ids import SessionIds
 from zkbridge.tree.overlay import Overlay
-from zkbridge.tree.replica import Replica
-from zkbridge.tree.znode import INT32_MAX
 
-SHARED_LEASE_SLACK_MS: Final = 30_000
-"""How much longer than its session a lease lives where other bridges end the sessions of one that died, beside twice
-the longest timeout. They see that after some 12 s, and give each session its whole timeout once more. The lease must
-not run out before, though its client was last heard a third of a timeout earlier, or has come back with a longer one.
-"""
+_log = structlog.get_logger()
+
+Tasks = dict[str, Callable[[], Coroutine[None, None, None]]]
+"""Long-lived tasks by name."""
 
 
-class WriteSide(ABC):
-    """Made for one bridge, used by its wiring only, in the order of the methods."""
-
-    overlay: Overlay
-    committer: Committer
-    sessions: SessionOpener
-    heard: TouchReporter
-    link: WriterLink | None = None
-    forwarded: ForwardedWrites | None = None
-    member_id: int = 0
-    """Names the member beside which this bridge is, if there are others."""
-
-    @abstractmethod
-    def desk(self, writes: WriteRequests, closer: SessionExpirer) -> WriteHandler:
-        """Where clients' writes are decided."""
-
-    @abstractmethod
-    def role(self, duties: Sequence[WriterTask], keeper: SessionTracker, server_id: int) -> WriterRole:
-        """When this bridge may write. `server_id` is 0 if nobody has numbered the servers."""
-
-    def begin(self, watchers: Sequence[LeadershipWatcher]) -> None:  # noqa: B027  # only an ensemble has a leader
-        """The replica is loaded: the bridge may become the writer, and hears of others."""
+def new_expirer(
+    state: ServerState, backend: Backend, committer: Committer, overlay: Overlay, policy: ClosePolicy
+) -> SessionExpirer:
+    """Returns the session expirer, which a mode needs before it can build its write handler."""
+    return SessionExpirer(
+        backend=backend,
+        committer=committer,
+        overlay=overlay,
+        table=state.sessions,
+        owners=state.owners,
+        keyspace=state.keyspace,
+        policy=policy,
+    )
 
 
-@final
-class FencedSide(WriteSide):
-    """One writer at a time."""
+class Mode(ABC):
+    """Everything between a server's connections and its store.
+
+    A subclass builds its write path and passes it to this constructor, which builds the parts that all modes have.
+    Then the subclass builds `role` and `feed`.
+    """
+
+    listens_before_start: ClassVar[bool] = False
+    """Whether the client port opens before the tree is loaded."""
+
+    role: WriterRole
+    feed: RevisionFeed
 
     def __init__(
         self,
-        backend: FencedBackend,
-        replica: Replica,
-        keyspace: Keyspace,
-        table: SessionTable,
-        owners: SessionOwners,
-        rules: PlanRules,
+        state: ServerState,
+        *,
+        backend: Backend,
+        overlay: Overlay,
+        committer: Committer,
+        write_handler: WriteHandler,
+        session_opener: SessionOpener,
+        session_ids: SessionIds,
+        touches: TouchReporter,
+        expirer: SessionExpirer,
+        parents: ParentRepair,
+        reconfigurer: Reconfigurer | None = None,
     ) -> None:
-        self._backend: Final = backend
-        self._keyspace: Final = keyspace
-        self._table: Final = table
-        self._owners: Final = owners
-        self._rules: Final = rules
-        self.overlay = Overlay(replica)
-        self.committer = self._committer = OrderedCommitter(backend, self.overlay, keyspace.fence_key)
-        moves = SessionMoves(backend, self.committer, self.overlay, table, keyspace, owners)
-        planning = LocalSessionOpener(backend, self.committer, self.overlay, keyspace, owners, moves)
-        ensemble = self._ensemble = backend.ensemble()
-        self._permit: Final = WritePermit(ensemble is None)
-        self._audience: EnsembleBridge | None = None
-        if ensemble is None:
-            self.sessions = planning
-            self.heard = TouchReporter(backend, table)
-        else:
-            self.member_id = ensemble.member_id
-            owners.be(bridge_name(self.member_id))
-            self._nonce = int.from_bytes(os.urandom(8), "big")
-            self.link = link = WriterLink(ensemble, self._nonce)
-            self.sessions = EnsembleSessionOpener(self._permit, planning, link, self.overlay, table, owners)
-            self.heard = TouchReporter(backend, table, ensemble, link, self._permit)
-
-    def desk(self, writes: WriteRequests, closer: SessionExpirer) -> WriteHandler:
-        planning = LocalWriteHandler(writes, self.committer, self._table, closer)
-        if self._ensemble is None or self.link is None:
-            return planning
-        self.forwarded = ForwardedWrites(
-            self._backend, self.committer, writes, self.overlay, self._table, self._keyspace, self._rules
+        config = state.config
+        self.state: Final = state
+        self.backend: Final = backend
+        self.committer: Final = committer
+        self.touches: Final = touches
+        self.expirer: Final = expirer
+        self.parents: Final = parents
+        self.tracker: Final = SessionTracker(
+            desk=session_opener,
+            heard=touches,
+            committer=committer,
+            overlay=overlay,
+            replica=state.replica,
+            table=state.sessions,
+            closer=expirer,
+            owners=state.owners,
+            availability=state.availability,
+            keyspace=state.keyspace,
+            tick_ms=config.tick_time_ms,
+            session_ids=session_ids,
+            rules=state.plan_rules,
         )
-        return EnsembleWriteHandler(
-            self._ensemble,
-            self.committer,
-            self._permit,
-            planning,
-            self.link,
-            self.overlay,
-            self._table,
-            self._owners,
+        self.dispatcher: Final = Dispatcher(
+            backend=backend,
+            replica=state.replica,
+            reads=ReadRequests(state.replica, state.watches, state.statistics.reads),
+            desk=write_handler,
+            keeper=self.tracker,
+            auth_rules=state.auth_rules,
+            sasl=SaslHandler(config.sasl, state.auth_rules),
+            statistics=state.statistics,
+            reconfigurer=reconfigurer,
         )
-
-    def role(self, duties: Sequence[WriterTask], keeper: SessionTracker, server_id: int) -> WriterRole:
-        ensemble, link, forwarded = self._ensemble, self.link, self.forwarded
-        if ensemble is None or link is None or forwarded is None:
-            return FencedRole(self._committer, self._permit, duties)
-        # Another member may have the same first byte, and may have started at the same time.
-        keeper.begin_ids(server_id or ensemble.member_id % (SERVER_ID_MAX + 1), self._nonce)
-        # What others were asked is planned before what waits here: it is older.
-        duties = (self.heard, forwarded, link, *duties)
-        role = FencedRole(self._committer, self._permit, duties, ensemble.member_id, self._nonce)
-        self._audience = EnsembleBridge(ensemble.member_id, role, link, forwarded, self.heard)
-        return role
-
-    def begin(self, watchers: Sequence[LeadershipWatcher]) -> None:
-        if self._ensemble is not None and self._audience is not None:
-            self._audience.tell(watchers)
-            self._ensemble.join(self._audience)
-
-
-@final
-class SharedSide(WriteSide):
-    """Any number of writers."""
-
-    def __init__(
-        self, backend: ExternalBackend, replica: Replica, keyspace: Keyspace, table: SessionTable, owners: SessionOwners
-    ) -> None:
-        self._backend: Final = backend
-        self._table: Final = table
-        self.overlay = Overlay(replica, records_reads=True)
-        self.committer = self._committer = ExternalCommitter(backend, self.overlay, keyspace)
-        moves = SessionMoves(backend, self.committer, self.overlay, table, keyspace, owners)
-        lease_slack_ms = SHARED_LEASE_SLACK_MS + 2 * table.negotiate(INT32_MAX)
-        self.sessions = LocalSessionOpener(
-            backend, self.committer, self.overlay, keyspace, owners, moves, lease_slack_ms
+        self.reaper: Final = Reaper(
+            committer=committer,
+            overlay=overlay,
+            replica=state.replica,
+            keyspace=state.keyspace,
+            interval_ms=config.container_check_interval_ms,
+            per_minute_max=config.container_max_per_minute,
+            never_used_ms_max=config.container_max_never_used_ms,
         )
-        self.heard = TouchReporter(backend, table)
+        self._format: Final = FormatMark(committer, state.keyspace)
+        self._writer_tasks: Final[tuple[WriterTask, ...]] = (self._format, expirer, self.reaper, self.dispatcher)
+        self.is_loaded = False
 
-    def desk(self, writes: WriteRequests, closer: SessionExpirer) -> WriteHandler:
-        return ExternalWriteHandler(writes, self._committer, self._table, closer)
+    # Startup, in the order of `startup.start`
 
-    def role(self, duties: Sequence[WriterTask], keeper: SessionTracker, server_id: int) -> WriterRole:
-        return ExternalRole(self._backend, self._committer, duties, keeper)
+    def store_unreachable(self, reason: str) -> None:  # noqa: B027  # by default the server only waits
+        """Called repeatedly while startup waits for a store that cannot be reached."""
 
+    @abstractmethod
+    def subscribe(self) -> int:
+        """Subscribes the feed to the store. Returns the revision at which the tree has to be loaded."""
 
-def write_side_of(
-    backend: Backend,
-    replica: Replica,
-    keyspace: Keyspace,
-    table: SessionTable,
-    owners: SessionOwners,
-    rules: PlanRules,
-) -> WriteSide:
-    """The one that the store allows."""
-    shared, fenced = as_shared(backend), as_fenced(backend)
-    if shared is not None:
-        return SharedSide(shared, replica, keyspace, table, owners)
-    assert fenced is not None, f"{backend!r} takes no writes that the bridge knows"
-    return FencedSide(fenced, replica, keyspace, table, owners, rules)
+    def tree_loaded(self, loader: ReplicaLoader, began_ms: int) -> None:
+        """Restores the sessions, and applies the revisions that arrived during the load."""
+        self.is_loaded = True
+        if loader.foreign_count:
+            _log.warning("foreign_keys_left_alone", count=loader.foreign_count, key=repr(loader.foreign_key))
+        self.state.statistics.load_ms.observe(monotonic_ms() - began_ms)
+        self.tracker.restored()
+        self.feed.loaded(loader.fence_value)
+        self._format.loaded(has_format=loader.has_format)
+
+    @abstractmethod
+    def begin(self) -> None:
+        """Called once, when the store is writable and the tree is loaded, before the role is acquired."""
+
+    # Serving
+
+    def tasks(self) -> Tasks:
+        """Returns the tasks that run from the end of startup until shutdown."""
+        return {"session tracker": self.tracker.serve, "session expiry": self.serve_expiry, "reaper": self.reaper.serve}
+
+    async def serve_expiry(self) -> None:
+        """On a writer, expires sessions and repairs parents twice a tick, as the expiry queue requires."""
+        pause_s = self.state.config.tick_time_ms / 2000
+        while True:
+            await asyncio.sleep(pause_s)
+            if self.expirer.is_writer:
+                self.expirer.expire(monotonic_ms())
+                self.parents.repair()
+
+    def quorum_status(self) -> QuorumStatus | None:
+        """Returns the ensemble's status for monitoring, or None if the server presents itself as standalone."""
+        return None
+
+    async def drain(self, timeout_s: float) -> None:
+        """At shutdown, answers the writes in flight. The client ports are already closed."""
+        await drain(self.state.connections, self.dispatcher, self.committer, self.feed, timeout_s)

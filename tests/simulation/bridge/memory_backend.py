@@ -52,7 +52,17 @@ class MemoryBackend(FencedBackend):
         self.apply_all()
         self._stopped.set()
 
-    def subscribe(self, sink: RevisionSink, prefix: bytes) -> int:
+    @property
+    def member_id(self):
+        return 1
+
+    def has_other_members(self):
+        return False
+
+    def watch_leadership(self, listener):
+        listener.leadership_changed(self.member_id, is_writer=True)
+
+    def subscribe(self, sink: RevisionSink, listener, prefix: bytes) -> int:
         self.sink = sink
         return self._revision
 

@@ -299,11 +299,11 @@ def test_an_unknown_opcode_is_answered_in_its_place_and_ends_the_connection(tmp_
 def test_while_the_store_takes_no_writes_they_are_refused_and_reads_go_on(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
-        world.backend.sink.write_state_changed("disk full")
+        world.bridge.mode.store_listener.write_state_changed("disk full")
         refused = peer.create("/a")
         read = peer.get_data("/")
         assert peer.codes() == [(refused, SYSTEM_ERROR), (read, OK)]
-        world.backend.sink.write_state_changed(None)
+        world.bridge.mode.store_listener.write_state_changed(None)
         taken = peer.create("/a")
         world.backend.apply_all()
         assert peer.codes() == [(taken, OK)]
@@ -327,8 +327,8 @@ def test_a_fence_that_could_not_be_taken_back_is_taken_when_writes_go_through_ag
         world.backend.sink.write_dropped(take_over, "disk full", True)
         world.backend.apply_all()
         assert peer.codes() == []
-        world.backend.sink.write_state_changed("disk full")
-        world.backend.sink.write_state_changed(None)
+        world.bridge.mode.store_listener.write_state_changed("disk full")
+        world.bridge.mode.store_listener.write_state_changed(None)
         world.backend.apply_all()
         world.backend.apply_all()
         assert peer.codes() == [(waiting, OK)]

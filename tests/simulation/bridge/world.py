@@ -12,6 +12,7 @@ from tests.simulation.bridge.memory_backend import MemoryBackend
 from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge.config.load import Config
 from zkbridge.server.app import Bridge
+from zkbridge.server.standalone import StandaloneMode
 
 
 class World:
@@ -40,7 +41,7 @@ def run_world(
 
     async def main() -> None:
         backend = MemoryBackend(is_automatic=False)
-        bridge = Bridge(Config(data_dir=tmp_path, global_outstanding_limit=outstanding_limit), backend)
+        bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path, global_outstanding_limit=outstanding_limit), backend))
         async with asyncio.TaskGroup() as group:
             started = group.create_task(bridge.start(asyncio.Event()))
             while not started.done():

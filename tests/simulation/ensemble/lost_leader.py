@@ -96,5 +96,5 @@ class LostLeader(BridgedScenario):
 
 
 def _asks(server: BridgedMachine) -> bool:
-    link = server.bridge()._side.link
+    link = server.bridge().mode.link
     return link is not None and link.undecided_count > 0

@@ -20,7 +20,7 @@ from tests.simulation.harness.planted import plant
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import Fence
 from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, encode_message
-from zkbridge.server.sessions.touches import TouchReporter
+from zkbridge.server.ensemble.touches import EnsembleTouchReporter
 
 
 @contextmanager
@@ -110,11 +110,11 @@ def fence_forgotten() -> Iterator[None]:
 def session_expired_by_two() -> Iterator[None]:
     """Makes the writer ignore the session touches that other bridges report, so that it expires active sessions."""
 
-    def noted_only(self: TouchReporter, member_id: int, report: SessionTouches) -> None:
-        if self._is_writer and self._ensemble is not None:
+    def noted_only(self: EnsembleTouchReporter, member_id: int, report: SessionTouches) -> None:
+        if self._is_writer:
             self._ensemble.send(member_id, encode_message(TouchesAcknowledged(report.stamp)))
 
-    with plant(TouchReporter, "take", noted_only):
+    with plant(EnsembleTouchReporter, "take", noted_only):
         yield
 
 

@@ -67,7 +67,7 @@ class WatchedServers(BridgedScenario):
             for place, (server, client) in enumerate(zip(servers, clients, strict=True)):
                 if server.process is None:
                     continue
-                if server.bridge()._availability.newcomers_reason:
+                if server.bridge().mode.state.availability.newcomers_reason:
                     self.refused.setdefault(place, passed)
                 if not client.is_connected or client.connection > 1:
                     self.cut.setdefault(place, passed)

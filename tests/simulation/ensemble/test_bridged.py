@@ -20,7 +20,7 @@ from tests.simulation.harness.planted import is_caught
 from tests.simulation.harness.zookeeper.checkers import check_refused
 from tests.simulation.harness.zookeeper.history import OK, Broken, History, Kind
 from zkbridge.errors import NO_NODE, SYSTEM_ERROR
-from zkbridge.server import mode as write_sides
+from zkbridge.server.embedded import write_path
 
 SEEDS_PER_CHUNK = 10
 CHUNKS = scaled(14)
@@ -81,7 +81,7 @@ def test_a_session_whose_client_is_back_in_time_does_not_expire_while_that_is_wr
 
 def test_servers_whose_session_ids_begin_alike_never_give_out_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     """All member ids map to one first byte here, and all servers start together. The clients fail on a repeated id."""
-    monkeypatch.setattr(write_sides, "SERVER_ID_MAX", 0)
+    monkeypatch.setattr(write_path, "SERVER_ID_MAX", 0)
     scenario = BridgedScenario(1, faults_wanted=0)
     scenario.run()
     one_of_each = [life for life in scenario.history.sessions.values() if life.client.startswith("client of")]

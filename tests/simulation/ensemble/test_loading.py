@@ -41,7 +41,7 @@ class RollingRestart(BridgedScenario):
         leader = self._leader()
         assert leader is not None and leader.process is not None
         followers = [machine for machine in self.machines if machine is not leader]
-        with patch("zkbridge.server.app.load_tree", load_slowly):
+        with patch("zkbridge.server.startup.load_tree", load_slowly):
             for place in self._places:
                 self.judge.member_died(followers[place].member_id)
                 followers[place].end()

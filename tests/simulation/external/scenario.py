@@ -18,6 +18,7 @@ from tests.simulation.harness.zookeeper.checkers import check_all, write_count
 from tests.simulation.harness.zookeeper.scenario import SETTLE_LIMIT_S, TICK_MS, ZooKeeperScenario
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.interface import RevisionSink
+from zkbridge.server.external.mode import ExternalMode
 
 BRIDGES: Final = 3
 LOAD_S: Final = 4.0
@@ -48,13 +49,13 @@ class TimedBackend(StepBackend):
         self.die()
         self._ended.set()
 
-    def subscribe(self, sink: RevisionSink, prefix: bytes) -> int:
-        revision = super().subscribe(sink, prefix)
+    def subscribe(self, sink: RevisionSink, listener, prefix: bytes) -> int:
+        revision = super().subscribe(sink, listener, prefix)
         self._step_later()
         return revision
 
     def hear_bridges(self, live: frozenset[str]) -> None:
-        self._loop.call_soon(self.sink.bridges_changed, live)
+        self._loop.call_soon(self.listener.bridges_changed, live)
 
     def _step_later(self) -> None:
         world = self._loop.world
@@ -91,7 +92,7 @@ class ExternalProcess(BridgeProcess):
 
     def _open(self) -> None:
         self.backend = TimedBackend(self._store, self.loop)
-        self._open_bridge(self._network, bridge_config(self._port, TICK_MS), self.backend)
+        self._open_bridge(self._network, ExternalMode(bridge_config(self._port, TICK_MS), self.backend))
 
 
 class SharedScenario(ZooKeeperScenario):

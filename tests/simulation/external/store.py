@@ -12,7 +12,7 @@ from typing import Final, final
 
 from zkbridge.backend.external.arrivals import Arrivals, EventList, RevisionWaiter
 from zkbridge.backend.external.batches import Chain, Limits
-from zkbridge.backend.external.interface import ExternalBackend, GuardedWrite
+from zkbridge.backend.external.interface import ExternalBackend, ExternalStoreListener, GuardedWrite
 from zkbridge.backend.external.outbox import Outbox
 from zkbridge.backend.interface import BarrierToken, RevisionSink, StoreEvent
 
@@ -116,8 +116,9 @@ class StepBackend(ExternalBackend):
     async def stop(self) -> None:
         return
 
-    def subscribe(self, sink: RevisionSink, prefix: bytes) -> int:
+    def subscribe(self, sink: RevisionSink, listener: ExternalStoreListener, prefix: bytes) -> int:
         self.sink = sink
+        self.listener = listener
         self.arrivals = Arrivals(sink, self.store.revision)
         self.outbox = Outbox(sink, self.arrivals, self._limits, self.reload)
         self._watched = len(self.store.log)
@@ -141,7 +142,7 @@ class StepBackend(ExternalBackend):
 
     def hear_bridges(self, live: frozenset[str]) -> None:
         """Passes the names of the live bridges to this bridge."""
-        self.sink.bridges_changed(live)
+        self.listener.bridges_changed(live)
 
     def die(self) -> None:
         """Removes this bridge from the live ones, as the expiry of its lease does."""

@@ -179,7 +179,7 @@ def test_a_container_with_a_missed_child_is_not_reaped(tmp_path):
     def story(two):
         two.seen(lambda: make_due_container(two.there, "/c"))
         two.missed(lambda: two.there.create("/c/child"))
-        two.seen(lambda: two.world.bridges[0].reaper.reap("/c"))
+        two.seen(lambda: two.world.bridges[0].mode.reaper.reap("/c"))
         assert Keyspace().znode_key("/c") in two.world.store.keys
 
     run_two(tmp_path, story)
@@ -308,7 +308,7 @@ def test_no_acknowledged_write_is_lost_whichever_events_are_missed(tmp_path: Pat
             backend.reload("the test compares the replicas")
         for bridge in world.bridges * 3:
             world.settle()
-            bridge.closer.settle()
+            bridge.mode.parents.repair()
         world.settle()
         loaded = await world.start_bridge(tmp_path)
         assert 0 < clients.done <= loaded.replica.znodes[COUNTED].version <= clients.done + clients.unknown

@@ -26,7 +26,7 @@ def password_of(bridge: Bridge, session_id: int) -> bytes:
 def pass_time(bridge: Bridge, from_ms: int, ms: int) -> None:
     """Advances the bridge's session clock by `ms`, without any client activity."""
     for now_ms in range(from_ms, from_ms + ms + 1, TICK_MS // 2):
-        bridge.closer.expire(now_ms)
+        bridge.mode.expirer.expire(now_ms)
 
 
 def test_a_client_that_comes_to_another_bridge_takes_its_session_along(tmp_path: Path) -> None:
@@ -194,8 +194,8 @@ def test_silent_sessions_end_together_though_they_have_one_busy_parent(tmp_path:
         now_ms = monotonic_ms()
         busy = world.open_session(bridge)
         busy.create("/p/x")
-        bridge.closer.expire(now_ms + TIMEOUT_MS + TICK_MS)
-        bridge.closer.expire(now_ms + TIMEOUT_MS + 2 * TICK_MS)
+        bridge.mode.expirer.expire(now_ms + TIMEOUT_MS + TICK_MS)
+        bridge.mode.expirer.expire(now_ms + TIMEOUT_MS + 2 * TICK_MS)
         world.settle()
         assert bridge.replica.znodes["/p"].children == {"x"}
 

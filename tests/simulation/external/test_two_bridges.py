@@ -287,7 +287,7 @@ def test_a_session_with_a_thousand_ephemerals_ends_in_one_revision(tmp_path: Pat
         assert owner.session_id not in world.bridges[1].replica.sessions
         assert world.bridges[1].replica.znodes["/p"].children is None
         for bridge in world.bridges:
-            bridge.closer.settle()
+            bridge.mode.parents.repair()
         world.settle()
         other.take()
 
@@ -308,9 +308,9 @@ def test_the_end_of_a_lease_is_written_down_for_all_parents_though_one_is_busy(t
         world.store.revoke(owner.session_id)
         world.settle()
         busy.create("/busy/x")
-        bridge.closer.settle()
+        bridge.mode.parents.repair()
         world.settle()
-        bridge.closer.settle()
+        bridge.mode.parents.repair()
         world.settle()
         await world.start_bridge(tmp_path)
 
@@ -334,7 +334,7 @@ def test_the_end_of_a_lease_is_written_down_for_many_parents_with_acls(tmp_path:
         world.store.revoke(owner.session_id)
         world.settle()
         for _ in range(3):
-            bridge.closer.settle()
+            bridge.mode.parents.repair()
             world.settle()
         await world.start_bridge(tmp_path)
 
@@ -353,7 +353,7 @@ def test_a_session_ends_on_a_store_that_takes_less_at_once(tmp_path: Path) -> No
         world.settle()
         assert owner.codes() == [(xid, 0)]
         assert not bridge.replica.sessions
-        bridge.closer.settle()
+        bridge.mode.parents.repair()
 
     run_shared(script)
 
@@ -369,16 +369,16 @@ def test_what_the_server_looked_at_for_itself_is_no_burden_to_the_next_write(tmp
         for number in range(LIMITS.operations_max):
             make_due_container(other, f"/c{number}")
         world.settle()
-        due = await second.reaper.candidates()
+        due = await second.mode.reaper.candidates()
         assert len(due) == LIMITS.operations_max
         for path in due:
-            first.reaper.reap(path)
+            first.mode.reaper.reap(path)
             world.settle()
         for path in due:
-            second.reaper.reap(path)
-        second.closer.settle_later(due)
+            second.mode.reaper.reap(path)
+        second.mode.parents.add(due)
         for _ in range(10):
-            second.closer.settle()
+            second.mode.parents.repair()
         peer.create("/new")
         world.settle()
         assert [code for _, code in peer.codes()] == [0]
@@ -398,7 +398,7 @@ def test_a_container_is_reaped_though_its_parent_is_busy_and_what_took_its_place
         world.settle()
         busy.create("/x")
         for path in ("/c", "/d"):
-            bridge.reaper.reap(path)
+            bridge.mode.reaper.reap(path)
         world.settle()
         assert "/c" not in bridge.replica.znodes and "/d" in bridge.replica.znodes
 

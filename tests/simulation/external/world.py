@@ -14,6 +14,7 @@ from tests.simulation.harness.zookeeper.peer import Peer
 from zkbridge.backend.external.batches import Limits
 from zkbridge.config.load import Config
 from zkbridge.server.app import Bridge
+from zkbridge.server.external.mode import ExternalMode
 
 
 class SharedWorld:
@@ -28,7 +29,7 @@ class SharedWorld:
     async def start_bridge(self, folder: Path, limits: Limits = LIMITS) -> Bridge:
         backend = StepBackend(self.store, limits)
         server_id = len(self.bridges) + 1
-        bridge = Bridge(Config(data_dir=folder, server_id=server_id), backend)
+        bridge = Bridge(ExternalMode(Config(data_dir=folder, server_id=server_id), backend))
         assert await bridge.start(asyncio.Event())
         self.bridges.append(bridge)
         self.backends.append(backend)

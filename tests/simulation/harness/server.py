@@ -18,6 +18,9 @@ from tests.simulation.harness.world import World
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.config.load import Config
 from zkbridge.server.app import Bridge
+from zkbridge.server.ensemble.mode import EnsembleMode
+from zkbridge.server.mode import Mode
+from zkbridge.server.standalone import StandaloneMode
 from zkbridge.tree.znode import is_session_owner
 
 DATA_DIR: Final = Path("/nowhere/simulated")
@@ -94,12 +97,12 @@ class MemberProcess(Process):
 
 
 class BridgeProcess(Process):
-    """A process that serves ZooKeeper clients. A subclass calls `_open_bridge` with its backend."""
+    """A process that serves ZooKeeper clients. A subclass calls `_open_bridge` with its mode."""
 
-    def _open_bridge(self, network: SimNetwork, config: Config, backend: Any) -> None:
+    def _open_bridge(self, network: SimNetwork, mode: Mode) -> None:
         self._network = network
         self.loop.listen = network.listen(self.loop)
-        self.bridge = Bridge(config, backend)
+        self.bridge = Bridge(mode)
         self._stop_wanted = asyncio.Event()
 
     async def _serve(self) -> None:
@@ -124,7 +127,10 @@ class ServerProcess(BridgeProcess, MemberProcess):
 
     def _open(self) -> None:
         super()._open()
-        self._open_bridge(self.machine.network, self.machine.config, EmbeddedBackend(self.member))
+        config, backend = self.machine.config, EmbeddedBackend(self.member)
+        settings = config.ensemble
+        mode = StandaloneMode(config, backend) if settings is None else EnsembleMode(config, settings, backend)
+        self._open_bridge(self.machine.network, mode)
 
 
 class Machine:

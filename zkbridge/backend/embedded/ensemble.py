@@ -12,6 +12,7 @@ from zkbridge.backend.interface import (
     EnsembleListener,
     EnsembleMember,
     Follower,
+    LeadershipListener,
     MembershipRefused,
     StoreEvent,
 )
@@ -23,13 +24,20 @@ _KEEPS_UP: Final = "replicate"
 
 
 @final
-class _NullListener(EnsembleListener):
-    """Before the bridge is loaded."""
+class _NullLeadershipListener(LeadershipListener):
+    """Ignores changes of leader until the server has loaded the tree."""
 
     __slots__ = ()
 
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
         pass
+
+
+@final
+class _NullListener(EnsembleListener):
+    """Ignores the other servers' messages until the server has loaded the tree."""
+
+    __slots__ = ()
 
     def data_received(self, member_id: int, data: bytes) -> None:
         pass
@@ -38,25 +46,25 @@ class _NullListener(EnsembleListener):
         pass
 
 
-@final
 class EmbeddedEnsemble(Ensemble):
-    """The members beside this one."""
+    """The ensemble as the member in this process sees it. The backend calls `attach` when that member is open."""
 
-    __slots__ = ("audience", "member")
+    __slots__ = ("_member_id", "leadership_listener", "listener", "member")
 
-    def __init__(self, member: Member) -> None:
-        self.member: Final = member
-        self.audience: EnsembleListener = _NullListener()
-        # If this member led before its bridge has loaded the tree and joined, all writes would wait for that.
-        member.set_reluctant(True)
+    def __init__(self) -> None:
+        self._member_id = 0
+        self.listener: EnsembleListener = _NullListener()
+        self.leadership_listener: LeadershipListener = _NullLeadershipListener()
+
+    def attach(self, member: Member) -> None:
+        self.member = member
+        self._member_id = member.member_id
+        # If this member led before its server has loaded the tree, all writes would wait for the load.
+        member.set_reluctant(is_reluctant=True)
 
     @property
     def member_id(self) -> int:
-        return self.member.member_id
-
-    @property
-    def is_alone(self) -> bool:
-        return self.member.is_alone
+        return self._member_id
 
     @property
     def leader_id(self) -> int:
@@ -82,7 +90,7 @@ class EmbeddedEnsemble(Ensemble):
 
     def members(self) -> list[EnsembleMember]:
         return [
-            EnsembleMember(one.member_id, one.name, tuple(one.peer_urls), one.is_learner)
+            EnsembleMember(one.member_id, one.name, tuple(one.peer_urls), is_learner=one.is_learner)
             for one in self.member.admin.members()
         ]
 
@@ -94,7 +102,7 @@ class EmbeddedEnsemble(Ensemble):
         try:
             self.member.admin.check_removal(member_id)
         except CoreError as error:
-            raise MembershipRefused(error.text, True) from error
+            raise MembershipRefused(error.text, may_heal=True) from error
 
     async def remove_member(self, member_id: int) -> None:
         await _changed(self._remove(member_id))
@@ -111,7 +119,12 @@ class EmbeddedEnsemble(Ensemble):
 
     def followers(self) -> list[Follower]:
         return [
-            Follower(member_id, known.is_learner, known.is_recently_active, known.state == _KEEPS_UP)
+            Follower(
+                member_id,
+                is_learner=known.is_learner,
+                is_heard=known.is_recently_active,
+                is_synced=known.state == _KEEPS_UP,
+            )
             for member_id, known in self.member.raft_status().progress.items()
             if member_id != self.member.member_id
         ]
@@ -119,10 +132,14 @@ class EmbeddedEnsemble(Ensemble):
     def proposal_bytes(self) -> tuple[int, int, int]:
         return self.member.log_writer.write_bytes
 
-    def join(self, audience: EnsembleListener) -> None:
-        self.audience = audience
-        self.member.set_reluctant(False)
-        audience.leadership_changed(self.member.leader_id, self.member.is_writer)
+    def join(self, listener: EnsembleListener) -> None:
+        self.listener = listener
+
+    def watch_leadership(self, listener: LeadershipListener) -> None:
+        """See `FencedBackend.watch_leadership`."""
+        self.leadership_listener = listener
+        self.member.set_reluctant(is_reluctant=False)
+        listener.leadership_changed(self.member.leader_id, self.member.is_writer)
 
     def send(self, member_id: int, data: bytes) -> bool:
         return self.member.send_peer_data(MemberId(member_id), data)
@@ -133,4 +150,6 @@ async def _changed(change: Awaitable[object], forever: tuple[type[CoreError], ..
     try:
         await change
     except CoreError as error:
-        raise MembershipRefused(error.text, not isinstance(error, forever), is_outcome_unknown(error)) from error
+        raise MembershipRefused(
+            error.text, may_heal=not isinstance(error, forever), is_undecided=is_outcome_unknown(error)
+        ) from error

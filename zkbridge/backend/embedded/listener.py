@@ -18,7 +18,7 @@ from etcdcore import (
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
 from zkbridge.backend.embedded.pages import state_pages
 from zkbridge.backend.embedded.writes import Write
-from zkbridge.backend.interface import REFUSED_NO_SPACE, RevisionSink, StoreEvent
+from zkbridge.backend.interface import REFUSED_NO_SPACE, FencedStoreListener, RevisionSink, StoreEvent
 
 _EVENT_PUT: Final = 0
 
@@ -27,9 +27,12 @@ _EVENT_PUT: Final = 0
 class StoreListener(RevisionListener):
     """Hands on what the member tells, in the bridge's values."""
 
-    __slots__ = ("_ensemble", "_is_refusing", "_prefix", "_sink")
+    __slots__ = ("_ensemble", "_is_refusing", "_listener", "_prefix", "_sink")
 
-    def __init__(self, sink: RevisionSink, prefix: bytes, ensemble: EmbeddedEnsemble) -> None:
+    def __init__(
+        self, sink: RevisionSink, listener: FencedStoreListener, prefix: bytes, ensemble: EmbeddedEnsemble
+    ) -> None:
+        self._listener: Final = listener
         self._sink: Final = sink
         self._prefix: Final = prefix
         self._ensemble: Final = ensemble
@@ -50,13 +53,13 @@ class StoreListener(RevisionListener):
                 is_put = event.kind == _EVENT_PUT
                 told.append(StoreEvent(is_put, kv.key, kv.value, kv.create_revision, kv.mod_revision, kv.lease))
         if note and told:
-            self._sink.decision_applied(revision, told, note)
+            self._listener.decision_applied(revision, told, note)
         else:
             self._sink.revision_applied(revision, told)
 
     def note_applied(self, revision: int, note: bytes, proposal: Proposal | None) -> None:
         if type(proposal) is not Write:
-            self._sink.decision_applied(revision, [], note)
+            self._listener.decision_applied(revision, [], note)
 
     def state_replaced(self, revision: int) -> None:
         """A snapshot took the place of the store. It is read in one go, since the next revision may follow at once."""
@@ -65,43 +68,43 @@ class StoreListener(RevisionListener):
         self._sink.state_replaced(revision)
 
     def leadership_changed(self, leader_id: MemberId, term: Term, is_writer: bool) -> None:
-        self._ensemble.audience.leadership_changed(leader_id, is_writer)
+        self._ensemble.leadership_listener.leadership_changed(leader_id, is_writer)
 
     def peer_data_received(self, member_id: MemberId, data: bytes) -> None:
-        self._ensemble.audience.data_received(member_id, data)
+        self._ensemble.listener.data_received(member_id, data)
 
     def peer_lost(self, member_id: MemberId) -> None:
-        self._ensemble.audience.connection_lost(member_id)
+        self._ensemble.listener.connection_lost(member_id)
 
     def batch_applied(self) -> None:
         self._sink.batch_applied()
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        return self._sink.leases_expired(lease_ids)
+        return self._listener.leases_expired(lease_ids)
 
     def write_state_changed(self, error: CoreError | None) -> None:
         if error is None or isinstance(error, NoLeader):
             # Without a leader, writes wait for the next one.
             if self._is_refusing:
                 self._is_refusing = False
-                self._sink.write_state_changed(None)
+                self._listener.write_state_changed(None)
             return
         self._is_refusing = True
-        self._sink.write_state_changed(REFUSED_NO_SPACE if isinstance(error, NoSpace) else error.text)
+        self._listener.write_state_changed(REFUSED_NO_SPACE if isinstance(error, NoSpace) else error.text)
 
     def member_failed(self, error: BaseException) -> None:
-        self._sink.backend_failed(error)
+        self._listener.backend_failed(error)
 
 
 @final
 class ForeignWrites(OrderListener):
-    """Tells the sink what etcd's clients are about to change."""
+    """Tells the listener what etcd's clients are about to change."""
 
-    __slots__ = ("_member", "_sink")
+    __slots__ = ("_listener", "_member")
 
-    def __init__(self, member: Member, sink: RevisionSink) -> None:
+    def __init__(self, member: Member, listener: FencedStoreListener) -> None:
         self._member: Final = member
-        self._sink: Final = sink
+        self._listener: Final = listener
 
     def command_ordered(self, command: Command) -> None:
-        self._sink.foreign_write_ordered(self._member.written_intervals(command))
+        self._listener.foreign_write_ordered(self._member.written_intervals(command))

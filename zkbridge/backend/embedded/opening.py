@@ -1,22 +1,20 @@
-"""Opens the store: alone, or as one member of an ensemble that it founds or joins."""
+"""Opens the embedded store, for a standalone server or for one member of an ensemble."""
 
 import asyncio
-import shutil
 import time
-from collections.abc import Callable, Coroutine
-from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, final
 
 import structlog
 
 from etcdcore import ConfigError, EngineError, Member, MemberConfig, ServerConfig, StorageError, TlsConfig
-from zkbridge.backend.embedded.store import EmbeddedBackend
+from zkbridge.backend.embedded.bootstrap import BootstrappingBackend
+from zkbridge.backend.embedded.store import EmbeddedBackend, OpenedMember
 from zkbridge.backend.ensemble_settings import EnsembleSettings
-from zkbridge.backend.interface import BackendError
+from zkbridge.backend.interface import BackendError, EnsembleMember
 
 if TYPE_CHECKING:
-    from etcdcore import PeerPort, Roster
+    from etcdcore import Roster
 
 _log = structlog.get_logger()
 
@@ -26,98 +24,125 @@ SEGMENT_BYTES_DEFAULT: Final = 64 << 20
 LEARNERS_MAX: Final = 1024
 """Observers are many where clients are far away. etcd allows one learner, which is to become a voter soon."""
 
-STAND_IN_AFTER_S: Final = 1.0
-"""A server that waits longer for its place opens its ports meanwhile, on an empty store that never has a leader."""
-STAND_IN_DIRECTORY: Final = "stand-in"
-STAND_IN_SEGMENT_BYTES: Final = 1 << 16
-
-ServeStandIn = Callable[[EmbeddedBackend, asyncio.Event], Coroutine[None, None, None]]
-"""Serves on a backend until the event is set, and stops the backend."""
+BOOTSTRAP_WAIT_S: Final = 1.0
+"""A server that waits longer than this for the others opens its ports without a member (see `bootstrap`)."""
 
 
-async def open_embedded(
-    data_dir: Path,
-    compaction_retention_s: int,
-    segment_bytes: int = SEGMENT_BYTES_DEFAULT,
-    etcd_addr: str = "",
-    ensemble: EnsembleSettings | None = None,
-    serve_stand_in: ServeStandIn | None = None,
-) -> EmbeddedBackend:
-    """Opens the store below a directory: locks it and replays its log, blocking meanwhile.
+@final
+class StoreSettings:
+    """The settings of the embedded store in both modes. `etcd_addr` is the address for etcd clients, or empty."""
 
-    `etcd_addr` is where etcd's clients shall reach it, by `serve_etcd`. The other members of a new ensemble are asked
-    whether they know this one.
+    __slots__ = ("compaction_retention_s", "data_dir", "etcd_urls", "segment_bytes")
 
-    Raises BackendError with the cause: another process has it, its log is corrupt, it isn't ours.
+    def __init__(
+        self,
+        data_dir: Path,
+        *,
+        compaction_retention_s: int,
+        segment_bytes: int = SEGMENT_BYTES_DEFAULT,
+        etcd_addr: str = "",
+    ) -> None:
+        self.data_dir: Final = data_dir
+        self.compaction_retention_s: Final = compaction_retention_s
+        self.segment_bytes: Final = segment_bytes
+        self.etcd_urls: Final[tuple[str, ...]] = (f"http://{etcd_addr}",) if etcd_addr else ()
+
+
+def open_standalone_store(settings: StoreSettings) -> EmbeddedBackend:
+    """Locks the data directory and replays its log, blocking meanwhile.
+
+    Raises BackendError with the cause: another process has the directory, its log is corrupt, or it is not ours.
     """
-    etcd_urls = (f"http://{etcd_addr}",) if etcd_addr else ()
-    config = MemberConfig(
-        data_dir=data_dir,
-        compaction_retention_s=compaction_retention_s,
-        segment_bytes=segment_bytes,
-        client_urls=etcd_urls or (() if ensemble is None else (ensemble.client_url,)),
+    started = time.monotonic()
+    try:
+        member = Member.open(_member_config(settings, settings.etcd_urls))
+    except (EngineError, StorageError, ConfigError, OSError) as error:
+        raise _opening_error(settings, error) from error
+    return _backend_of(OpenedMember(member, etcd_urls=settings.etcd_urls, open_ms=_ms_since(started)))
+
+
+async def open_ensemble_store(
+    settings: StoreSettings, ensemble: EnsembleSettings, group: asyncio.TaskGroup
+) -> EmbeddedBackend:
+    """Opens the store as `open_standalone_store` does. A server without data first asks the other members about itself.
+
+    If a server with a roster has to wait for them, this returns a store whose member a task in `group` opens later.
+    Raises BackendError, here or from that task.
+    """
+    # Imported late, so that a standalone server starts faster.
+    from etcdcore import roster_of
+
+    try:
+        flags = _server_config(settings.data_dir, ensemble)
+        roster = roster_of(flags, ensemble.learners, ensemble.is_own_url_guessed) if ensemble.has_roster else None
+    except ConfigError as error:
+        raise _opening_error(settings, error) from error
+    if roster is None:
+        return _backend_of(await _open_member(settings, ensemble, flags, None))
+    opening = group.create_task(_open_member(settings, ensemble, flags, roster), name="open member")
+    try:
+        await asyncio.wait([opening], timeout=BOOTSTRAP_WAIT_S)
+    except asyncio.CancelledError:
+        opening.cancel()
+        raise
+    if opening.done() and opening.exception() is None:
+        return _backend_of(opening.result())
+    return BootstrappingBackend(opening, _configured_members(roster))
+
+
+async def _open_member(
+    settings: StoreSettings, ensemble: EnsembleSettings, flags: ServerConfig, roster: "Roster | None"
+) -> OpenedMember:
+    from etcdcore import PeerPort, find_place, member_settings, own_settings
+
+    started = time.monotonic()
+    config = _member_config(settings, settings.etcd_urls or (ensemble.client_url,))
+    try:
+        of_flags = await own_settings(flags) if roster is None else await find_place(flags, roster)
+        peers = PeerPort(flags, roster=roster)
+        member = Member.open(member_settings(of_flags, config), connect=peers.connect)
+        if roster is not None and not flags.force_new_cluster:
+            await _check_roster(member, roster)
+    except (EngineError, StorageError, ConfigError, OSError) as error:
+        raise _opening_error(settings, error) from error
+    return OpenedMember(member, etcd_urls=settings.etcd_urls, open_ms=_ms_since(started), peers=peers)
+
+
+def _member_config(settings: StoreSettings, client_urls: tuple[str, ...]) -> MemberConfig:
+    return MemberConfig(
+        data_dir=settings.data_dir,
+        compaction_retention_s=settings.compaction_retention_s,
+        segment_bytes=settings.segment_bytes,
+        client_urls=client_urls,
         learners_max=LEARNERS_MAX,
         compact_when_cramped=True,
     )
-    started = time.monotonic()
-    try:
-        if ensemble is None:
-            return EmbeddedBackend(Member.open(config), etcd_urls, _ms_since(started))
-        member, peers = await _open_among_peers(config, _server_config(data_dir, ensemble), ensemble, serve_stand_in)
-    except (EngineError, StorageError, ConfigError) as error:
-        raise BackendError(str(error)) from error
-    except OSError as error:
-        # An OSError may name no path, and the operator needs to know which disk is full.
-        raise BackendError(f"the store in {data_dir} cannot be opened: {error.strerror or error}") from error
-    return EmbeddedBackend(member, etcd_urls, _ms_since(started), peers)
+
+
+def _backend_of(opened: OpenedMember) -> EmbeddedBackend:
+    backend = EmbeddedBackend(None)
+    backend.attach(opened)
+    backend.log_opening()
+    return backend
+
+
+def _configured_members(roster: "Roster") -> list[EnsembleMember]:
+    """Returns the roster's members with provisional ids: 0 for this server, and its position from 1 for each other."""
+    return [
+        EnsembleMember(0 if one.name == roster.own_name else number, one.name, one.peer_urls, is_learner=one.is_learner)
+        for number, one in enumerate(roster.members, 1)
+    ]
+
+
+def _opening_error(settings: StoreSettings, error: Exception) -> BackendError:
+    if not isinstance(error, OSError):
+        return BackendError(str(error))
+    # An OSError may name no path, and the operator needs to know which disk is full.
+    return BackendError(f"the store in {settings.data_dir} cannot be opened: {error.strerror or error}")
 
 
 def _ms_since(started: float) -> int:
     return int((time.monotonic() - started) * 1000)
-
-
-async def _open_among_peers(
-    config: MemberConfig, flags: ServerConfig, ensemble: EnsembleSettings, serve_stand_in: ServeStandIn | None
-) -> "tuple[Member, PeerPort]":
-    # Late: a server that is alone does not wait for them.
-    from etcdcore import PeerPort, member_settings, own_settings, roster_of
-
-    roster = roster_of(flags, ensemble.learners, ensemble.is_own_url_guessed) if ensemble.has_roster else None
-    of_flags = await own_settings(flags) if roster is None else await _wait_place(flags, roster, serve_stand_in)
-    peers = PeerPort(flags, roster=roster)
-    member = Member.open(member_settings(of_flags, config), connect=peers.connect)
-    if roster is not None and not flags.force_new_cluster:
-        await _check_roster(member, roster)
-    return member, peers
-
-
-async def _wait_place(flags: ServerConfig, roster: "Roster", serve_stand_in: ServeStandIn | None) -> MemberConfig:
-    """As in ZooKeeper, probes and read-only clients are answered while the server waits for the others."""
-    from etcdcore import find_place
-
-    directory, is_over = flags.data_path / STAND_IN_DIRECTORY, asyncio.Event()
-    try:
-        async with asyncio.TaskGroup() as group:
-            finding = group.create_task(find_place(flags, roster), name="find place")
-            finding.add_done_callback(lambda _: is_over.set())
-            await asyncio.wait([finding], timeout=STAND_IN_AFTER_S)
-            if serve_stand_in is not None and not finding.done():
-                await serve_stand_in(_open_stand_in(directory, roster), is_over)
-    except ExceptionGroup as errors:
-        raise errors.exceptions[0] from None
-    shutil.rmtree(directory, ignore_errors=True)
-    return finding.result()
-
-
-def _open_stand_in(directory: Path, roster: "Roster") -> EmbeddedBackend:
-    """The member is one of several voters and has no way to the others, so it can never write."""
-    assert roster.others, "a server that is alone waits for nobody"
-    shutil.rmtree(directory, ignore_errors=True)
-    voters = tuple(replace(one, is_learner=False) for one in roster.members)
-    config = MemberConfig(
-        directory, name=roster.own_name, founders=voters, in_memory=True, segment_bytes=STAND_IN_SEGMENT_BYTES
-    )
-    return EmbeddedBackend(Member.open(config), is_stand_in=True)
 
 
 async def _check_roster(member: Member, roster: "Roster") -> None:

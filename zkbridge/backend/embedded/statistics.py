@@ -7,6 +7,7 @@ from etcdcore import Member
 from etcdcore.prometheus import Family, counter, gauge, histogram
 from zkbridge.backend.interface import StoreStatistics
 from zkbridge.backend.store_statistics import TimesSinceReset
+from zkbridge.summary import Summary
 
 SLOW_SYNC_S: Final = 1.0
 """As ZooKeeper's `fsync.warningthresholdms`; the class that counts begins at 1.024 s."""
@@ -64,20 +65,24 @@ class MemberStatus:
         report = self._member.recovery_report
         sync_s, checkpoint_s = self._member.log_writer.write_s, counts.checkpoint_s
         return StoreStatistics(
-            self._sync_times.summary_ms(sync_s.bounds, sync_s.counts, sync_s.sum, sync_s.lowest, sync_s.highest),
-            self._checkpoint_times.summary_ms(
+            sync_ms=self._sync_times.summary_ms(
+                sync_s.bounds, sync_s.counts, sync_s.sum, sync_s.lowest, sync_s.highest
+            ),
+            checkpoint_ms=self._checkpoint_times.summary_ms(
                 checkpoint_s.bounds,
                 checkpoint_s.counts,
                 checkpoint_s.sum,
                 checkpoint_s.lowest,
                 checkpoint_s.highest,
             ),
-            counts.checkpoint_revision,
-            asyncio.get_running_loop().time() - counts.checkpointed_at_s,
-            self._open_ms,
-            report.replayed_entries,
-            sum([count for bound, count in zip(sync_s.bounds, sync_s.counts[1:], strict=True) if bound > SLOW_SYNC_S]),
-            _families(self._member),
+            checkpoint_revision=counts.checkpoint_revision,
+            checkpoint_age_s=asyncio.get_running_loop().time() - counts.checkpointed_at_s,
+            open_ms=self._open_ms,
+            replayed_count=report.replayed_entries,
+            slow_sync_count=sum(
+                [count for bound, count in zip(sync_s.bounds, sync_s.counts[1:], strict=True) if bound > SLOW_SYNC_S]
+            ),
+            families=_families(self._member),
         )
 
     def reset(self) -> None:
@@ -88,13 +93,31 @@ class MemberStatus:
         checkpoint_s.reset_range()
 
 
+def bootstrap_statistics() -> StoreStatistics:
+    """Returns the statistics of a store whose member is not open yet: it has no leader and has written nothing."""
+    return StoreStatistics(
+        sync_ms=Summary(),
+        checkpoint_ms=Summary(),
+        checkpoint_revision=-1,
+        checkpoint_age_s=0.0,
+        open_ms=0,
+        replayed_count=0,
+        slow_sync_count=0,
+        families=[_has_leader_family(0)],
+    )
+
+
+def _has_leader_family(value: int) -> Family:
+    return gauge("etcd_server_has_leader", "Whether the store has a leader.", value)
+
+
 def _families(member: Member) -> list[Family]:
     """The store's own metrics under etcd's names, so that what is made for etcd reads them. The etcd port has all."""
     counts, store, log = member.counts, member.store, member.log_writer
     allocated, used = store.engine.size()
     sync, commit, done = log.write_s, counts.commit_s, member.store_counts
     return [
-        gauge("etcd_server_has_leader", "Whether the store has a leader.", int(member.has_leader)),
+        _has_leader_family(int(member.has_leader)),
         gauge("etcd_server_proposals_pending", "Commands proposed and not applied.", member.pending_count),
         counter("etcd_server_proposals_failed_total", "Commands that failed.", counts.proposals_failed),
         gauge("etcd_server_proposals_applied_total", "Log entries applied.", member.applied_index),

@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import TYPE_CHECKING, Final, final
 
+import structlog
+
 from etcdcore import (
     CoreError,
     EngineError,
@@ -20,7 +22,7 @@ from zkbridge.backend.barriers import reach_barrier
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
 from zkbridge.backend.embedded.listener import ForeignWrites, StoreListener
 from zkbridge.backend.embedded.pages import Pages
-from zkbridge.backend.embedded.statistics import MemberStatus, OpeningFact
+from zkbridge.backend.embedded.statistics import MemberStatus
 from zkbridge.backend.embedded.writes import FencedWrites
 from zkbridge.backend.interface import (
     BackendError,
@@ -28,6 +30,8 @@ from zkbridge.backend.interface import (
     Ensemble,
     Fence,
     FencedBackend,
+    FencedStoreListener,
+    LeadershipListener,
     RevisionSink,
     StoreEvent,
     StoreStatistics,
@@ -36,6 +40,8 @@ from zkbridge.backend.interface import (
 
 if TYPE_CHECKING:
     from etcdcore import PeerPort
+
+_log = structlog.get_logger()
 
 BARRIER_PAUSE_S: Final = 0.05
 """Until a barrier that was dropped, since the leader changed, is asked for again."""
@@ -57,33 +63,46 @@ class _Barrier(Proposal):
 
 
 @final
-class EmbeddedBackend(FencedBackend):
-    """Over a member that is open; the caller runs `serve` in its task group. One sink at most."""
+class OpenedMember:
+    """A member that is open but not served yet.
 
-    __slots__ = ("_ensemble", "_etcd_urls", "_facts", "_is_stand_in", "_peers", "_writes", "member")
+    `etcd_urls` are the addresses of `serve_etcd`, and `peers` is the port for the other members of an ensemble.
+    """
+
+    __slots__ = ("etcd_urls", "member", "open_ms", "peers")
 
     def __init__(
-        self,
-        member: Member,
-        etcd_urls: tuple[str, ...] = (),
-        open_ms: int = 0,
-        peers: "PeerPort | None" = None,
-        is_stand_in: bool = False,
+        self, member: Member, *, etcd_urls: tuple[str, ...] = (), open_ms: int = 0, peers: "PeerPort | None" = None
     ) -> None:
-        """`etcd_urls`: where `serve_etcd` listens. `peers`: the member's way to the others of its ensemble.
-
-        `is_stand_in`: the member is empty, and is there only while the server waits for its place.
-        """
-        self._is_stand_in: Final = is_stand_in
         self.member: Final = member
-        self._peers: Final = peers
-        self._ensemble: Final = EmbeddedEnsemble(member)
-        self._etcd_urls: Final = etcd_urls
-        self._facts: Final = MemberStatus(member, open_ms)
+        self.etcd_urls: Final = etcd_urls
+        self.open_ms: Final = open_ms
+        self.peers: Final = peers
 
-    def opening_facts(self) -> list[OpeningFact]:
-        """What opening the store found, for the log."""
-        return self._facts.of_opening()
+
+class EmbeddedBackend(FencedBackend):
+    """The store over a member in this process. The caller runs `serve` in its task group. It has one sink at most."""
+
+    __slots__ = ("_ensemble", "_etcd_urls", "_facts", "_peers", "_writes", "member")
+
+    def __init__(self, member: Member | None, ensemble: EmbeddedEnsemble | None = None) -> None:
+        """Without a member, the caller has to call `attach` before it uses the store."""
+        self._ensemble: Final = EmbeddedEnsemble() if ensemble is None else ensemble
+        if member is not None:
+            self.attach(OpenedMember(member))
+
+    def attach(self, opened: OpenedMember) -> None:
+        """Makes this member the store."""
+        self.member = opened.member
+        self._peers = opened.peers
+        self._etcd_urls = opened.etcd_urls
+        self._facts = MemberStatus(opened.member, opened.open_ms)
+        self._ensemble.attach(opened.member)
+
+    def log_opening(self) -> None:
+        """Logs what the member's recovery found."""
+        for fact in self._facts.of_opening():
+            getattr(_log, fact.level)(fact.event, **fact.fields)
 
     async def serve(self) -> None:
         try:
@@ -122,7 +141,7 @@ class EmbeddedBackend(FencedBackend):
         except ServerStopped:
             # Never, and `serve` has the reason. It ends the group of whoever waits here, who would end it without one.
             await asyncio.Event().wait()
-        while not self.member.is_alone:
+        while self.has_other_members():
             if await reach_barrier(self):
                 return
             await asyncio.sleep(BARRIER_PAUSE_S)
@@ -130,8 +149,6 @@ class EmbeddedBackend(FencedBackend):
     def why_away(self) -> str:
         if self.member.has_leader:
             return ""
-        if self._is_stand_in:
-            return "no leader is known: this server has no data yet, and waits for its place among the others"
         voters = [one for one in self.member.admin.members() if not one.is_learner]
         count = len(voters)
         if self._peers is not None:
@@ -150,10 +167,20 @@ class EmbeddedBackend(FencedBackend):
     async def stop(self) -> None:
         await self.member.stop()
 
-    def subscribe(self, sink: RevisionSink, prefix: bytes) -> int:
+    @property
+    def member_id(self) -> int:
+        return self._ensemble.member_id
+
+    def has_other_members(self) -> bool:
+        return not self.member.is_alone
+
+    def subscribe(self, sink: RevisionSink, listener: FencedStoreListener, prefix: bytes) -> int:
         self._writes = FencedWrites(self.member, sink)
-        self.member.subscribe_order(ForeignWrites(self.member, sink))
-        return self.member.subscribe(StoreListener(sink, prefix, self._ensemble))
+        self.member.subscribe_order(ForeignWrites(self.member, listener))
+        return self.member.subscribe(StoreListener(sink, listener, prefix, self._ensemble))
+
+    def watch_leadership(self, listener: LeadershipListener) -> None:
+        self._ensemble.watch_leadership(listener)
 
     def load(self, prefix: bytes, revision: int, page: int) -> AsyncIterator[list[StoreEvent]]:
         return Pages(self.member, prefix, revision, page)
@@ -162,6 +189,7 @@ class EmbeddedBackend(FencedBackend):
         return self.member.revision()
 
     def ensemble(self) -> Ensemble:
+        """Returns the member's view of the other members, for the ensemble mode."""
         return self._ensemble
 
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:
@@ -179,10 +207,10 @@ class EmbeddedBackend(FencedBackend):
         self._writes.submit(fence, session_key, puts, deletes, token, note)
 
     def grant_lease(self, lease_id: int, ttl_s: int) -> None:
-        self.member.submit(LeaseGrant(lease_id, ttl_s), None, True)
+        self.member.submit(LeaseGrant(lease_id, ttl_s), None, leader_only=True)
 
     def revoke_lease(self, lease_id: int) -> None:
-        self.member.submit(LeaseRevoke(lease_id), None, True)
+        self.member.submit(LeaseRevoke(lease_id), None, leader_only=True)
 
     def renew_leases(self, lease_ids: Sequence[int]) -> None:
         self.member.renew_leases(lease_ids)

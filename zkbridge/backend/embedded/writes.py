@@ -77,7 +77,7 @@ class FencedWrites:
         self._session_compares: Final[dict[bytes, tuple[Compare, ...]]] = {}
 
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:
-        self._member.submit(Txn((), (Put(fence_key, value),), ()), Write(self, fence_key, token), True)
+        self._member.submit(Txn((), (Put(fence_key, value),), ()), Write(self, fence_key, token), leader_only=True)
 
     def submit(
         self,
@@ -106,7 +106,7 @@ class FencedWrites:
             if compares is None:
                 compares = self._build_compares(session_key)
             command = Txn(compares, operations, self._else_branch, note)
-        self._member.submit(command, Write(self, fence.key, token), True)
+        self._member.submit(command, Write(self, fence.key, token), leader_only=True)
 
     def failed(self, write: Write, result: object) -> None:
         """The else branch, or an error of the store. A cold path, so the fence's own event is read back."""

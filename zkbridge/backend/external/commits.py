@@ -160,11 +160,11 @@ class Commits:
         heads = [chain[0] for chain in chains]
         questions = [[GuardedWrite(head.guards, [], [], 0, head.token)] for head in heads]
         try:
-            answer = await self._client.txn_encoded(encode_batch(questions, True), ATTEMPT_TIMEOUT_S)
+            answer = await self._client.txn_encoded(encode_batch(questions, is_flat=True), ATTEMPT_TIMEOUT_S)
         except EtcdError as error:
             _log.warning("transaction_outcome_not_read", reason=error.text)
             return [False] * len(chains)
-        _, counts = read_results(questions, answer, True)
+        _, counts = read_results(questions, answer, is_flat=True)
         return [count == 1 or not (head.puts or head.deletes) for head, count in zip(heads, counts, strict=True)]
 
     async def _settle(self, chains: list[Chain], answer: bytes, is_flat: bool) -> None:
@@ -181,7 +181,7 @@ class Commits:
         if again:
             self._look_behind()
             self._nested_count = NESTED_AFTER_LOSS
-            await self._decide(again, False)  # I4
+            await self._decide(again, is_flat=False)  # I4
 
     async def _end_lease(self, write: GuardedWrite) -> None:
         """Until it is gone: its session's key says already that the session is over."""
@@ -199,7 +199,7 @@ class Commits:
                     is_told = True
                     _log.warning("lease_not_ended", session_id=hex_of(write.ends_lease), reason=error.text)
             await asyncio.sleep(PAUSE_S * (1 + random.random()))
-        self._outbox.failed([write], "the session's lease has ended, nobody knows when", False)
+        self._outbox.failed([write], "the session's lease has ended, nobody knows when", is_refused=False)
 
     def _tell_problems(self) -> None:
         problems, self._outbox.problems = self._outbox.problems, []

@@ -14,12 +14,12 @@ Invariants:
 3. `write_refused` comes when the sink has heard of all that the store had at that moment: planning again sees it.
 """
 
-from abc import abstractmethod
+from abc import ABC, abstractmethod
 from typing import Final, final
 
 from mypy_extensions import mypyc_attr
 
-from zkbridge.backend.interface import Backend, WriteToken
+from zkbridge.backend.interface import Backend, RevisionSink, WriteToken
 
 BRIDGES_MAX: Final = 127
 """A bridge's number is the top byte of the session ids that it gives out, which are leases, and etcd's are positive."""
@@ -104,6 +104,21 @@ class GuardedWrite:
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
+class ExternalStoreListener(ABC):
+    """Receives the notifications that only an `ExternalBackend` sends. The rules of `RevisionSink` apply."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def reach_changed(self, reason: str) -> None:
+        """etcd has not answered for so long that clients should try other servers. An empty reason means it is back."""
+
+    @abstractmethod
+    def bridges_changed(self, live: frozenset[str]) -> None:
+        """`live` holds the names of all servers of this tree that run now."""
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
 class ExternalBackend(Backend):
     """A store with many writers."""
 
@@ -115,9 +130,13 @@ class ExternalBackend(Backend):
         """Keys that one write may touch, and guards that it may have; 15 at least."""
 
     @abstractmethod
+    def subscribe(self, sink: RevisionSink, listener: ExternalStoreListener, prefix: bytes) -> int:
+        """Reports every later revision, with the events of the keys under the prefix. Returns the current revision."""
+
+    @abstractmethod
     async def claim_name(self) -> int:
         """A number that no other bridge of this tree has, from 1 to `BRIDGES_MAX`, ours until the end. From then on the
-        sink hears who else lives (`bridges_changed`)."""
+        listener receives the running servers (`bridges_changed`)."""
 
     @abstractmethod
     def submit(self, write: GuardedWrite) -> None:
@@ -129,8 +148,3 @@ class ExternalBackend(Backend):
 
         Until `state_replaced` the sink receives no revision, no write is sent and no barrier is reached.
         """
-
-
-def as_shared(backend: Backend) -> ExternalBackend | None:
-    """As `as_fenced`."""
-    return backend if isinstance(backend, ExternalBackend) else None

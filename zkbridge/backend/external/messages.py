@@ -191,7 +191,7 @@ def _applied_count(answer: bytes, at: int, end: int, link_count: int, is_flat: b
     if is_flat or link_count == 1:
         return link_count
     nested, start = decode_varint(answer, last + 1)
-    return 1 + _applied_count(answer, start, start + nested, link_count - 1, False)
+    return 1 + _applied_count(answer, start, start + nested, link_count - 1, is_flat=False)
 
 
 def _revision_of(answer: bytes, at: int, end: int) -> int:

@@ -17,8 +17,8 @@ import zkbridge
 from etcdcore import prefix_end
 from etcdcore.client import Client, EtcdError
 from etcdcore.client.requests import create_revision, get, put
-from zkbridge.backend.external.interface import BRIDGES_MAX, is_bridge_name
-from zkbridge.backend.interface import BackendError, RevisionSink
+from zkbridge.backend.external.interface import BRIDGES_MAX, ExternalStoreListener, is_bridge_name
+from zkbridge.backend.interface import BackendError
 
 _log = structlog.get_logger()
 
@@ -41,10 +41,10 @@ async def read_live_bridges(client: Client, prefix: bytes, timeout_s: float) -> 
 class Names:
     """This bridge's name, and who else lives."""
 
-    def __init__(self, client: Client, prefix: bytes, sink: RevisionSink) -> None:
+    def __init__(self, client: Client, prefix: bytes, listener: ExternalStoreListener) -> None:
         self._client: Final = client
         self._prefix: Final = prefix
-        self._sink: Final = sink
+        self._listener: Final = listener
         self._renewals: Final = client.renewals()
         self._name = 0
         self._lease_id = 0
@@ -111,7 +111,7 @@ class Names:
     def _tell(self, live: frozenset[str]) -> None:
         if live != self._live:
             self._live = live
-            self._sink.bridges_changed(live)
+            self._listener.bridges_changed(live)
 
     async def leave(self) -> None:
         """The others need not wait for the lease to end."""

@@ -91,7 +91,7 @@ class Outbox:
         chains, self._waiting = take_batch(self._waiting, self._busy, self._limits)
         while len(chains) == 1 and (reason := self._limits.refusal_of(chains[0][0])):
             self.problems.append(reason)
-            self._drop(chains[0], reason, True)
+            self._drop(chains[0], reason, is_decided=True)
             chains, self._waiting = take_batch(self._waiting, self._busy, self._limits)
         for chain in chains:
             if chain[0].lane:
@@ -139,7 +139,7 @@ class Outbox:
     def overtaken(self, tokens: Sequence[WriteToken]) -> None:
         """They took effect, but the sink was given the state after it, and what they answer can't be told any more."""
         for token in tokens:
-            self._sink.write_dropped(token, "the tree was read anew", False)
+            self._sink.write_dropped(token, "the tree was read anew", is_decided=False)
 
     def lease_ended(self, write: GuardedWrite, revision: int) -> None:
         """Its keys went with this revision."""
@@ -153,19 +153,19 @@ class Outbox:
         if chain[0].is_doubtful or not is_refused:
             self._drop_undecided(chain, reason)
         else:
-            self._drop(chain, reason, True)
+            self._drop(chain, reason, is_decided=True)
         for write in chain:
             self._arrivals.decided(_keys_of(write))
         self._arrivals.tell()
 
     def drop_lane(self, lane: int, reason: str) -> None:
         """What waits in the lane is never sent."""
-        self._drop(self._take_waiting(lane), reason, True)
+        self._drop(self._take_waiting(lane), reason, is_decided=True)
 
     def drop_all(self, reason: str) -> None:
         """Nothing that waits is ever sent."""
         dropped, self._waiting = self._waiting, []
-        self._drop(dropped, reason, True)
+        self._drop(dropped, reason, is_decided=True)
 
     def refuse(self, lost: Chain, revision: int) -> None:
         """The sink knows what they lost to."""
@@ -206,7 +206,7 @@ class Outbox:
 
     def _drop_undecided(self, writes: Chain, reason: str) -> None:
         """Nobody knows their fate, and nothing follows them."""
-        self._drop(writes, reason, False)
+        self._drop(writes, reason, is_decided=False)
         lane = writes[0].lane
         if lane:  # I4
             self._refuse_behind(self._take_waiting(lane), self._arrivals.told)

@@ -30,7 +30,7 @@ from zkbridge.backend.external.arrivals import Arrivals, EventList, RevisionWait
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.external.commits import Commits
 from zkbridge.backend.external.endpoints import BridgeEndpoints, Endpoints, connect_checked
-from zkbridge.backend.external.interface import ExternalBackend, GuardedWrite
+from zkbridge.backend.external.interface import ExternalBackend, ExternalStoreListener, GuardedWrite
 from zkbridge.backend.external.leases import Leases
 from zkbridge.backend.external.names import Names
 from zkbridge.backend.external.outbox import Outbox
@@ -128,6 +128,7 @@ class EtcdBackend(ExternalBackend):
         self._is_progress_wanted: Final = asyncio.Event()
         self._arrivals: Arrivals
         self._sink: RevisionSink
+        self._listener: ExternalStoreListener
         self._outbox: Outbox
         self._commits: Commits
         self._leases: Leases
@@ -180,15 +181,16 @@ class EtcdBackend(ExternalBackend):
             await asyncio.gather(self._names.leave(), self._leases.stop())
         self._stop.set()
 
-    def subscribe(self, sink: RevisionSink, prefix: bytes) -> int:
+    def subscribe(self, sink: RevisionSink, listener: ExternalStoreListener, prefix: bytes) -> int:
         group = self._group
         assert group is not None and prefix == self._prefix
         revision = self._revision
         self._arrivals = Arrivals(sink, revision)
         self._sink = sink
+        self._listener = listener
         outbox = self._outbox = Outbox(sink, self._arrivals, self._limits, self.reload)
         self._commits = Commits(self._client, outbox, self._limits.is_merging, group, self._look_behind)
-        self._names = Names(self._client, prefix, sink)
+        self._names = Names(self._client, prefix, listener)
         self._leases = Leases(self._client, outbox, self._commits, group)
         self._tasks = [
             group.create_task(self._serve_watch(), name="watch"),
@@ -275,7 +277,7 @@ class EtcdBackend(ExternalBackend):
         self._is_asking = False
 
     async def _serve_contact(self) -> None:
-        """Long-lived: tells the sink when etcd has not answered for `AWAY_S`, and when it does again."""
+        """Long-lived: tells the listener when etcd has not answered for `AWAY_S`, and when it does again."""
         loop = asyncio.get_running_loop()
         while True:
             await asyncio.sleep(CONTACT_PAUSE_S)
@@ -286,11 +288,11 @@ class EtcdBackend(ExternalBackend):
                 self._keep_up_with(await self._ask_revision(limit_s))
                 if self._away_reason:
                     self._away_reason = ""
-                    self._sink.reach_changed("")
+                    self._listener.reach_changed("")
             except EtcdError as error:
                 if not self._away_reason and loop.time() - self._heard_s >= AWAY_S:
                     self._away_reason = f"no read has succeeded for {AWAY_S:.0f} s: {self._endpoints.explain(error)}"
-                    self._sink.reach_changed(self._away_reason)
+                    self._listener.reach_changed(self._away_reason)
 
     def _keep_up_with(self, revision: int) -> None:
         """A client that comes from another bridge may have seen a revision in which the prefix has no part. It is sent
@@ -443,7 +445,7 @@ def _event_of_pair(pair: KeyValue, is_put: bool = True) -> StoreEvent:
     return StoreEvent(is_put, pair.key, pair.value, pair.create_revision, pair.mod_revision, pair.lease, pair.version)
 
 
-def connect_remote(
+def connect_external(
     endpoints: Sequence[str],
     user: str,
     password: str,

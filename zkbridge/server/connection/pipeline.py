@@ -131,7 +131,7 @@ class Pending:
         self.is_held = False
         self.is_ready = True
 
-    def mark_refused(self, code: int, body: bytes, is_ready: bool) -> None:
+    def mark_refused(self, code: int, body: bytes, *, is_ready: bool) -> None:
         """`is_ready`: the refusal waits for nothing."""
         self.kind = REFUSED
         self.code = code

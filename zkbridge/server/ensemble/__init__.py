@@ -1,1 +1,4 @@
-"""Code that runs only in an ensemble: forwarding to the leader, quorum loss and reconfig."""
+"""The ensemble mode: forwarding to the leader, quorum loss and reconfig.
+
+Start with `mode`; `follower` forwards a write and `leader` plans it. Only `app` imports this package.
+"""

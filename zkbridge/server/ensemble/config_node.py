@@ -34,6 +34,7 @@ class MembershipRecord:
 
     def __init__(
         self,
+        *,
         ensemble: Ensemble,
         replica: Replica,
         overlay: Overlay,

@@ -10,10 +10,10 @@ from typing import Final, final
 import structlog
 
 from zkbridge import opcodes
-from zkbridge.backend.interface import Ensemble
+from zkbridge.backend.interface import FencedBackend
 from zkbridge.commit.bridge_messages import AttachSession, OpenSession, encode_message, encode_write
-from zkbridge.commit.committer import Committer
 from zkbridge.commit.decisions import Answer
+from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.jute.records import RequestHeader
 from zkbridge.plan.plan import Plan, encode_answer
 from zkbridge.server.clock import monotonic_ms
@@ -37,12 +37,13 @@ _log = structlog.get_logger()
 class EnsembleWriteHandler(WriteHandler):
     """Where clients' writes go."""
 
-    __slots__ = ("_committer", "_ensemble", "_link", "_overlay", "_owners", "_permit", "_planning", "_table")
+    __slots__ = ("_backend", "_committer", "_link", "_overlay", "_owners", "_permit", "_planning", "_table")
 
     def __init__(
         self,
-        ensemble: Ensemble,
-        committer: Committer,
+        *,
+        backend: FencedBackend,
+        committer: OrderedCommitter,
         permit: WritePermit,
         planning: LocalWriteHandler,
         link: WriterLink,
@@ -50,7 +51,7 @@ class EnsembleWriteHandler(WriteHandler):
         table: SessionTable,
         owners: SessionOwners,
     ) -> None:
-        self._ensemble: Final = ensemble
+        self._backend: Final = backend
         self._committer: Final = committer
         self._permit: Final = permit
         self._planning: Final = planning
@@ -61,7 +62,7 @@ class EnsembleWriteHandler(WriteHandler):
 
     def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
         if self._permit.may_write:
-            if not self._ensemble.is_alone and self._has_left(client.session_id):
+            if self._backend.has_other_members() and self._has_left(client.session_id):
                 client.abort()
                 return True
             return self._planning.place(owner, client, pending)
@@ -113,7 +114,7 @@ class _ForwardedWrite(ForwardedRequest):
         if isinstance(outcome, Plan):
             self._pending.mark_ready(encode_answer(outcome))
         else:
-            self._pending.mark_refused(outcome.code, outcome.body, True)
+            self._pending.mark_refused(outcome.code, outcome.body, is_ready=True)
         client.pipeline.pass_barriers(self._pending)
         self._owner.drain(client)
 

@@ -17,8 +17,8 @@ from typing import Final, final
 from etcdcore.slicing import current_slicer
 from zkbridge.backend.interface import Backend
 from zkbridge.commit.bridge_messages import AttachSession, NumberedMessage, OpenSession, WriteRequest
-from zkbridge.commit.committer import Committer
 from zkbridge.commit.decisions import Answer, Origin, encode_answer_note, encode_plan_note
+from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.errors import SESSION_EXPIRED, SESSION_MOVED, SYSTEM_ERROR
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import (
@@ -33,6 +33,7 @@ from zkbridge.plan.plan import (
 )
 from zkbridge.plan.session import plan_attach_session, plan_open_session
 from zkbridge.server.clock import monotonic_ms, wall_ms
+from zkbridge.server.plan_rules import PlanRules
 from zkbridge.server.sessions.opener import LEASE_SLACK_MS, lease_ttl_s
 from zkbridge.server.writer.role import WriterTask
 from zkbridge.server.writes.planners import WriteRequests
@@ -40,28 +41,6 @@ from zkbridge.sessions.owners import bridge_name
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
-
-
-@final
-class PlanRules:
-    """Settings that decide what may be planned."""
-
-    __slots__ = ("acl_schemes", "any_sasl_user", "enforces_quota", "is_ttl_enabled")
-
-    def __init__(
-        self, is_ttl_enabled: bool, enforces_quota: bool, acl_schemes: frozenset[str], any_sasl_user: str = ""
-    ) -> None:
-        self.is_ttl_enabled: Final = is_ttl_enabled
-        self.enforces_quota: Final = enforces_quota
-        self.acl_schemes: Final = acl_schemes
-        self.any_sasl_user: Final = any_sasl_user
-
-    def credentials_here(self, told: Credentials) -> Credentials:
-        """Those of another bridge's client, under this server's settings."""
-        if not self.any_sasl_user:
-            return told
-        return Credentials(told.added, told.is_super, self.any_sasl_user)
-
 
 CONTEXTS_KEPT_MAX: Final = 10_000
 """Sessions of other bridges whose context is not made anew for each write."""
@@ -100,8 +79,9 @@ class ForwardedWrites(WriterTask):
 
     def __init__(
         self,
+        *,
         backend: Backend,
-        committer: Committer,
+        committer: OrderedCommitter,
         writes: WriteRequests,
         overlay: Overlay,
         table: SessionTable,

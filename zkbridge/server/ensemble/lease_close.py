@@ -15,9 +15,10 @@ from typing import Final, final
 
 import structlog
 
-from zkbridge.backend.interface import Backend, as_fenced
-from zkbridge.commit.committer import Committer
+from zkbridge.backend.interface import FencedBackend
+from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.plan.plan import PendingWrite
+from zkbridge.server.sessions.close_policy import ClosePolicy
 from zkbridge.tree.overlay import Overlay
 from zkbridge.types import hex_of
 
@@ -30,22 +31,22 @@ PLANNED_PATHS_LENGTH_MAX: Final = 1024 * 1024
 
 
 @final
-class LargeSessions:
-    """Asked by the writer before it plans a close. `settlement` hears when the replica shows a revocation."""
+class LeaseClosePolicy(ClosePolicy):
+    """Ends large sessions by their leases. `parent_repair` is notified when the replica shows a revocation."""
 
-    def __init__(self, backend: Backend, committer: Committer, overlay: Overlay, settlement: PendingWrite) -> None:
-        fenced = as_fenced(backend)
+    def __init__(
+        self, backend: FencedBackend, committer: OrderedCommitter, overlay: Overlay, parent_repair: PendingWrite
+    ) -> None:
         self._backend: Final = backend
-        self._ensemble: Final = None if fenced is None else fenced.ensemble()
         self._committer: Final = committer
         self._overlay: Final = overlay
-        self._settlement: Final = settlement
+        self._parent_repair: Final = parent_repair
         self._revoked: Final[set[int]] = set()
 
     def share_of(self, session_id: int) -> float:
         """How much of what one turn may plan its close takes; above 1 it is large. 0 where there is no election."""
         paths = self._overlay.replica.ephemerals.get(session_id)
-        if paths is None or self._ensemble is None or self._ensemble.is_alone:
+        if paths is None or not self._backend.has_other_members():
             return 0.0
         return max(len(paths) / PLANNED_EPHEMERALS_MAX, paths.total_length() / PLANNED_PATHS_LENGTH_MAX)
 
@@ -57,10 +58,7 @@ class LargeSessions:
             return False
         _log.info("session_ends_by_lease", session_id=hex_of(session_id))
         self._revoked.add(session_id)
-        self._backend.revoke_lease(session_id)
-        self._committer.foreign_write_ordered()  # I1
-        if self._committer.in_flight_count:
-            self._committer.follow(self._settlement)
+        self._committer.revoke_session(session_id, self._parent_repair)  # I1
         return True
 
     def session_closed(self, session_id: int) -> None:

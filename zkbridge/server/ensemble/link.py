@@ -81,7 +81,6 @@ class WriterLink(WriterTask):
 
     def __init__(self, ensemble: Ensemble, nonce: int) -> None:
         self._ensemble: Final = ensemble
-        self._member_id: Final = ensemble.member_id
         self._nonce: Final = nonce
         self._undecided: Final[dict[int, ForwardedRequest]] = {}
         self._unsent: Final[list[ForwardedRequest]] = []
@@ -121,14 +120,14 @@ class WriterLink(WriterTask):
     def decided(self, decision: Decision) -> None:
         """If the request was asked here, it is over."""
         origin = decision.origin
-        if origin.member_id == self._member_id and origin.nonce == self._nonce:
+        if origin.nonce == self._nonce and origin.member_id == self._ensemble.member_id:
             request = self._undecided.pop(origin.number, None)
             if request is not None:
                 request.decided(decision.outcome)
 
     def writer_began(self) -> None:
         """This bridge's own fence is applied, so nobody else decides what is left: it is planned here."""
-        self.writer_id = self._member_id
+        self.writer_id = self._ensemble.member_id
         taken = self._take_all()
         for request in taken:
             request.returned()
@@ -186,7 +185,7 @@ class WriterLink(WriterTask):
     def _flush(self) -> None:
         self._is_flush_due = False
         unsent = self._unsent
-        if self.writer_id in (0, self._member_id):
+        if self.writer_id in (0, self._ensemble.member_id):
             return  # The next fence sends everything.
         while unsent:
             parts: list[bytes] = [encode_message(UnderFence(self._fence_value))]

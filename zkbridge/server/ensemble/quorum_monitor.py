@@ -35,10 +35,10 @@ from typing import Final, final
 
 import structlog
 
-from zkbridge.backend.interface import Backend, BarrierToken, Ensemble, RevisionSink
+from zkbridge.backend.interface import BarrierToken, Ensemble, FencedBackend, LeadershipListener
 from zkbridge.server.availability import Availability
 from zkbridge.server.connection.registry import OpenConnections
-from zkbridge.server.ensemble.peers import LeadershipWatcher
+from zkbridge.server.outage import StoreOutage
 from zkbridge.server.sessions.touches import TouchReporter
 
 _log = structlog.get_logger()
@@ -59,14 +59,14 @@ BEHIND: Final = "this member can't keep up with its leader: its disk is full or 
 
 
 @final
-class LeaderReach(LeadershipWatcher):
-    """Tells the sink when clients have to go, and when they may come again."""
+class QuorumMonitor(LeadershipListener):
+    """Disconnects the clients when this member loses the quorum or lags, and accepts them again when it recovers."""
 
     def __init__(
         self,
-        backend: Backend,
+        *,
+        backend: FencedBackend,
         ensemble: Ensemble,
-        sink: RevisionSink,
         heard: TouchReporter,
         connections: OpenConnections,
         availability: Availability,
@@ -75,7 +75,7 @@ class LeaderReach(LeadershipWatcher):
     ) -> None:
         self._backend: Final = backend
         self._ensemble: Final = ensemble
-        self._sink: Final = sink
+        self._outage: Final = StoreOutage(availability, connections)
         self._heard: Final = heard
         self._connections: Final = connections
         self._availability: Final = availability
@@ -123,7 +123,7 @@ class LeaderReach(LeadershipWatcher):
     def _give_up(self, reason: str) -> None:
         self.end()
         self._is_away = True
-        self._sink.reach_changed(reason)
+        self._outage.begin(reason)
 
     def ask(self) -> None:
         """The leader says up to where this member has to come before all is as it was."""
@@ -140,7 +140,7 @@ class LeaderReach(LeadershipWatcher):
         self.end()
         if self._is_away:
             self._is_away = False
-            self._sink.reach_changed("")
+            self._outage.end()
 
     def end(self) -> None:
         """Nobody waits for a leader any more."""
@@ -181,7 +181,7 @@ class LeaderReach(LeadershipWatcher):
         committed = self._committed
         while True:
             await asyncio.sleep(self._election_s)
-            if self._ensemble.is_alone:
+            if not self._backend.has_other_members():
                 committed.clear()  # What is not applied here was told to nobody.
                 continue
             applied, known = self._ensemble.log_positions()
@@ -207,7 +207,7 @@ class _Return(BarrierToken):
 
     __slots__ = ("_reach",)
 
-    def __init__(self, reach: LeaderReach) -> None:
+    def __init__(self, reach: QuorumMonitor) -> None:
         self._reach: Final = reach
 
     def barrier_reached(self, revision: int) -> None:

@@ -56,29 +56,24 @@ LEAVE_PAUSE_S: Final = 0.01
 
 @final
 class Reconfiguration(Reconfigurer):
-    """One request at a time. `is_enabled`: `reconfigEnabled`."""
+    """One request at a time."""
 
     def __init__(
         self,
+        *,
         ensemble: Ensemble,
         replica: Replica,
         record: MembershipRecord,
-        is_enabled: bool,
         voters_min: int,
         scheme: str,
     ) -> None:
         self._ensemble: Final = ensemble
         self._replica: Final = replica
         self._record: Final = record
-        self._is_enabled: Final = is_enabled
         self._voters_min: Final = voters_min
         self._scheme: Final = scheme
         self._waiting: _Request | None = None
         self._came: Final = asyncio.Event()
-
-    @property
-    def is_enabled(self) -> bool:
-        return self._is_enabled
 
     def receive(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
         if self._waiting is not None:
@@ -157,7 +152,7 @@ class Reconfiguration(Reconfigurer):
                 _disconnect(client, refused)
                 return
             _log.warning("reconfig_refused", peer=client.peer, reason=str(refused))
-            pending.mark_refused(NEW_CONFIG_NO_QUORUM, b"", True)
+            pending.mark_refused(NEW_CONFIG_NO_QUORUM, b"", is_ready=True)
         else:
             pending.release()
         if not client.is_closing:
@@ -170,7 +165,7 @@ class Reconfiguration(Reconfigurer):
         _log.warning("reconfig_refused", peer=request.client.peer, code=code, reason=reason)
         if not request.client.is_closing:
             request.client.pipeline.end_barrier()
-            request.pending.mark_refused(code, b"", True)
+            request.pending.mark_refused(code, b"", is_ready=True)
             request.owner.resubmit(request.client)
             request.client.flush()
 
@@ -298,7 +293,7 @@ async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:
         except MembershipRefused as refused:
             is_undecided = is_undecided or refused.is_undecided
             if not refused.may_heal or monotonic_ms() > deadline_ms:
-                raise MembershipRefused(str(refused), refused.may_heal, is_undecided) from refused
+                raise MembershipRefused(str(refused), may_heal=refused.may_heal, is_undecided=is_undecided) from refused
             await asyncio.sleep(HEAL_PAUSE_S)
 
 

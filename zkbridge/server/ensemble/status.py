@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from zkbridge.backend.interface import Ensemble
+from zkbridge.backend.interface import Ensemble, LeadershipListener
 from zkbridge.config.load import Config
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.quorum import FOLLOWER, LEADER, OBSERVER, QuorumStatus
@@ -12,25 +12,32 @@ from zkbridge.protocol.server_lines import Membership, ServerLine
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.pipeline import BARRIER
 from zkbridge.server.connection.registry import OpenConnections
+from zkbridge.server.ensemble.leader import ForwardedWrites
+from zkbridge.server.ensemble.link import WriterLink
 from zkbridge.server.ensemble.member_lines import line_of, lines_of
-from zkbridge.server.ensemble.peers import LeadershipWatcher
-from zkbridge.server.mode import WriteSide
 from zkbridge.tree.paths import CONFIG_PATH
 from zkbridge.tree.replica import Replica
 
 
 @final
-class QuorumView(LeadershipWatcher):
+class QuorumView(LeadershipListener):
     """Keeps nothing but since when this member leads."""
 
     def __init__(
-        self, config: Config, ensemble: Ensemble, replica: Replica, connections: OpenConnections, side: WriteSide
+        self,
+        config: Config,
+        ensemble: Ensemble,
+        replica: Replica,
+        connections: OpenConnections,
+        link: WriterLink,
+        forwarded: ForwardedWrites,
     ) -> None:
         self._config: Final = config
         self._ensemble: Final = ensemble
         self._replica: Final = replica
         self._connections: Final = connections
-        self._side: Final = side
+        self._link: Final = link
+        self._forwarded: Final = forwarded
         self._leads_since_ms = -1
 
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
@@ -61,9 +68,11 @@ class QuorumView(LeadershipWatcher):
             numbers[member.member_id] = line.server_id
             if member.member_id == ensemble.member_id:
                 own = line
-        leads = ensemble.leader_id == ensemble.member_id
+        # While the member bootstraps, its own id is 0, which also means "no leader" and "no writer".
+        numbers.pop(0, None)
+        leads = ensemble.leader_id != 0 and ensemble.leader_id == ensemble.member_id
         heard = [follower for follower in ensemble.followers() if follower.is_heard and follower.member_id in numbers]
-        link, forwarded = self._side.link, self._side.forwarded
+        link, forwarded = self._link, self._forwarded
         host, port = own.client or (self._config.client_host, self._connections.port)
         return QuorumStatus(
             own=own,
@@ -76,10 +85,10 @@ class QuorumView(LeadershipWatcher):
             led_ms=monotonic_ms() - self._leads_since_ms if self._leads_since_ms >= 0 else 0,
             pending_sync_count=self._pending_sync_count() if leads else 0,
             proposal_bytes=ensemble.proposal_bytes(),
-            writer_id=-1 if link is None else numbers.get(link.writer_id, -1),
-            forwards=0 if link is None else link.undecided_count,
-            forward_lag_ms=0 if link is None else link.lag_ms(),
-            forwards_waiting=0 if forwarded is None else forwarded.waiting_count,
+            writer_id=numbers.get(link.writer_id, -1),
+            forwards=link.undecided_count,
+            forward_lag_ms=link.lag_ms(),
+            forwards_waiting=forwarded.waiting_count,
         )
 
     def _pending_sync_count(self) -> int:

@@ -33,7 +33,7 @@ _PATH: Final = 12
 
 @final
 class ExternalWriteHandler(WriteHandler):
-    """Hands plans to the optimistic committer."""
+    """Hands plans to the external committer."""
 
     __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
 
@@ -59,11 +59,11 @@ class ExternalWriteHandler(WriteHandler):
             return False
         if entries[0] is not pending:
             # It has just come, so it is the last.
-            if entries[-2].kind == IN_FLIGHT and self._send(owner, client, pending, False):  # I1
+            if entries[-2].kind == IN_FLIGHT and self._send(owner, client, pending, is_head=False):  # I1
                 return True
             pipeline.plan_later(pending)
             return False
-        if not self._send(owner, client, pending, True):
+        if not self._send(owner, client, pending, is_head=True):
             pipeline.plan_later(pending)
             return False
         if pending.kind == IN_FLIGHT and pipeline.unplanned_count:
@@ -77,7 +77,7 @@ class ExternalWriteHandler(WriteHandler):
             if pending.kind != UNPLANNED:
                 break
             pipeline.begin_planning()
-            if not self._send(owner, client, pending, False):
+            if not self._send(owner, client, pending, is_head=False):
                 pipeline.plan_later(pending)
                 break
 
@@ -118,7 +118,7 @@ class ExternalWriteHandler(WriteHandler):
     def _answer_view(
         self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes, codes: Sequence[int]
     ) -> None:
-        pending.mark_refused(code, body, False)
+        pending.mark_refused(code, body, is_ready=False)
         if self._committer.confirm_codes(ClientFollower(owner, client, pending), codes):
             pending.mark_ready(body)
             owner.drain(client)

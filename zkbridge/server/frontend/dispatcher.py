@@ -75,6 +75,7 @@ class Dispatcher(PipelineOwner, WriterTask):
 
     def __init__(
         self,
+        *,
         backend: Backend,
         replica: Replica,
         reads: ReadRequests,
@@ -214,7 +215,7 @@ class Dispatcher(PipelineOwner, WriterTask):
     def _receive_other(self, client: Connection, xid: int, opcode: int, frame: bytes, now_ms: int) -> None:
         if client.is_read_only and (opcode in PLANNERS or opcode == opcodes.SYNC):
             self._refuse_read_only(client, Pending(REFUSED, xid, opcode, frame, client.credentials, now_ms))
-        elif opcode == opcodes.RECONFIG and self._reconfigurer is not None and self._reconfigurer.is_enabled:
+        elif opcode == opcodes.RECONFIG and self._reconfigurer is not None:
             pending = Pending(BARRIER, xid, opcode, frame, client.credentials, now_ms)
             client.pipeline.append(pending)
             client.pipeline.begin_barrier()
@@ -232,7 +233,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             pending = Pending(REFUSED, xid, opcode, frame, client.credentials, now_ms)
             # ZooKeeper knows createSession as its own request, finds no timeout in it, and goes on.
             code = MARSHALLING_ERROR if opcode == opcodes.CREATE_SESSION else UNIMPLEMENTED
-            pending.mark_refused(code, b"", True)
+            pending.mark_refused(code, b"", is_ready=True)
             client.pipeline.append(pending)
             self.drain(client)
 
@@ -243,7 +244,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             pending.mark_submitted()
             pending.mark_ready(b"")
         else:
-            pending.mark_refused(NOT_READ_ONLY, b"", True)
+            pending.mark_refused(NOT_READ_ONLY, b"", is_ready=True)
         self.drain(client)
 
     def _sync(self, client: Connection, xid: int, frame: bytes, now_ms: int) -> None:
@@ -252,7 +253,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         try:
             pending.keep_body(SyncRequest.decode(frame, _BODY).encode())
         except JuteError:
-            pending.mark_refused(MARSHALLING_ERROR, b"", True)
+            pending.mark_refused(MARSHALLING_ERROR, b"", is_ready=True)
             self.drain(client)
             return
         client.pipeline.begin_barrier()
@@ -280,7 +281,7 @@ class Dispatcher(PipelineOwner, WriterTask):
     def _place(self, client: Connection, pending: Pending) -> bool:
         """Has an UNPLANNED entry of the client's pipeline decided. False if it has to wait."""
         if self._refusal_reason is not None:
-            pending.mark_refused(SYSTEM_ERROR, b"", True)
+            pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self.drain(client)
             return True
         if not self._is_submitting:

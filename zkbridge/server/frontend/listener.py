@@ -72,6 +72,7 @@ class Listener(ConnectionListener):
 
     def __init__(
         self,
+        *,
         connections: OpenConnections,
         dispatcher: Dispatcher,
         keeper: SessionTracker,
@@ -131,7 +132,12 @@ class Listener(ConnectionListener):
     def make_secure_client(self) -> Connection:
         """For who has shaken hands where TLS alone is spoken."""
         return Connection(
-            self, self._connections.dirty, self._frame_bytes_max, self._intake, self._statistics.response_sizes, True
+            self,
+            self._connections.dirty,
+            self._frame_bytes_max,
+            self._intake,
+            self._statistics.response_sizes,
+            is_secure=True,
         )
 
     def stop_accepting(self) -> None:

@@ -72,14 +72,14 @@ class TlsListener(SecureClients):
         """Opens the port that speaks TLS alone; returns where it is. Raises OSError if it can't be had."""
         settings = self._settings
         assert settings.port is not None, "there is such a port"
-        host, self._port = await self._serve(group, listener, settings.host, settings.port, backlog, False)
+        host, self._port = await self._serve(group, listener, settings.host, settings.port, backlog, is_mixed=False)
         return f"{host}:{self._port}"
 
     async def open_mixed(
         self, group: asyncio.TaskGroup, listener: Listener, host: str, port: int, backlog: int
     ) -> tuple[str, int]:
         """Opens the port of plain clients, which takes others too. Raises OSError if it can't be had."""
-        return await self._serve(group, listener, host, port, backlog, True)
+        return await self._serve(group, listener, host, port, backlog, is_mixed=True)
 
     async def _serve(
         self, group: asyncio.TaskGroup, listener: Listener, host: str, port: int, backlog: int, is_mixed: bool

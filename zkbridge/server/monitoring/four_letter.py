@@ -10,9 +10,6 @@ from typing import Final, final
 
 from etcdcore.prometheus import Family
 from zkbridge.admin.status import AdminStatus
-from zkbridge.backend.interface import Backend
-from zkbridge.commit.committer import Committer
-from zkbridge.config.load import Config
 from zkbridge.opcodes import SHORT_NAMES
 from zkbridge.protocol.four_letter import (
     TRACE_MASK,
@@ -22,22 +19,14 @@ from zkbridge.protocol.four_letter import (
     answer_four_letter_word,
 )
 from zkbridge.protocol.quorum import QuorumStatus
-from zkbridge.server.availability import Availability
 from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.connection.connection import Connection
-from zkbridge.server.connection.registry import OpenConnections
-from zkbridge.server.ensemble.status import QuorumView
-from zkbridge.server.frontend.dispatcher import Dispatcher
 from zkbridge.server.frontend.listener import FourLetterHandler, SecureClients
+from zkbridge.server.mode import Mode
 from zkbridge.server.monitoring.environment import environment_of_process
 from zkbridge.server.monitoring.metrics import Meters, process_metrics
-from zkbridge.server.sessions.expirer import SessionExpirer
-from zkbridge.server.statistics import ServerStatistics
-from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.acl import Acl
 from zkbridge.tree.paths import CONFIG_PATH
-from zkbridge.tree.replica import Replica
-from zkbridge.watches.table import WatchTable
 
 STANDALONE_SERVER_ID: Final = 0
 """What `conf` says. ZooKeeper alone says so too, though its sessions' ids are of server 1."""
@@ -62,36 +51,29 @@ class LiveFourLetterHandler(FourLetterHandler):
 class LiveStatus(AdminStatus):
     """Reads the rooms when a word asks; keeps nothing."""
 
-    def __init__(
-        self,
-        config: Config,
-        replica: Replica,
-        watches: WatchTable,
-        sessions: SessionTable,
-        connections: OpenConnections,
-        committer: Committer,
-        statistics: ServerStatistics,
-        closer: SessionExpirer,
-        backend: Backend,
-        dispatcher: Dispatcher,
-        availability: Availability,
-        quorum: QuorumView | None,
-        secure_clients: SecureClients | None,
-    ) -> None:
+    def __init__(self, mode: Mode, secure_clients: SecureClients | None) -> None:
+        state = mode.state
+        self._mode: Final = mode
         self._secure_clients: Final = secure_clients
-        self._availability: Final = availability
-        self._quorum: Final = quorum
-        self._config: Final = config
-        self._replica: Final = replica
-        self._watches: Final = watches
-        self._sessions: Final = sessions
-        self._connections: Final = connections
-        self._committer: Final = committer
-        self._statistics: Final = statistics
-        self._closer: Final = closer
-        self._backend: Final = backend
+        self._availability: Final = state.availability
+        self._config: Final = state.config
+        self._replica: Final = state.replica
+        self._watches: Final = state.watches
+        self._sessions: Final = state.sessions
+        self._connections: Final = state.connections
+        self._statistics: Final = state.statistics
+        self._backend: Final = mode.backend
         self._trace_mask = TRACE_MASK
-        self._meters: Final = Meters(replica, watches, connections, committer, statistics, closer, backend, dispatcher)
+        self._meters: Final = Meters(
+            replica=state.replica,
+            watches=state.watches,
+            connections=state.connections,
+            committer=mode.committer,
+            statistics=state.statistics,
+            closer=mode.expirer,
+            backend=mode.backend,
+            dispatcher=mode.dispatcher,
+        )
 
     def is_serving(self) -> bool:
         return self._availability.reason == "" or self.is_read_only()
@@ -141,7 +123,7 @@ class LiveStatus(AdminStatus):
         return metrics + process_metrics() if with_process else metrics
 
     def quorum(self) -> QuorumStatus | None:
-        return None if self._quorum is None else self._quorum.facts()
+        return self._mode.quorum_status()
 
     def last_snapshot(self) -> tuple[int, int]:
         store = self._backend.facts()

@@ -68,6 +68,7 @@ class Meters:
 
     def __init__(
         self,
+        *,
         replica: Replica,
         watches: WatchTable,
         connections: OpenConnections,
@@ -154,21 +155,27 @@ class Meters:
             ("children", watches.children_changed),
         ):
             about = "Watches that one event fired, of those that fired any."
-            metrics.append(SummaryMetric(f"node_{event}_watch_count", summary, False, about))
+            metrics.append(SummaryMetric(f"node_{event}_watch_count", summary, is_detailed=False, help_text=about))
         metrics += self._store_metrics()
         metrics += self._quota_metrics()
         metrics += [
             SummaryMetric(
-                "updatelatency", statistics.update_latency_ms, True, "Milliseconds from reading a write to its answer."
+                "updatelatency",
+                statistics.update_latency_ms,
+                is_detailed=True,
+                help_text="Milliseconds from reading a write to its answer.",
             ),
             SummaryMetric(
-                "readlatency", statistics.read_latency_ms, True, "Milliseconds from reading a read to its answer."
+                "readlatency",
+                statistics.read_latency_ms,
+                is_detailed=True,
+                help_text="Milliseconds from reading a read to its answer.",
             ),
             SummaryMetric(
                 "jvm_pause_time_ms",
                 statistics.pauses_ms,
-                True,
-                "Milliseconds by which the server came later than it should, looked at twice a second.",
+                is_detailed=True,
+                help_text="Milliseconds by which the server came later than it should, looked at twice a second.",
             ),
             SummarySet("read_per_namespace", statistics.reads.summaries, "Bytes of reads by top-level znode."),
             SummarySet("write_per_namespace", statistics.writes.summaries, "Bytes of writes by top-level znode."),
@@ -202,21 +209,38 @@ class Meters:
             SummaryMetric(
                 "startup_snap_load_time",
                 self._statistics.load_ms,
-                False,
-                "Milliseconds for reading the tree from the store at the start.",
+                is_detailed=False,
+                help_text="Milliseconds for reading the tree from the store at the start.",
             ),
         ]
         if facts is None:
             return metrics
         self._note_start()
         metrics += [
-            SummaryMetric("fsynctime", facts.sync_ms, False, "Milliseconds for writing and syncing the log."),
-            SummaryMetric("snapshottime", facts.checkpoint_ms, False, "Milliseconds for syncing the store's engine."),
             SummaryMetric(
-                "startup_txns_load_time", self._opened, False, "Milliseconds for opening the store, with its log."
+                "fsynctime", facts.sync_ms, is_detailed=False, help_text="Milliseconds for writing and syncing the log."
             ),
-            SummaryMetric("startup_txns_loaded", self._replayed, False, "Log entries replayed at the start."),
-            SummaryMetric("dbinittime", self._initialized, False, "Milliseconds for store and tree at the start."),
+            SummaryMetric(
+                "snapshottime",
+                facts.checkpoint_ms,
+                is_detailed=False,
+                help_text="Milliseconds for syncing the store's engine.",
+            ),
+            SummaryMetric(
+                "startup_txns_load_time",
+                self._opened,
+                is_detailed=False,
+                help_text="Milliseconds for opening the store, with its log.",
+            ),
+            SummaryMetric(
+                "startup_txns_loaded", self._replayed, is_detailed=False, help_text="Log entries replayed at the start."
+            ),
+            SummaryMetric(
+                "dbinittime",
+                self._initialized,
+                is_detailed=False,
+                help_text="Milliseconds for store and tree at the start.",
+            ),
         ]
         return metrics
 

@@ -60,7 +60,7 @@ class ReturningClient:
 
 @final
 class SessionMoves:
-    """Nothing moves as long as this bridge has no name (`SessionOwners.own`)."""
+    """Moves the sessions of reconnecting clients to this server."""
 
     def __init__(
         self,
@@ -81,7 +81,7 @@ class SessionMoves:
     def fetch(self, returning: ReturningClient) -> None:
         """`attach_here` follows, at once if the session is here already."""
         record = self._overlay.replica.sessions.get(returning.request.session_id)
-        if self._owners.own == "" or (record is not None and record.bridge == self._owners.own):
+        if record is not None and record.bridge == self._owners.own:
             returning.attach_here()
         elif record is None:
             self._backend.request_barrier(_Asked(self, returning))  # I2

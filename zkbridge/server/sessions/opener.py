@@ -69,6 +69,7 @@ class LocalSessionOpener(SessionOpener):
 
     def __init__(
         self,
+        *,
         backend: Backend,
         committer: Committer,
         overlay: Overlay,

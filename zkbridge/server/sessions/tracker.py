@@ -25,6 +25,7 @@ from zkbridge.protocol.replies import PASSWORD_BYTES, encode_connect_response, e
 from zkbridge.server.availability import Availability
 from zkbridge.server.clock import monotonic_ms, wall_ms
 from zkbridge.server.connection.connection import Connection
+from zkbridge.server.plan_rules import PlanRules
 from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.sessions.log import SessionLog
 from zkbridge.server.sessions.moves import ReturningClient
@@ -47,6 +48,7 @@ class SessionTracker(SessionApplicant):
 
     def __init__(
         self,
+        *,
         desk: SessionOpener,
         heard: TouchReporter,
         committer: Committer,
@@ -58,10 +60,8 @@ class SessionTracker(SessionApplicant):
         availability: Availability,
         keyspace: Keyspace,
         tick_ms: int,
-        server_id: int,
-        is_ttl_enabled: bool,
-        enforces_quota: bool,
-        acl_schemes: frozenset[str],
+        session_ids: SessionIds,
+        rules: PlanRules,
     ) -> None:
         self._desk: Final = desk
         self._heard: Final = heard
@@ -74,10 +74,8 @@ class SessionTracker(SessionApplicant):
         self._availability: Final = availability
         self._keyspace: Final = keyspace
         self._tick_ms: Final = tick_ms
-        self._is_ttl_enabled: Final = is_ttl_enabled
-        self._enforces_quota: Final = enforces_quota
-        self._acl_schemes: Final = acl_schemes
-        self._ids = SessionIds(server_id, wall_ms())
+        self._rules: Final = rules
+        self._ids = session_ids
         self.log: Final = SessionLog()
         self._opening: dict[int, tuple[Connection, bool]] = {}
 
@@ -128,7 +126,7 @@ class SessionTracker(SessionApplicant):
             return
         session = Session(self._ids.next_id(), self._table.negotiate(request.time_out), os.urandom(PASSWORD_BYTES))
         session.mark_never_expiring()
-        self._establish(client, session, True)
+        self._establish(client, session, with_read_only=True)
 
     def attach_here(self, client: Connection, request: ConnectRequest) -> None:
         with_read_only = request.read_only is not None
@@ -172,9 +170,9 @@ class SessionTracker(SessionApplicant):
             session.session_id,
             client.credentials,
             wall_ms(),
-            self._is_ttl_enabled,
-            self._enforces_quota,
-            self._acl_schemes,
+            is_ttl_enabled=self._rules.is_ttl_enabled,
+            enforces_quota=self._rules.enforces_quota,
+            acl_schemes=self._rules.acl_schemes,
         )
         client.attach(session, context)
         client.send(
@@ -188,10 +186,6 @@ class SessionTracker(SessionApplicant):
         """This bridge has a name among others; its sessions' ids begin with it."""
         self._owners.be(str(server_id))
         self._ids = SessionIds(server_id, wall_ms())
-
-    def begin_ids(self, first_byte: int, start: int) -> None:
-        """Sessions opened from now on have ids that begin with this byte. `start`: see `SessionIds`."""
-        self._ids = SessionIds(first_byte, start)
 
     # What the replica says
 
@@ -207,8 +201,6 @@ class SessionTracker(SessionApplicant):
         now_ms = monotonic_ms()
         for record in self._replica.sessions.values():
             self._table.opened(record.session_id, record.timeout_ms, record.password, now_ms)
-            if self._owners.own == "":
-                self._heard.hear(record.session_id)
 
     def changes_applied(self, changes: list[Change]) -> None:
         """A revision that concerned sessions has been applied (I2)."""

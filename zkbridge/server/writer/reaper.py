@@ -34,6 +34,7 @@ class Reaper(WriterTask):
 
     def __init__(
         self,
+        *,
         committer: Committer,
         overlay: Overlay,
         replica: Replica,

@@ -4,7 +4,7 @@
       ^                    ^---dropped, or an etcd client has moved the fence
       '---- may write no more, from any state
 
-A bridge that is alone may always write; in an ensemble the one whose member leads may.
+On the embedded store, the server whose member leads may write. The member of a standalone server always leads.
 
 Invariants:
 1. Duties begin once the role is held and end at once when it is lost.
@@ -22,7 +22,7 @@ from typing import Final, final
 import structlog
 from mypy_extensions import mypyc_attr, trait
 
-from zkbridge.backend.interface import WriteToken
+from zkbridge.backend.interface import FencedBackend, WriteToken
 from zkbridge.commit.ordered import OrderedCommitter
 
 _log = structlog.get_logger()
@@ -50,43 +50,14 @@ class WriterTask:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriterRole(ABC):
-    """When this bridge may write. Its duties begin and end with that."""
+    """Decides when this server may write. Its writer tasks begin and end accordingly."""
 
     @abstractmethod
-    def take_over(self) -> None:
-        """The replica is loaded, or the store takes writes again: from now on this bridge wants to write."""
+    async def acquire(self) -> bool:
+        """Becomes a writer, or learns which server is. Returns False if the store dropped the attempt.
 
-    @abstractmethod
-    async def wait_known(self) -> bool:
-        """Returns once the take-over is decided; False if the store dropped it."""
-
-    @abstractmethod
-    def fence_applied(self, token: WriteToken, revision: int) -> None:
-        """The store has applied the fence of this take-over."""
-
-    @abstractmethod
-    def fence_dropped(self) -> None:
-        """The store did not take it; whoever waits for it tries again."""
-
-    @abstractmethod
-    def look_at_fence(self) -> None:
-        """A write was refused."""
-
-    def fence_seen(self, value: bytes) -> None:
-        """The fence key was put or deleted, not by a take-over of this role."""
-        return
-
-    @abstractmethod
-    def store_writable(self) -> None:
-        """The store takes writes again."""
-
-    def store_progressed(self) -> None:
-        """The store has applied something."""
-        return
-
-    def reach_changed(self, is_reached: bool) -> None:
-        """The store has gone out of reach, or has come back."""
-        raise AssertionError("this store can't go away")
+        The replica must be loaded.
+        """
 
 
 _FENCE_VALUE: Final = Struct("<QQI")  # member, nonce of its bridge's start, number of the take-over
@@ -103,10 +74,10 @@ class WritePermit:
 
     __slots__ = ("may_write",)
 
-    def __init__(self, may_write: bool) -> None:
-        self.may_write = may_write
+    def __init__(self) -> None:
+        self.may_write = False
 
-    def change(self, may_write: bool) -> None:
+    def change(self, *, may_write: bool) -> None:
         self.may_write = may_write
 
 
@@ -116,16 +87,16 @@ class FencedRole(WriterRole):
 
     def __init__(
         self,
+        backend: FencedBackend,
         committer: OrderedCommitter,
         permit: WritePermit,
         duties: Sequence[WriterTask],
-        member_id: int = 0,
-        nonce: int = 0,
+        nonce: int,
     ) -> None:
         self._committer: Final = committer
         self._permit: Final = permit
         self._duties: Final = list(duties)
-        self._member_id: Final = member_id
+        self._backend: Final = backend
         self._nonce: Final = nonce
         self._take_over_count = 0
         self._is_taking = False
@@ -138,10 +109,10 @@ class FencedRole(WriterRole):
             self._is_taking = True
             self._is_known.clear()
             self._take_over_count += 1
-            self._committer.take_over(_FENCE_VALUE.pack(self._member_id, self._nonce, self._take_over_count))
+            self._committer.take_over(_FENCE_VALUE.pack(self._backend.member_id, self._nonce, self._take_over_count))
 
-    async def wait_known(self) -> bool:
-        """Returns once it is known who writes; False if the store dropped the take-over."""
+    async def acquire(self) -> bool:
+        self.take_over()
         await self._is_known.wait()
         return self._is_held or not self._permit.may_write
 
@@ -195,10 +166,7 @@ class FencedRole(WriterRole):
         if self._take_over_count:
             self.take_over()
 
-    # In an ensemble
-
-    def reach_changed(self, is_reached: bool) -> None:
-        """Who leads decides over the role, and is told here anyway."""
+    # Changes of leader
 
     def is_under(self, fence_value: bytes) -> bool:
         """Whether that is the fence of this role, applied here or on its way: others may have applied it before."""
@@ -207,13 +175,13 @@ class FencedRole(WriterRole):
     def may_begin(self) -> None:
         """This bridge's member leads, and has applied all that came before."""
         if not self._permit.may_write:
-            self._permit.change(True)
+            self._permit.change(may_write=True)
             self.take_over()
 
     def must_end(self) -> None:
         """It leads no more. What is in flight is still decided."""
         if self._permit.may_write:
-            self._permit.change(False)
+            self._permit.change(may_write=False)
             self._committer.lose_fence()
             self._end_duties()  # also if a take-over is on its way: requests wait for it
 

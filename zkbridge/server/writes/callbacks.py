@@ -42,11 +42,6 @@ class PipelineOwner(ABC):
 class Reconfigurer(ABC):
     """Who changes the members of the ensemble for a client."""
 
-    @property
-    @abstractmethod
-    def is_enabled(self) -> bool:
-        """Whether the configuration allows it."""
-
     @abstractmethod
     def receive(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
         """An entry of the client's pipeline. It is planned like a write once the members have changed."""
@@ -127,7 +122,7 @@ class ClientWrite(PendingWrite):
         if client.is_closing:
             self._closer.close_failed(plan)
         elif is_decided and plan.opcode != opcodes.CLOSE_SESSION:
-            self._pending.mark_refused(SYSTEM_ERROR, b"", True)
+            self._pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self._owner.drain(client)
         else:
             # Nobody knows whether it will take effect; ZooKeeper's word for that is a closed connection.
@@ -160,7 +155,7 @@ class ClientFollower(PendingWrite):
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         if is_decided and plan.opcode == opcodes.ERROR:
             # No plan was in its way: the store will not say whether the view is true, and would not the next time.
-            self._pending.mark_refused(SYSTEM_ERROR, b"", True)
+            self._pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self._owner.drain(self._client)
         else:
             self.refused(plan)

@@ -12,7 +12,7 @@ from typing import Final, final
 from mypy_extensions import mypyc_attr
 
 from zkbridge import opcodes
-from zkbridge.commit.committer import Committer
+from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
@@ -50,7 +50,7 @@ class LocalWriteHandler(WriteHandler):
     __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
 
     def __init__(
-        self, writes: WriteRequests, committer: Committer, table: SessionTable, closer: SessionExpirer
+        self, writes: WriteRequests, committer: OrderedCommitter, table: SessionTable, closer: SessionExpirer
     ) -> None:
         self._writes: Final = writes
         self._committer: Final = committer
@@ -90,7 +90,7 @@ class LocalWriteHandler(WriteHandler):
 
     def _answer_view(self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes) -> None:
         """An answer that changes nothing, and is right if the view is."""
-        pending.mark_refused(code, body, False)
+        pending.mark_refused(code, body, is_ready=False)
         if self._committer.confirm(ClientFollower(owner, client, pending)):
             pending.mark_ready(body)
             owner.drain(client)

@@ -26,7 +26,7 @@ from zkbridge.plan.session import plan_close_session
 from zkbridge.plan.set_acl import plan_set_acl
 from zkbridge.plan.set_data import plan_set_data
 from zkbridge.server.clock import wall_ms
-from zkbridge.server.ensemble.lease_close import LargeSessions
+from zkbridge.server.sessions.close_policy import ClosePolicy
 from zkbridge.tree.overlay import Overlay
 
 _BODY: Final = 8
@@ -82,17 +82,19 @@ PLANNERS: Final[dict[int, Planner]] = {
 """Each decodes the record that its opcode carries, and has it planned."""
 
 
+def reconfig_error_without_ensemble(*, is_enabled: bool) -> int:
+    """Returns the error with which a standalone ZooKeeper answers reconfig, which it lacks even if it is enabled."""
+    return UNIMPLEMENTED if is_enabled else RECONFIG_DISABLED
+
+
 @final
 class WriteRequests:
-    """Plans on the overlay."""
+    """Plans on the overlay. `reconfig_error` is the code that answers every reconfig, or 0 if reconfig is planned."""
 
-    def __init__(
-        self, overlay: Overlay, large: LargeSessions, is_reconfig_enabled: bool, is_standalone: bool = True
-    ) -> None:
+    def __init__(self, overlay: Overlay, close_policy: ClosePolicy, *, reconfig_error: int) -> None:
         self._overlay: Final = overlay
-        self._large: Final = large
-        self._is_reconfig_enabled: Final = is_reconfig_enabled
-        self._is_standalone: Final = is_standalone
+        self._close_policy: Final = close_policy
+        self._reconfig_error: Final = reconfig_error
         self._received_ms = -1
         self._now_ms = 0
 
@@ -105,13 +107,12 @@ class WriteRequests:
         planner = PLANNERS.get(opcode)
         if planner is None:
             return MARSHALLING_ERROR
-        if opcode == opcodes.CLOSE_SESSION and self._large.revoke_if_large(context.session_id):
+        if opcode == opcodes.CLOSE_SESSION and self._close_policy.revoke_if_large(context.session_id):
             return STALL
         try:
-            if opcode == opcodes.RECONFIG and (self._is_standalone or not self._is_reconfig_enabled):
+            if opcode == opcodes.RECONFIG and self._reconfig_error:
                 ReconfigRequest.decode(frame, _BODY)
-                # A standalone ZooKeeper knows no reconfiguration even where it is enabled.
-                return UNIMPLEMENTED if self._is_reconfig_enabled else RECONFIG_DISABLED
+                return self._reconfig_error
             return planner(frame, opcode, self._overlay, context)
         except JuteError:
             return MARSHALLING_ERROR

@@ -40,7 +40,7 @@ class Writer(RevisionSink):
 
     def __init__(self) -> None:
         self.backend = MemoryBackend(is_automatic=False)
-        self.backend.subscribe(self, b"/zk/")
+        self.backend.subscribe(self, None, b"/zk/")
         self.committer = OrderedCommitter(self.backend, Overlay(Replica()), FENCE_KEY)
         self.told: list[str] = []
         self.deposed_count = 0
@@ -77,13 +77,9 @@ class Writer(RevisionSink):
 
     def batch_applied(self) -> None: ...
 
-    def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        return []
+    def state_read(self, pairs): ...
 
-    def write_state_changed(self, reason: str | None) -> None: ...
-
-    def backend_failed(self, error: BaseException) -> None:
-        raise error
+    def state_replaced(self, revision): ...
 
 
 @pytest.fixture

@@ -18,6 +18,7 @@ from zkbridge.commit.ordered import TakeOver
 from zkbridge.config.load import Config
 from zkbridge.server import app
 from zkbridge.server.app import Bridge
+from zkbridge.server.standalone import StandaloneMode
 
 
 async def _turns() -> None:
@@ -28,12 +29,12 @@ async def _turns() -> None:
 @on_loop
 async def test_a_take_over_that_the_store_drops_is_tried_again(tmp_path: Path) -> None:
     backend = MemoryBackend(is_automatic=False)
-    bridge = Bridge(Config(data_dir=tmp_path), backend)
+    bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), backend))
     async with asyncio.TaskGroup() as group:
         start = group.create_task(bridge.start(asyncio.Event()))
         await _turns()
         backend.drop_newest()
-        bridge.feed.write_dropped(TakeOver(), REFUSED_NO_SPACE, True)
+        bridge.mode.feed.write_dropped(TakeOver(), REFUSED_NO_SPACE, True)
         await _turns()
         assert not start.done()
         backend.apply_all()
@@ -44,7 +45,7 @@ async def test_a_take_over_that_the_store_drops_is_tried_again(tmp_path: Path) -
 @on_loop
 async def test_a_start_that_waits_for_the_store_ends_when_it_is_asked_to_stop(tmp_path: Path) -> None:
     backend = MemoryBackend(is_automatic=False)
-    bridge = Bridge(Config(data_dir=tmp_path), backend)
+    bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), backend))
     stop = asyncio.Event()
     stop.set()
     assert not await bridge.start(stop)
@@ -53,10 +54,11 @@ async def test_a_start_that_waits_for_the_store_ends_when_it_is_asked_to_stop(tm
 
 @on_loop
 async def test_a_start_without_a_leader_ends_at_once_when_it_is_asked_to_stop(tmp_path: Path) -> None:
-    """A stand-in ends so. Until then the others miss this member, and they may need it for their majority."""
     member, stop = Member.open(quick_config(tmp_path / "data")), asyncio.Event()
     async with asyncio.TaskGroup() as group:
-        start = group.create_task(Bridge(Config(data_dir=tmp_path), EmbeddedBackend(member)).start(stop))
+        start = group.create_task(
+            Bridge(StandaloneMode(Config(data_dir=tmp_path), EmbeddedBackend(member))).start(stop)
+        )
         await _turns()
         stop.set()
         await _turns()
@@ -70,7 +72,7 @@ async def test_a_store_that_fails_before_it_takes_writes_ends_the_server_with_th
     member = Member.open(quick_config(tmp_path / "data"), file_ops)
     file_ops.errors["write_synced"] = errno.EIO
     with pytest.raises(ExceptionGroup) as raised:
-        await Bridge(Config(data_dir=tmp_path), EmbeddedBackend(member)).serve(asyncio.Event())
+        await Bridge(StandaloneMode(Config(data_dir=tmp_path), EmbeddedBackend(member))).serve(asyncio.Event())
     (error,) = raised.value.exceptions
     assert isinstance(error, BackendError) and "cannot be written" in str(error)
 

@@ -15,6 +15,7 @@ from zkbridge.keyspace.changes import ReplicaLoader
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import encode_children, encode_znode
 from zkbridge.server.app import Bridge
+from zkbridge.server.standalone import StandaloneMode
 from zkbridge.tree.acl import OPEN_ACL
 
 KEYSPACE = Keyspace()
@@ -29,14 +30,14 @@ def test_a_snapshot_that_comes_while_the_tree_is_loaded_is_compared_with_the_who
     """Pages that are read later hold znodes that the snapshot has not."""
 
     async def main() -> None:
-        bridge = Bridge(Config(data_dir=tmp_path), MemoryBackend())
+        bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
         loader = ReplicaLoader(bridge.replica, KEYSPACE)
         loader.add([znode("/a", 2)])
-        bridge.feed.state_read([znode("/a", 2), znode("/c", 9)])
-        bridge.feed.state_replaced(9)
+        bridge.mode.feed.state_read([znode("/a", 2), znode("/c", 9)])
+        bridge.mode.feed.state_replaced(9)
         loader.add([znode("/b", 3)])
         loader.finish(3)
-        bridge.feed.loaded(b"")
+        bridge.mode.feed.loaded(b"")
         bridge.replica.check_invariants()
         assert {path for path in bridge.replica.znodes if len(path) == 2} == {"/a", "/c"}
         assert bridge.replica.zxid == 9
@@ -46,11 +47,11 @@ def test_a_snapshot_that_comes_while_the_tree_is_loaded_is_compared_with_the_who
 
 def test_the_first_key_of_somebody_else_is_told_and_its_revision_counts(tmp_path: Path) -> None:
     async def main() -> None:
-        bridge = Bridge(Config(data_dir=tmp_path), MemoryBackend())
-        bridge.feed.loaded(b"")
+        bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
+        bridge.mode.feed.loaded(b"")
         with capture_logs() as lines:
             for revision in (2, 3):
-                bridge.feed.revision_applied(revision, [StoreEvent(True, b"/zk/notes", b"hello", 2, revision, 0)])
+                bridge.mode.feed.revision_applied(revision, [StoreEvent(True, b"/zk/notes", b"hello", 2, revision, 0)])
         assert [(line["event"], line["key"]) for line in lines] == [("foreign_key_left_alone", "b'/zk/notes'")]
         assert bridge.replica.zxid == 3
 
@@ -61,10 +62,10 @@ def test_no_session_ends_with_its_lease_while_the_tree_is_loaded(tmp_path: Path)
     """A large tree takes longer than a lease lives, and until then no client can renew it here."""
 
     async def main() -> None:
-        bridge = Bridge(Config(data_dir=tmp_path), MemoryBackend())
-        assert bridge.feed.leases_expired([7]) == [7], "they are told again"
-        bridge.feed.loaded(b"")
-        assert bridge.feed.leases_expired([7]) == [], "nobody's session"
+        bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
+        assert bridge.mode.store_listener.leases_expired([7]) == [7], "they are told again"
+        bridge.mode.feed.loaded(b"")
+        assert bridge.mode.store_listener.leases_expired([7]) == [], "nobody's session"
 
     asyncio.run(main())
 
@@ -73,13 +74,15 @@ def test_a_key_that_cannot_be_read_is_passed_over_when_the_tree_is_read_anew(tmp
     """An etcd client wrote it. As a revision of its own it does not end the server either."""
 
     async def main() -> None:
-        bridge = Bridge(Config(data_dir=tmp_path), MemoryBackend())
-        bridge.feed.loaded(b"")
-        bridge.feed.revision_applied(2, [znode("/a", 2)])
+        bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
+        bridge.mode.feed.loaded(b"")
+        bridge.mode.feed.revision_applied(2, [znode("/a", 2)])
         keys = (b"/zk/c/a", b"/zk/n/a", b"/zk/n/\xff", b"/zk/s0000000000000007")
         with capture_logs() as lines:
-            bridge.feed.state_read([*(StoreEvent(True, key, b"\x09\x00", 5, 5, 0) for key in keys), znode("/b", 6)])
-            bridge.feed.state_replaced(9)
+            bridge.mode.feed.state_read(
+                [*(StoreEvent(True, key, b"\x09\x00", 5, 5, 0) for key in keys), znode("/b", 6)]
+            )
+            bridge.mode.feed.state_replaced(9)
         assert [line["event"] for line in lines].count("foreign_write_ignored") == len(keys)
         assert {path for path in bridge.replica.znodes if len(path) == 2} == {"/a", "/b"}
         bridge.replica.check_invariants()
@@ -91,14 +94,14 @@ def test_znodes_that_come_with_a_snapshot_leave_nothing_to_be_written_down(tmp_p
     """Each would get a children key otherwise, as soon as this bridge is the writer."""
 
     async def script(world: World) -> None:
-        feed, backend = world.bridge.feed, world.backend
+        feed, backend = world.bridge.mode.feed, world.backend
         revision = backend.revision() + 1
         known = [StoreEvent(True, key, *record) for key, record in backend.keys.items()]
         root = StoreEvent(True, KEYSPACE.children_key("/"), encode_children(1), revision, revision, 0)
         feed.state_read([*known, root, znode("/new", revision)])
         feed.state_replaced(revision + 1)
         written = len(backend.tokens)
-        world.bridge.closer.settle()
+        world.bridge.mode.parents.repair()
         assert len(backend.tokens) == written
 
     run_world(script, tmp_path)
@@ -109,13 +112,13 @@ def test_a_take_over_that_a_busy_store_dropped_is_tried_again_when_it_has_got_on
 
     async def main() -> None:
         backend = MemoryBackend(is_automatic=False)
-        bridge = Bridge(Config(data_dir=tmp_path), backend)
-        backend.subscribe(bridge.feed, KEYSPACE.prefix)
-        bridge.feed.loaded(b"")
-        bridge.role.take_over()
+        bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), backend))
+        bridge.mode.subscribe()
+        bridge.mode.feed.loaded(b"")
+        bridge.mode.begin()
         backend.drop_newest()
-        bridge.feed.write_dropped(TakeOver(), "etcdserver: too many requests", True)
-        bridge.feed.batch_applied()
+        bridge.mode.feed.write_dropped(TakeOver(), "etcdserver: too many requests", True)
+        bridge.mode.feed.batch_applied()
         backend.apply_all()
         assert bridge.committer.can_submit
 
@@ -124,10 +127,10 @@ def test_a_take_over_that_a_busy_store_dropped_is_tried_again_when_it_has_got_on
 
 def test_writes_wait_for_a_foreign_one_also_if_the_store_drops_the_empty_transaction_behind_it(tmp_path: Path) -> None:
     async def script(world: World) -> None:
-        feed, backend, peer = world.bridge.feed, world.backend, world.open_session()
+        feed, backend, peer = world.bridge.mode.feed, world.backend, world.open_session()
         created = peer.create("/a")
         backend.apply_all()
-        feed.foreign_write_ordered([(KEYSPACE.znode_key("/a"), b"")])
+        world.bridge.mode.store_listener.foreign_write_ordered([(KEYSPACE.znode_key("/a"), b"")])
         backend.drop_newest()
         feed.write_dropped(backend.tokens[-1], "etcdserver: too many requests", True)
         late = peer.set_data("/a")

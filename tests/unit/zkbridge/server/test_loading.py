@@ -13,6 +13,7 @@ from zkbridge.config.load import Config
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.server.app import Bridge
 from zkbridge.server.loading import load_tree
+from zkbridge.server.standalone import StandaloneMode
 
 KEYSPACE = Keyspace()
 
@@ -20,7 +21,7 @@ KEYSPACE = Keyspace()
 @on_loop
 async def test_a_tree_whose_revision_is_compacted_while_it_is_loaded_is_loaded_anew(tmp_path: Path) -> None:
     backend = MemoryBackend()
-    bridge = Bridge(Config(data_dir=tmp_path), backend)
+    bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), backend))
 
     def begins() -> None:
         """Another server writes."""
@@ -34,9 +35,11 @@ async def test_a_tree_whose_revision_is_compacted_while_it_is_loaded_is_loaded_a
 
     backend.meanwhile = [begins, goes_on]
     with capture_logs() as lines:
-        found = await load_tree(backend, bridge.feed, bridge.replica, KEYSPACE, asyncio.Event())
+        found = await load_tree(
+            backend, bridge.mode.feed, bridge.replica, KEYSPACE, bridge.mode.subscribe(), asyncio.Event()
+        )
         assert found is not None
-        bridge.feed.loaded(found.fence_value)
+        bridge.mode.feed.loaded(found.fence_value)
     assert [line["event"] for line in lines] == ["tree_loaded_anew"] * 2
     bridge.replica.check_invariants()
     assert {path for path in bridge.replica.znodes if len(path) == 2} == {"/b", "/c", "/d"}
@@ -50,7 +53,7 @@ async def test_a_start_that_waits_for_the_store_to_load_anew_can_be_stopped(tmp_
     backend.meanwhile = [lambda: None]
     stop = asyncio.Event()
     async with asyncio.TaskGroup() as group:
-        start = group.create_task(Bridge(Config(data_dir=tmp_path), backend).start(stop))
+        start = group.create_task(Bridge(StandaloneMode(Config(data_dir=tmp_path), backend)).start(stop))
         await until(lambda: bool(backend.late_barriers))
         stop.set()
         assert not await start

@@ -13,7 +13,7 @@ from etcdcore import Compaction, Member, Put
 from etcdcore.config.initial_cluster import InitialMember
 from tests.unit.etcdcore.member.fakes import decide, on_loop, quick_config
 from tests.waiting import until
-from zkbridge.backend.embedded.opening import open_embedded
+from zkbridge.backend.embedded.opening import StoreSettings, open_standalone_store
 from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.backend.interface import (
     REFUSED_FENCE,
@@ -21,6 +21,7 @@ from zkbridge.backend.interface import (
     BackendError,
     BarrierToken,
     Fence,
+    FencedStoreListener,
     RevisionGone,
     RevisionSink,
     StoreEvent,
@@ -74,6 +75,23 @@ class Sink(RevisionSink):
 
     def batch_applied(self) -> None: ...
 
+    def state_read(self, pairs): ...
+
+    def state_replaced(self, revision): ...
+
+
+class StoreListener(FencedStoreListener):
+    """Records the store's other notifications in the sink's lists."""
+
+    def __init__(self, sink):
+        self.told = sink.told
+        self.expired = sink.expired
+
+    def decision_applied(self, revision, events, note):
+        self.told.append(("decision", revision))
+
+    def foreign_write_ordered(self, intervals): ...
+
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
         self.expired.extend(lease_ids)
         return lease_ids
@@ -92,7 +110,7 @@ async def writer(data_dir: Path) -> AsyncIterator[tuple[EmbeddedBackend, Sink, F
     async with asyncio.TaskGroup() as group:
         group.create_task(backend.serve())
         await backend.wait_writable()
-        assert backend.subscribe(sink, PREFIX) == 1
+        assert backend.subscribe(sink, StoreListener(sink), PREFIX) == 1
         backend.take_over(FENCE_KEY, b"", Token("take-over"))
         await until(lambda: bool(sink.told))
         assert repr(sink.told) == "[(2, [], take-over)]"
@@ -235,7 +253,7 @@ def test_a_directory_in_use_cannot_be_opened_a_second_time(tmp_path: Path) -> No
     first = Member.open(quick_config(tmp_path))
     try:
         with pytest.raises(BackendError, match="in use by process"):
-            asyncio.run(open_embedded(tmp_path, 3600))
+            open_standalone_store(StoreSettings(tmp_path, compaction_retention_s=3600))
     finally:
         first._parts.close()
 

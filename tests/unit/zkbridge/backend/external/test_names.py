@@ -10,7 +10,6 @@ from etcdcore.rpc.channel import Channel, Stream
 from etcdcore.rpc.status import unavailable
 from tests.simulation.harness.loop import SimLoop
 from tests.simulation.harness.world import World
-from tests.unit.zkbridge.backend.external.test_arrivals import Listener
 from zkbridge.backend.external.names import Names
 
 LIMIT_S = 60.0
@@ -83,11 +82,10 @@ class Etcd(Channel):
     async def close(self) -> None: ...
 
 
-class Neighbours(Listener):
+class Neighbours:
     """Who lives, as the bridge was told last."""
 
     def __init__(self) -> None:
-        super().__init__()
         self.live: frozenset[str] = frozenset()
 
     def bridges_changed(self, live: frozenset[str]) -> None:

@@ -206,7 +206,7 @@ async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
     async with asyncio.timeout(LIMIT_S), asyncio.TaskGroup() as group:
         group.create_task(store.serve())
         await store.wait_writable()
-        store.subscribe(sink, b"/zk/")
+        store.subscribe(sink, sink, b"/zk/")
         yield store
         await store.stop()
 

@@ -14,10 +14,12 @@ from zkbridge.backend.embedded.store import EmbeddedBackend
 from zkbridge.backend.ensemble_settings import EnsembleSettings
 from zkbridge.config.load import Config
 from zkbridge.server.app import Bridge
+from zkbridge.server.ensemble.mode import EnsembleMode
 
 TICK_MS = 200
 ELECTION_MS = 100
 """For the bridges' patience without a leader; the members have times of their own."""
+UNREACHED_ELECTION_MS = 3_600_000
 
 
 class Bridges:
@@ -25,7 +27,7 @@ class Bridges:
 
     def __init__(self, members: Ensemble, path: Path, has_quorum: bool, election_ms: int) -> None:
         self.members = members
-        self._election_ms = election_ms
+        self._election_ms = election_ms if has_quorum else UNREACHED_ELECTION_MS
         self._has_quorum = has_quorum
         self._path = path
         self.bridges: dict[str, Bridge] = {}
@@ -38,12 +40,12 @@ class Bridges:
             server_id=0,
             tick_time_ms=TICK_MS,
             min_session_timeout_ms=2 * TICK_MS,
-            ensemble=settings if self._has_quorum else None,
+            ensemble=settings,
             offers_read_only=True,
             reconfig_enabled=self._has_quorum,
             skip_acl=self._has_quorum,
         )
-        bridge = Bridge(config, EmbeddedBackend(self.members.members[name]))
+        bridge = Bridge(EnsembleMode(config, config.ensemble, EmbeddedBackend(self.members.members[name])))
         assert await bridge.start(asyncio.Event())
         self.bridges[name] = bridge
         return bridge
@@ -87,7 +89,7 @@ class Client(Peer):
 async def three_bridges(
     path: Path, settings: dict[str, float] | None = None, has_quorum: bool = False, election_ms: int = ELECTION_MS
 ) -> AsyncIterator[Bridges]:
-    """`has_quorum`: with the rooms that tell who leads and cut clients without a leader."""
+    """`has_quorum`: the servers allow reconfig, and disconnect their clients when they have no leader."""
     async with ensemble(path, settings or {}) as members:
         bridges = Bridges(members, path, has_quorum, election_ms)
         await members.leader()

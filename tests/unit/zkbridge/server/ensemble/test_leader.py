@@ -12,21 +12,31 @@ from zkbridge.commit.bridge_messages import OpenSession, WriteRequest
 from zkbridge.jute.records import RequestHeader, SetDataRequest
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import NOBODY, Plan
-from zkbridge.server.ensemble.leader import IN_FLIGHT_MAX, ForwardedWrites, PlanRules
+from zkbridge.server.ensemble.leader import IN_FLIGHT_MAX, ForwardedWrites
+from zkbridge.server.plan_rules import PlanRules
+from zkbridge.server.sessions.close_policy import ClosePolicy
 from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.table import SessionTable
 from zkbridge.tree.acl import Credentials
 
 ASKING = 2
-RULES = PlanRules(True, False, frozenset())
+RULES = PlanRules(is_ttl_enabled=True, enforces_quota=False, acl_schemes=frozenset())
 
 
 def forwarded_writes(world: World) -> ForwardedWrites:
     """Those of the writer, beside the bridge's own."""
-    overlay = world.bridge._side.overlay
+    overlay = world.bridge.committer._overlay
     table = SessionTable(100, 200, 2000, 0)
-    requests = WriteRequests(overlay, world.bridge.closer.large, False)
-    writes = ForwardedWrites(world.backend, world.bridge.committer, requests, overlay, table, Keyspace(), RULES)
+    requests = WriteRequests(overlay, ClosePolicy(), reconfig_error=0)
+    writes = ForwardedWrites(
+        backend=world.backend,
+        committer=world.bridge.committer,
+        writes=requests,
+        overlay=overlay,
+        table=table,
+        keyspace=Keyspace(),
+        rules=RULES,
+    )
     writes.writer_began()
     return writes
 
@@ -35,7 +45,9 @@ def test_whom_an_acl_may_stand_for_is_the_writers_to_say() -> None:
     """As in ZooKeeper, where the leader checks ACLs."""
     told = Credentials((("ip", "::1"), ("sasl", "bob")), True)
     assert RULES.credentials_here(told) is told
-    here = PlanRules(True, False, frozenset(), "guests").credentials_here(told)
+    here = PlanRules(
+        is_ttl_enabled=True, enforces_quota=False, acl_schemes=frozenset(), any_sasl_user="guests"
+    ).credentials_here(told)
     assert (here.added, here.is_super, here.any_sasl_user) == (told.added, True, "guests")
 
 

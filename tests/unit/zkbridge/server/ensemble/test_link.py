@@ -18,7 +18,6 @@ class Way(Ensemble):
 
     member_id = HERE
     leader_id = WRITER
-    is_alone = False
 
     def __init__(self) -> None:
         self.sent: list[tuple[int, list[int]]] = []

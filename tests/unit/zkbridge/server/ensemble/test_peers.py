@@ -72,8 +72,7 @@ async def test_every_server_names_the_writer_the_writer_too(tmp_path: Path) -> N
     """By its own number, in `mntr`: after a change of leader as well."""
 
     def named(bridge: Bridge) -> bool:
-        assert bridge._quorum is not None
-        facts = bridge._quorum.view.facts()
+        facts = bridge.mode.quorum_status()
         return facts.writer_id == facts.leader_id != -1
 
     async with three_bridges(tmp_path, has_quorum=True) as three:
@@ -89,7 +88,7 @@ async def test_every_server_names_the_writer_the_writer_too(tmp_path: Path) -> N
 async def test_mntr_tells_what_other_servers_wait_for_and_for_how_long(tmp_path: Path) -> None:
     def shown(name: str, key: str) -> int:
         """On that member's server."""
-        return int(dict(monitor_values(three.bridges[name].facts.summary()))[f"zkbridge_{key}"])
+        return int(dict(monitor_values(three.bridges[name].ports.status.summary()))[f"zkbridge_{key}"])
 
     async with three_bridges(tmp_path, has_quorum=True, election_ms=PATIENT_MS) as three:
         writer, asking = three.leader(), three.others()[0]
@@ -180,8 +179,7 @@ async def test_newcomers_are_sent_on_long_before_clients_without_a_leader_are_cu
         client = Client(bridge)
         await client.open()
         three.members.cut.update(three.bridges)
-        quorum = bridge._quorum
-        assert quorum is not None
+        quorum = bridge.mode
         await until(lambda: quorum.ensemble.leader_id == 0)
         waiting, reader = Client(bridge), Client(bridge)
         waiting.connect()
@@ -190,7 +188,7 @@ async def test_newcomers_are_sent_on_long_before_clients_without_a_leader_are_cu
         reader.connect()
         assert reader.transport.is_closed, "nor does anybody else wait"
         three.members.cut.clear()
-        await until(lambda: not bridge._availability.newcomers_reason)
+        await until(lambda: not bridge.mode.state.availability.newcomers_reason)
         await Client(bridge).open()
         assert not client.transport.is_closed
 
@@ -237,8 +235,8 @@ async def test_a_silent_session_of_any_bridge_is_ended_by_the_writer(tmp_path: P
     async with three_bridges(tmp_path) as three:
         keepers = list(three.bridges.values())
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(bridge.keeper.serve()) for bridge in keepers]
-            tasks += [group.create_task(bridge.closer.serve()) for bridge in keepers]
+            tasks = [group.create_task(bridge.mode.tracker.serve()) for bridge in keepers]
+            tasks += [group.create_task(bridge.mode.serve_expiry()) for bridge in keepers]
             silent, speaking = (Client(three.bridges[name]) for name in three.others())
             for client in (silent, speaking):
                 client.timeout_ms = 3 * TICK_MS
@@ -280,7 +278,7 @@ async def test_a_large_session_ends_by_its_lease(
         await until(lambda: "/p/2" in writer.replica.znodes)
         with capture_logs() as logged:
             if end == "by the closer":
-                writer.closer.client_left(owner.session_id)
+                writer.mode.expirer.client_left(owner.session_id)
             else:
                 owner.send(opcodes.CLOSE_SESSION)
             while not any(line["event"] == "session_ends_by_lease" for line in logged):  # noqa: ASYNC110  # no pause
@@ -310,10 +308,10 @@ async def test_sessions_that_are_large_together_end_one_look_after_the_other(
             owner.create(f"/b{number}", 1)
             await owner.answers(2)
         for session_id in writer.replica.sessions:
-            writer.keeper._table.closing(session_id)
-            writer.closer._unwritten[session_id] = None
+            writer.mode.tracker._table.closing(session_id)
+            writer.mode.expirer._unwritten[session_id] = None
         for left in (2, 1, 0):
-            writer.closer.expire(0)
+            writer.mode.expirer.expire(0)
             await until(lambda: not writer.committer.in_flight_count)
             assert len(writer.replica.sessions) == left
 
@@ -352,7 +350,7 @@ async def test_the_writer_hears_of_a_client_that_has_spoken_since_the_last_repor
         bridge = three.bridges[three.others()[0]]
         client = Client(bridge)
         await client.open()
-        heard = bridge._side.heard
+        heard = bridge.mode.touches
         for _ in range(3):
             heard.report()
             assert client.session_id not in heard._heard
@@ -452,9 +450,9 @@ async def test_a_session_that_has_moved_is_not_ended_by_its_old_connection(tmp_p
         new.connect(old.session_id, old.password)
         old.send(opcodes.CLOSE_SESSION)
         await until(lambda: bool(new.transport.written))
-        link = first._side.link
+        link = first.mode.link
         await until(lambda: link is not None and not link.undecided_count)
-        session = first.keeper._table.get(old.session_id)
+        session = first.mode.tracker._table.get(old.session_id)
         assert session is not None and not session.is_closing
 
 
@@ -472,10 +470,10 @@ async def test_a_session_whose_close_was_not_decided_lives_on(tmp_path: Path) ->
             client.send(opcodes.CLOSE_SESSION)
             client.client.connection_lost(None)
         await until(lambda: any(bridge.committer.can_submit for bridge in asked))
-        links = [bridge._side.link for bridge in asked]
+        links = [bridge.mode.link for bridge in asked]
         await until(lambda: not any(link is None or link.undecided_count for link in links))
         for bridge, client in zip(asked, clients, strict=True):
-            session = bridge.keeper._table.get(client.session_id)
+            session = bridge.mode.tracker._table.get(client.session_id)
             assert session is not None and not session.is_closing
 
 
@@ -534,8 +532,7 @@ async def test_a_member_that_came_by_another_door_is_in_the_config_of_all(tmp_pa
 
     async with three_bridges(tmp_path, has_quorum=True) as three:
         writer = three.leader()
-        quorum = three.bridges[writer]._quorum
-        assert quorum is not None
+        quorum = three.bridges[writer].mode
         quorum.record.look()
         await until(lambda: len(shown(three)) == 1 and shown(three) != {b""})
         (data,) = shown(three)
@@ -560,8 +557,7 @@ async def test_one_request_puts_a_new_server_in_the_place_of_a_dead_one(tmp_path
         dead = three.members.members[three.others()[0]]
         for member in three.members.members.values():
             await member.admin.publish()
-        quorum = asked._quorum
-        assert quorum is not None
+        quorum = asked.mode
         quorum.record.look()
         config = asked.replica.znodes["/zookeeper/config"]
         await until(lambda: len(read_config(config.data).lines) == 3)
@@ -597,7 +593,7 @@ async def test_one_request_puts_a_new_server_in_the_place_of_a_dead_one(tmp_path
 async def _reconfiguring(three: Bridges, name: str) -> AsyncIterator[tuple[Client, dict[str, int]]]:
     """A client of that server, and the number of each server's line. All three are in the record."""
     async with asyncio.TaskGroup() as group:
-        rooms = [bridge._quorum for bridge in three.bridges.values() if bridge._quorum is not None]
+        rooms = [bridge.mode for bridge in three.bridges.values()]
         serving = [group.create_task(one.reconfiguration.serve()) for one in rooms]
         config = three.bridges[name].replica.znodes["/zookeeper/config"]
         await until(lambda: len(read_config(config.data).lines) == 3)
@@ -640,19 +636,18 @@ async def test_a_second_address_in_a_line_reaches_the_members(tmp_path: Path) ->
 async def test_a_record_that_cannot_be_read_is_not_written_again_and_again(tmp_path: Path) -> None:
     async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
         writer = three.bridges[three.leader()]
-        assert writer._quorum is not None
         admin = three.members.members[three.leader()].admin
         odd = await admin.add_member(["http://z;b:7"], True, 1)
         await admin.decide(member_attributes(odd.member_id, "z", ()))  # Its line is the last one.
-        writer._quorum.record.look()
+        writer.mode.record.look()
         await until(lambda: not writer.committer.in_flight_count)
         for _ in range(LOOKS):
-            writer._quorum.record.look()
+            writer.mode.record.look()
         assert not writer.committer.in_flight_count
         await admin.remove_member(odd.member_id)
-        writer._quorum.record.look()
+        writer.mode.record.look()
         await until(lambda: not writer.committer.in_flight_count)
-        assert writer._quorum.record.is_true()
+        assert writer.mode.record.is_true()
 
 
 @on_loop
@@ -679,8 +674,8 @@ async def test_who_comes_to_the_writer_while_it_ends_his_session_comes_again_and
         client = Client(three.bridges[three.others()[0]])
         await client.open()
         await until(lambda: client.session_id in writer.replica.sessions)
-        writer.closer._unwritten[client.session_id] = None
-        writer.closer.write_close(client.session_id)
+        writer.mode.expirer._unwritten[client.session_id] = None
+        writer.mode.expirer.write_close(client.session_id)
         again = Client(writer)
         again.connect(client.session_id, client.password)
         assert again.transport.is_closed and not again.transport.written

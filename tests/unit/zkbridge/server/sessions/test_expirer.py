@@ -9,6 +9,7 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import NOBODY, Plan, server_context
 from zkbridge.plan.session import plan_close_session
 from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.sessions.close_policy import ClosePolicy
 from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.sessions.table import SessionTable
@@ -29,7 +30,15 @@ def test_a_close_that_a_deposed_writer_did_not_get_through_is_forgotten(is_its_o
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
     began_ms = monotonic_ms()
     table = SessionTable(TICK_MS, 2 * TICK_MS, 20 * TICK_MS, began_ms)
-    closer = SessionExpirer(backend, committer, overlay, table, SessionOwners(), keyspace, TICK_MS)
+    closer = SessionExpirer(
+        backend=backend,
+        committer=committer,
+        overlay=overlay,
+        table=table,
+        owners=SessionOwners(),
+        keyspace=keyspace,
+        policy=ClosePolicy(),
+    )
     replica.apply(1, [SessionOpened(SESSION, 2 * TICK_MS, b"", "")])
     session = table.opened(SESSION, 2 * TICK_MS, b"", began_ms)
 
@@ -62,7 +71,15 @@ def test_a_session_outlives_the_lease_that_was_granted_for_a_shorter_timeout() -
     overlay, began_ms = Overlay(replica), monotonic_ms()
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
     table = SessionTable(TICK_MS, 2 * TICK_MS, 20 * TICK_MS, began_ms)
-    closer = SessionExpirer(backend, committer, overlay, table, SessionOwners(), keyspace, TICK_MS)
+    closer = SessionExpirer(
+        backend=backend,
+        committer=committer,
+        overlay=overlay,
+        table=table,
+        owners=SessionOwners(),
+        keyspace=keyspace,
+        policy=ClosePolicy(),
+    )
     session = table.opened(SESSION, 20 * TICK_MS, b"", began_ms)
     assert closer.leases_expired([SESSION, SESSION + 1]) == [SESSION], "the store may end only what is no session's"
     assert not session.is_closing

@@ -32,7 +32,9 @@ def test_a_session_that_no_plan_can_be_submitted_for_is_not_opened() -> None:
     overlay = Overlay(Replica())
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
     moves = SessionMoves(backend, committer, overlay, SessionTable(100, 200, 2000, 0), keyspace, owners)
-    desk = LocalSessionOpener(backend, committer, overlay, keyspace, owners, moves)
+    desk = LocalSessionOpener(
+        backend=backend, committer=committer, overlay=overlay, keyspace=keyspace, owners=owners, moves=moves
+    )
     applicant = Applicant()
     assert not desk.can_open
     desk.open(applicant, 7, 1000, bytes(16))

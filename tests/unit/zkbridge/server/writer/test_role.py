@@ -25,8 +25,9 @@ class Role:
 
     def __init__(self) -> None:
         self.duty = Duty()
-        self.committer = OrderedCommitter(MemoryBackend(is_automatic=False), Overlay(Replica()), b"/zk/w")
-        self.role = FencedRole(self.committer, WritePermit(False), [self.duty], 1, 1)
+        backend = MemoryBackend(is_automatic=False)
+        self.committer = OrderedCommitter(backend, Overlay(Replica()), b"/zk/w")
+        self.role = FencedRole(backend, self.committer, WritePermit(), [self.duty], 1)
 
     def apply(self) -> None:
         self.role.fence_applied(self.committer.take_over_token, 5)

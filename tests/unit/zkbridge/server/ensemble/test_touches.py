@@ -5,7 +5,7 @@ from tests.unit.etcdcore.member.fakes import on_loop
 from tests.unit.zkbridge.server.ensemble.test_link import WRITER, Way
 from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, decode_messages
 from zkbridge.server.ensemble.link import WriterLink
-from zkbridge.server.sessions.touches import TouchReporter
+from zkbridge.server.ensemble.touches import EnsembleTouchReporter
 from zkbridge.server.writer.role import WritePermit
 from zkbridge.sessions.table import SessionTable
 
@@ -28,7 +28,7 @@ async def test_a_client_that_was_heard_is_reported_until_the_writer_has_noted_it
     way = Reports()
     link = WriterLink(way, 1)
     link.fence_seen(b"fence", WRITER)
-    heard = TouchReporter(MemoryBackend(), SessionTable(1000, 2000, 20_000, 0), way, link, WritePermit(False))
+    heard = EnsembleTouchReporter(MemoryBackend(), SessionTable(1000, 2000, 20_000, 0), way, link, WritePermit())
     heard.hear(7)
     heard.report()
     heard.hear(8)

@@ -1,0 +1,132 @@
+"""The store of a server that has no data yet and waits for the other servers of its roster.
+
+Such a server has no member until a majority has bootstrapped the cluster, or a running cluster has admitted it. As in
+ZooKeeper, it answers probes, four-letter words and read-only clients meanwhile. So these classes present an empty store
+without a leader until the member is open, and are the ordinary embedded store from then on.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from typing import Final, final
+
+from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
+from zkbridge.backend.embedded.statistics import bootstrap_statistics
+from zkbridge.backend.embedded.store import EmbeddedBackend, OpenedMember
+from zkbridge.backend.interface import (
+    EnsembleMember,
+    FencedStoreListener,
+    Follower,
+    RevisionSink,
+    StoreEvent,
+    StoreStatistics,
+)
+
+EMPTY_REVISION: Final = 1
+"""The revision of a store without any write. The member opens at it, since only a server without data bootstraps."""
+
+AWAITING_MEMBERS: Final = "no leader is known: this server has no data yet, and waits for its place among the others"
+
+
+@final
+class BootstrappingEnsemble(EmbeddedEnsemble):
+    """Shows the configured members until this server's member is open. This server has the id 0 in `configured`."""
+
+    __slots__ = ("_configured",)
+
+    def __init__(self, configured: list[EnsembleMember]) -> None:
+        super().__init__()
+        self._configured: Final = configured
+
+    def _is_open(self) -> bool:
+        return self.member_id != 0
+
+    @property
+    def leader_id(self) -> int:
+        return self.member.leader_id if self._is_open() else 0
+
+    def members(self) -> list[EnsembleMember]:
+        return super().members() if self._is_open() else self._configured
+
+    def followers(self) -> list[Follower]:
+        return super().followers() if self._is_open() else []
+
+    def proposal_bytes(self) -> tuple[int, int, int]:
+        return super().proposal_bytes() if self._is_open() else (-1, -1, -1)
+
+    def read_state(self, prefix: bytes, revision: int) -> Iterator[list[StoreEvent]]:
+        if self._is_open():
+            return super().read_state(prefix, revision)
+        pages: list[list[StoreEvent]] = []
+        return iter(pages)
+
+
+@final
+class BootstrappingBackend(EmbeddedBackend):
+    """Waits for `opening` to return the member. It overrides what a server calls before its store is writable."""
+
+    __slots__ = ("_opened", "_opening", "_subscription")
+
+    def __init__(self, opening: asyncio.Task[OpenedMember], configured: list[EnsembleMember]) -> None:
+        super().__init__(None, BootstrappingEnsemble(configured))
+        self._opening: Final = opening
+        self._opened: Final = asyncio.Event()
+        self._subscription: tuple[RevisionSink, FencedStoreListener, bytes] | None = None
+
+    async def _wait_open(self) -> bool:
+        """Attaches the member once it is open. Returns False if the opening was cancelled or has failed.
+
+        The task group of `opening` raises the failure.
+        """
+        await asyncio.wait([self._opening])
+        if self._opening.cancelled() or self._opening.exception() is not None:
+            return False
+        if not self._opened.is_set():
+            self.attach(self._opening.result())
+            self.log_opening()
+            self._opened.set()
+            if self._subscription is not None:
+                sink, listener, prefix = self._subscription
+                revision = self.subscribe(sink, listener, prefix)
+                assert revision == EMPTY_REVISION, f"a member without data opened at revision {revision}"
+        return True
+
+    async def serve(self) -> None:
+        if await self._wait_open():
+            await super().serve()
+
+    async def serve_etcd(
+        self, stop: asyncio.Event, serving: Callable[[list[str]], None], response_bytes_max: int
+    ) -> None:
+        if await self._wait_open():
+            await super().serve_etcd(stop, serving, response_bytes_max)
+
+    async def wait_writable(self) -> None:
+        await self._opened.wait()
+        await super().wait_writable()
+
+    async def stop(self) -> None:
+        self._opening.cancel()
+        if await self._wait_open():
+            await super().stop()
+
+    def subscribe(self, sink: RevisionSink, listener: FencedStoreListener, prefix: bytes) -> int:
+        if self._opened.is_set():
+            return super().subscribe(sink, listener, prefix)
+        self._subscription = (sink, listener, prefix)
+        return EMPTY_REVISION
+
+    def why_away(self) -> str:
+        return super().why_away() if self._opened.is_set() else AWAITING_MEMBERS
+
+    def is_catching_up(self) -> bool:
+        return self._opened.is_set() and super().is_catching_up()
+
+    def is_out_of_room(self) -> bool:
+        return self._opened.is_set() and super().is_out_of_room()
+
+    def facts(self) -> StoreStatistics | None:
+        return super().facts() if self._opened.is_set() else bootstrap_statistics()
+
+    def reset_facts(self) -> None:
+        if self._opened.is_set():
+            super().reset_facts()

@@ -1,0 +1,113 @@
+"""Receives the embedded store's revisions and notifications, and keeps the writer role informed about the fence."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import structlog
+
+from zkbridge.backend.interface import REFUSED_NO_SPACE, REFUSED_SESSION, FencedStoreListener, StoreEvent, WriteToken
+from zkbridge.commit.ordered import OrderedCommitter
+from zkbridge.keyspace.keys import Keyspace
+from zkbridge.plan.plan import Plan
+from zkbridge.server.feed import RevisionFeed
+from zkbridge.server.frontend.dispatcher import Dispatcher
+from zkbridge.server.sessions.expirer import SessionExpirer
+from zkbridge.server.sessions.parent_repair import ParentRepair
+from zkbridge.server.sessions.tracker import SessionTracker
+from zkbridge.server.state import ServerState
+from zkbridge.server.writer.role import FencedRole
+from zkbridge.types import hex_of
+
+_log = structlog.get_logger()
+
+CURE_NO_SPACE: Final = "free some space there: writes and new sessions are taken again by themselves; reads go on"
+
+
+class EmbeddedFeed(RevisionFeed):
+    """Adds the fence to the feed. A token that is not a plan is this server's take-over."""
+
+    def __init__(
+        self,
+        state: ServerState,
+        committer: OrderedCommitter,
+        tracker: SessionTracker,
+        parents: ParentRepair,
+        role: FencedRole,
+    ) -> None:
+        super().__init__(state, committer, tracker, parents)
+        self._role: Final = role
+
+    def _fence_applied(self, token: WriteToken, revision: int) -> None:
+        self._role.fence_applied(token, revision)
+
+    def _fence_seen(self, value: bytes) -> None:
+        self._role.fence_seen(value)
+
+    def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
+        if not isinstance(token, Plan):
+            self._role.fence_dropped()
+            return
+        if reason == REFUSED_SESSION:
+            _log.warning("write_refused", reason=reason, session_id=hex_of(token.session_id), op=token.opcode)
+        self._committer.plan_refused(token, reason, revision)
+        self._role.look_at_fence()
+        self._connections.flush_dirty()
+
+    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
+        if isinstance(token, Plan):
+            super().write_dropped(token, reason, is_decided)
+        else:
+            self._role.fence_dropped()
+
+    def batch_applied(self) -> None:
+        self._connections.flush_dirty()
+        self._role.store_progressed()
+        self._note_decided()
+
+
+class EmbeddedStoreListener(FencedStoreListener):
+    """Handles foreign writes, expired leases and a store that refuses writes."""
+
+    def __init__(
+        self,
+        *,
+        feed: RevisionFeed,
+        keyspace: Keyspace,
+        committer: OrderedCommitter,
+        role: FencedRole,
+        expirer: SessionExpirer,
+        dispatcher: Dispatcher,
+    ) -> None:
+        self._feed: Final = feed
+        self._keyspace: Final = keyspace
+        self._committer: Final = committer
+        self._role: Final = role
+        self._expirer: Final = expirer
+        self._dispatcher: Final = dispatcher
+
+    def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
+        """Applies the events and ignores the note, which only a server that forwards requests needs."""
+        self._feed.revision_applied(revision, events)
+
+    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
+        if any(self._keyspace.overlaps(key, range_end) for key, range_end in intervals):
+            self._committer.foreign_write_ordered()
+
+    def leases_expired(self, lease_ids: list[int]) -> list[int]:
+        if self._feed.held is not None:
+            # Until the tree is loaded, it is unknown which leases are sessions, and their clients cannot renew them.
+            return lease_ids
+        return self._expirer.leases_expired(lease_ids)
+
+    def write_state_changed(self, reason: str | None) -> None:
+        if reason is None:
+            _log.warning("writes_resumed")
+            self._role.store_writable()
+        elif not self._feed.is_ending:
+            cure = CURE_NO_SPACE if reason == REFUSED_NO_SPACE else "the log says why; reads go on until the end"
+            _log.error("writes_refused", reason=reason, cure=cure)
+        self._dispatcher.write_state_changed(reason)
+
+    def backend_failed(self, error: BaseException) -> None:
+        _log.error("backend_failed", error=repr(error))

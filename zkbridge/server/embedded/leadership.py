@@ -1,0 +1,29 @@
+"""Makes the server the writer while its member leads."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, final
+
+from zkbridge.backend.interface import FencedBackend, LeadershipListener
+from zkbridge.server.writer.role import FencedRole
+
+
+@final
+class RoleSwitch(LeadershipListener):
+    """Passes each change of leader to `observers` first, and then begins or ends the writer role."""
+
+    def __init__(self, backend: FencedBackend, role: FencedRole, observers: Sequence[LeadershipListener] = ()) -> None:
+        self._backend: Final = backend
+        self._role: Final = role
+        self._observers: Final = observers
+
+    def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
+        for observer in self._observers:
+            observer.leadership_changed(leader_id, is_writer)
+        if is_writer:
+            self._role.may_begin()
+            return
+        self._role.must_end()
+        if leader_id not in (0, self._backend.member_id):
+            self._role.other_leads()

@@ -1,0 +1,74 @@
+"""Reports active sessions to the leader, which expires all sessions of an ensemble.
+
+Each server reports twice a tick. The leader counts a session's silence from the arrival of a report. The server counts
+from when it sent the last acknowledged report, so a server that cannot report disconnects its clients first. A report
+may be lost with its connection, so later reports repeat its sessions until the leader acknowledges one.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from zkbridge.backend.interface import Backend, Ensemble
+from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, encode_message
+from zkbridge.server.clock import monotonic_ms
+from zkbridge.server.embedded.touches import EmbeddedTouchReporter
+from zkbridge.server.ensemble.link import WriterLink
+from zkbridge.server.writer.role import WritePermit
+from zkbridge.sessions.table import SessionTable
+
+
+@final
+class EnsembleTouchReporter(EmbeddedTouchReporter):
+    """Sends this server's reports on a follower, and receives the other servers' reports on the leader."""
+
+    def __init__(
+        self, backend: Backend, table: SessionTable, ensemble: Ensemble, link: WriterLink, permit: WritePermit
+    ) -> None:
+        super().__init__(backend, table)
+        self._ensemble: Final = ensemble
+        self._link: Final = link
+        self._permit: Final = permit
+        self._unnoted: dict[int, int] = {}
+        """The sessions that the leader has not acknowledged, with the time of their latest report."""
+        self._noted_ms = monotonic_ms()
+
+    def begin(self) -> None:
+        self._noted_ms = monotonic_ms()
+
+    def forget(self, session_id: int) -> None:
+        super().forget(session_id)
+        self._unnoted.pop(session_id, None)
+
+    def report(self) -> None:
+        touched = self._take_touched()
+        now_ms = monotonic_ms()
+        unnoted = self._unnoted
+        if self._permit.may_write:
+            self._noted_ms = now_ms
+            unnoted.clear()
+            self._renew(touched)
+            return
+        for session_id in touched:
+            unnoted[session_id] = now_ms
+        if self._link.writer_id:
+            self._ensemble.send(self._link.writer_id, encode_message(SessionTouches(now_ms, list(unnoted))))
+
+    def silence_ms(self) -> int:
+        return 0 if self._permit.may_write else monotonic_ms() - self._noted_ms
+
+    def noted(self, answer: TouchesAcknowledged) -> None:
+        """The leader has acknowledged a report."""
+        stamp = answer.stamp
+        self._noted_ms = max(self._noted_ms, stamp)
+        self._unnoted = {session_id: since_ms for session_id, since_ms in self._unnoted.items() if since_ms > stamp}
+
+    def take(self, member_id: int, report: SessionTouches) -> None:
+        """Touches the sessions in another server's report and acknowledges it, if this server is the writer."""
+        if not self._is_writer:
+            return
+        now_ms = monotonic_ms()
+        for session_id in report.session_ids:
+            self._table.heard_elsewhere(session_id, now_ms)
+        self._backend.renew_leases(report.session_ids)
+        self._ensemble.send(member_id, encode_message(TouchesAcknowledged(report.stamp)))

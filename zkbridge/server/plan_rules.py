@@ -1,0 +1,26 @@
+"""The settings that the planners apply to clients' writes."""
+
+from typing import Final, final
+
+from zkbridge.tree.acl import Credentials
+
+
+@final
+class PlanRules:
+    """Settings that decide what may be planned."""
+
+    __slots__ = ("acl_schemes", "any_sasl_user", "enforces_quota", "is_ttl_enabled")
+
+    def __init__(
+        self, *, is_ttl_enabled: bool, enforces_quota: bool, acl_schemes: frozenset[str], any_sasl_user: str = ""
+    ) -> None:
+        self.is_ttl_enabled: Final = is_ttl_enabled
+        self.enforces_quota: Final = enforces_quota
+        self.acl_schemes: Final = acl_schemes
+        self.any_sasl_user: Final = any_sasl_user
+
+    def credentials_here(self, told: Credentials) -> Credentials:
+        """Those of another bridge's client, under this server's settings."""
+        if not self.any_sasl_user:
+            return told
+        return Credentials(told.added, told.is_super, self.any_sasl_user)

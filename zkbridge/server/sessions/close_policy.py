@@ -1,0 +1,22 @@
+"""Decides whether a session's close is planned like any other write."""
+
+from mypy_extensions import mypyc_attr
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class ClosePolicy:
+    """Has every close planned, whatever its size. The ensemble mode overrides that in `ensemble.lease_close`."""
+
+    def share_of(self, session_id: int) -> float:
+        """Returns the share of one event-loop iteration's budget that planning this close takes. 0 means no limit."""
+        return 0.0
+
+    def revoke_if_large(self, session_id: int) -> bool:
+        """Returns True if the session's lease is being revoked instead. The caller retries when it can plan again."""
+        return False
+
+    def session_closed(self, session_id: int) -> None:
+        """The replica shows that the session has ended."""
+
+    def writer_ended(self) -> None:
+        """This server is no longer the writer."""
