@@ -9,8 +9,8 @@ import re
 from typing import Final
 
 from etcdcore.config.initial_cluster import InitialMember
+from tests.simulation.ensemble.checker import Judge
 from tests.simulation.ensemble.client import Client
-from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.scenario import Scenario

@@ -6,7 +6,7 @@ from typing import Final
 
 from etcdcore import CoreError, Outcome, Proposal, Put, PutResult, Range, Txn, TxnResult, is_outcome_unknown
 from etcdcore.apply.commands import EQUAL, TARGET_VALUE, Compare
-from tests.simulation.ensemble.judge import Judge, Operation
+from tests.simulation.ensemble.checker import Judge, Operation
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.harness.server import MemberProcess
 

@@ -7,7 +7,7 @@ from typing import Final
 from etcdcore.config.initial_cluster import InitialMember, JoinedCluster
 from etcdcore.member.member import Member
 from etcdcore.types import MemberId
-from tests.simulation.ensemble.judge import Judge
+from tests.simulation.ensemble.checker import Judge
 from tests.simulation.ensemble.links import Links, SimPeers
 from tests.simulation.harness.server import Machine, MemberProcess
 from tests.simulation.harness.world import World

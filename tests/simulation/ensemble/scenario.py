@@ -13,8 +13,8 @@ from etcdcore.errors import CoreError, EngineError
 from etcdcore.mvcc.hashing import KvHash
 from etcdcore.storage.errors import StorageError
 from etcdcore.types import MemberId
+from tests.simulation.ensemble.checker import Judge
 from tests.simulation.ensemble.client import Client
-from tests.simulation.ensemble.judge import Judge
 from tests.simulation.ensemble.links import Links
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.ensemble.votes import Votes

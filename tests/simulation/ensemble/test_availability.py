@@ -7,9 +7,9 @@ from collections.abc import Callable
 import pytest
 
 from tests.scale import scaled
+from tests.simulation.ensemble.availability import ELECTION_S, WatchedServers
 from tests.simulation.ensemble.bridged import BridgedMachine
-from tests.simulation.ensemble.follower import PAUSE_S, WatchedFollower
-from tests.simulation.ensemble.reach import ELECTION_S, WatchedServers
+from tests.simulation.ensemble.stale_reads import PAUSE_S, WatchedFollower
 from tests.simulation.harness.disk import LATENCY_S
 from zkbridge.server.ensemble.quorum_monitor import PATIENCE_ELECTIONS
 
