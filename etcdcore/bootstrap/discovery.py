@@ -145,7 +145,7 @@ class _Registration:
         found = (await client.get(self._size_key)).kvs
         if not found:
             raise DiscoveryRefused(
-                "discovery: size key not found; who makes a token says how many members its cluster has: "
+                "discovery: size key not found; store the cluster's size under the token first: "
                 f"etcdctl put {self._size_key} 1"
             )
         size = parse_size(found[0].value.decode(errors="replace"))

@@ -61,7 +61,7 @@ class ClusterFormation(HttpHandler):
         ballot = _ballot_in(question, "ballot")
         # The proposer must be at an address of this roster, or it may belong to another cluster.
         if not self.may_bootstrap or all(voter.nonce != ballot[1] for voter in self._empty_voters.values()):
-            raise Refused("this member founds no cluster with the one that asks")
+            raise Refused("this member does not form a cluster with the proposer")
         vote = self._voter.vote(ballot, tuple(map(decode_initial_member, question["founders"])))
         return {"promised": vote.promised, "accepted": vote.accepted, "founders": [asdict(one) for one in vote.members]}
 

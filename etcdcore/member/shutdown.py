@@ -8,10 +8,12 @@ Invariants:
 import asyncio
 from typing import Final, final
 
+from etcdcore.config.settings import MemberConfig
 from etcdcore.logs.logger import get_logger
 from etcdcore.member.driver.driver import Driver
+from etcdcore.member.driver.quorum_contact import MajorityContact
 from etcdcore.member.lifecycle import Lifecycle
-from etcdcore.member.view import MemberView
+from etcdcore.member.ports import PeersPort
 from etcdcore.raft.messages import NO_MEMBER
 
 _log = get_logger()
@@ -26,8 +28,18 @@ POLL_S: Final = 0.01
 class Shutdown:
     """Transfers leadership and drains the commands in flight. The member sets `progressed` to wake its waits."""
 
-    def __init__(self, member: MemberView, driver: Driver, lifecycle: Lifecycle, progressed: asyncio.Event) -> None:
-        self._member: Final = member
+    def __init__(
+        self,
+        config: MemberConfig,
+        driver: Driver,
+        peers: PeersPort,
+        contact: MajorityContact,
+        lifecycle: Lifecycle,
+        progressed: asyncio.Event,
+    ) -> None:
+        self._config: Final = config
+        self._peers: Final = peers
+        self._contact: Final = contact
         self._driver: Final = driver
         self._lifecycle: Final = lifecycle
         self._progressed: Final = progressed
@@ -35,23 +47,23 @@ class Shutdown:
 
     async def hand_over(self) -> None:
         """Transfers leadership, if this member leads. If the transfer fails, the others elect a leader themselves."""
-        member = self._member
+        raft = self._driver.raft
         if not self._driver.raft.is_leader:
             return
-        self._tried_term = member.term
+        self._tried_term = raft.term
         successor = self._driver.hand_over()
         if successor == NO_MEMBER:
             return
-        own = {"local-member-id": f"{member.member_id:x}"}
+        own = {"local-member-id": f"{raft.member_id:x}"}
         _log.info("leadership transfer starting", **own, **{"transferee-member-id": f"{successor:x}"})
         deadline_s = self._election_deadline_s()
-        while member.is_leader or not member.has_leader:
-            if not member.is_connected(successor):
+        while raft.is_leader or raft.leader_id == NO_MEMBER:
+            if not self._peers.is_connected(successor):
                 successor = self._driver.hand_over()  # The successor has stopped too.
             if successor == NO_MEMBER or not await self._wait_progress(deadline_s):
                 _log.warning("leadership transfer failed", **own)
                 return
-        _log.info("leadership transfer finished", **own, **{"new-leader-member-id": f"{member.leader_id:x}"})
+        _log.info("leadership transfer finished", **own, **{"new-leader-member-id": f"{raft.leader_id:x}"})
 
     async def hand_over_once(self) -> None:
         """Like `hand_over`, unless that has failed in this term (I2).
@@ -62,7 +74,7 @@ class Shutdown:
         while self._driver.raft.is_candidate:
             if not await self._wait_progress(deadline_s):
                 return
-        if self._member.term != self._tried_term:
+        if self._driver.raft.term != self._tried_term:
             await self.hand_over()
 
     async def drain(self) -> None:
@@ -73,13 +85,19 @@ class Shutdown:
             if not await self._wait_progress(deadline_s):
                 return
 
+    def is_stranded(self) -> bool:
+        """Returns whether all committed entries are applied and no quorum is left. See `Member.is_stranded`."""
+        if self._driver.state.applied_index < self._driver.raft.commit_index:
+            return False
+        return not self._contact.is_majority_connected() or self._contact.silent_ticks() > self._config.election_ticks
+
     def _election_deadline_s(self) -> float:
-        config = self._member.config
+        config = self._config
         return asyncio.get_running_loop().time() + config.tick_ms * config.election_ticks / 1000
 
     async def _wait_progress(self, deadline_s: float) -> bool:
         """Waits until something may have changed. Returns False at once if waiting is futile or the time is over."""
-        if not self._lifecycle.is_running or self._member.is_stranded():  # I1
+        if not self._lifecycle.is_running or self.is_stranded():  # I1
             return False
         if asyncio.get_running_loop().time() >= deadline_s:
             return False

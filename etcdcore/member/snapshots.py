@@ -117,7 +117,7 @@ class ReceptionSink(SnapshotSink):
 
     def _check(self) -> None:
         if self._snapshots.sink is not self:
-            raise SnapshotBroken("another connection brings the snapshot now")
+            raise SnapshotBroken("a later connection has taken over the snapshot")
 
 
 @final
@@ -260,7 +260,7 @@ class Snapshots(SnapshotPort):
             return
         if self._loading is None:
             if self._tasks is None:
-                raise SnapshotBroken("this member stops")
+                raise SnapshotBroken("this member is stopping")
             self._loading = self._tasks.create_task(self._load(reception), name="snapshot_load")
         await asyncio.shield(self._loading)
         reception.check()

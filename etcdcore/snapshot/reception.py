@@ -80,7 +80,7 @@ class Reception:
 
     async def abandon(self) -> None:
         """Fails the reception, waits for its thread and closes the partial engine."""
-        self.fail("it was given up")
+        self.fail("the transfer was abandoned")
         await self._wait_idle()
         if self._incoming is not None:
             self._incoming.close()
@@ -125,5 +125,5 @@ class Reception:
 
     def _finish(self, _: bytes) -> None:
         if self._incoming is None or not self._reader.is_complete:
-            raise StreamDamaged(f"it ends after {self.offset} bytes, and more is missing")
+            raise StreamDamaged(f"the stream ends after {self.offset} bytes, before its last block")
         self._incoming.finish()

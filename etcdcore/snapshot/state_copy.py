@@ -126,7 +126,7 @@ class StateCopy:
         except (EngineError, OSError) as error:
             self._failure = str(error)
         except asyncio.CancelledError:
-            self._failure = "the member stops"
+            self._failure = "the member is stopping"
             raise
         finally:
             self._view.engine.close()  # I1
@@ -151,7 +151,7 @@ class StateCopy:
     async def remove(self) -> None:
         """Closes and deletes the file, after its threads have finished."""
         if not self._failure:
-            self._failure = "it was removed"
+            self._failure = "the copy was removed"
         while self._work:  # I2
             await asyncio.wait(self._work)
         if self._descriptor >= 0:

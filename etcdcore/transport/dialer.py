@@ -39,7 +39,7 @@ class Dialer:
             raise  # A certificate error is also a ValueError, and must not be wrapped below.
         except ValueError as error:
             # The host name is invalid. As in etcd, `member update` does not check it.
-            raise OSError(f"{url!r} leads nowhere: {error}") from error
+            raise OSError(f"{url!r} has an invalid host name: {error}") from error
         if check.refusal:
             raise OSError(check.refusal)
         tune(opened)

@@ -150,7 +150,7 @@ def decode_hello(data: bytes) -> Hello:
             versions=(int(low), int(high)),
         )
     except (KeyError, TypeError, ValueError) as error:
-        raise DecodeError(f"a peer's hello lacks something, or has something else there: {error!r}") from error
+        raise DecodeError(f"a peer's hello has a missing or malformed field: {error!r}") from error
 
 
 def encode_answer(answer: Answer) -> bytes:
@@ -164,7 +164,7 @@ def decode_answer(data: bytes) -> Answer:
     try:
         return Answer(int(fields["version"]), str(fields["refusal"]), str(fields["kind"]), int(fields["started"]))
     except (KeyError, TypeError, ValueError) as error:
-        raise DecodeError(f"a peer's answer lacks something, or has something else there: {error!r}") from error
+        raise DecodeError(f"a peer's answer has a missing or malformed field: {error!r}") from error
 
 
 def split_object(data: bytes) -> tuple[bytes, bytes] | None:
@@ -190,9 +190,9 @@ def _decode(data: bytes) -> dict[str, Any]:  # Any: the JSON comes from another 
     try:
         fields = json.loads(data)
     except (ValueError, RecursionError) as error:
-        raise DecodeError(f"a peer's hello is no JSON: {error}") from error
+        raise DecodeError(f"a peer's hello is not JSON: {error}") from error
     if not isinstance(fields, dict):
-        raise DecodeError(f"a peer's hello is no JSON object: {data[:80]!r}")
+        raise DecodeError(f"a peer's hello is not a JSON object: {data[:80]!r}")
     return fields
 
 

@@ -207,7 +207,7 @@ class Peer(LinkReceiver, LinkOwner):
             async with asyncio.timeout(DIAL_TIMEOUT_S):
                 answer = await link.answer
         except asyncio.CancelledError:
-            link.abort("this member stops")
+            link.abort("this member is stopping")
             raise
         except OSError as error:  # A timeout is an OSError.
             link.abort("it did not answer the hello")
@@ -266,6 +266,6 @@ class Peer(LinkReceiver, LinkOwner):
         self.incoming_hello = None
         self._unpair()
         if outgoing is not None:
-            outgoing.abort("this member stops")
+            outgoing.abort("this member is stopping")
         if incoming is not None:
             incoming.abort()

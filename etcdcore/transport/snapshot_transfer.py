@@ -194,7 +194,7 @@ async def _read_status(reader: asyncio.StreamReader, timeout_s: float) -> int:
             raise DecodeError(f"expected the receiver's status, got status {status} with a text of {length} bytes")
         text = await reader.readexactly(length)
     if status != _OK:
-        raise SnapshotBroken(f"the receiver says: {text.decode(errors='replace')}")
+        raise SnapshotBroken(f"the receiver refused: {text.decode(errors='replace')}")
     return int(offset)
 
 

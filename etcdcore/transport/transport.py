@@ -192,13 +192,13 @@ class PeerTransport(PeersPort):
     def greet(self, hello: Hello, address: str) -> Answer:
         known = self._peers.get(hello.sender)
         if self._group is None:
-            answer = Answer(0, "this member starts, or stops", "stopped")
+            answer = Answer(0, "this member is starting or stopping", "stopped")
         else:
             connected = None if known is None else known.incoming_hello
             since = 0 if connected is None else connected.started
             answer = answer_to(hello, self._identity, self._own.removed(), since)
         if not answer.refusal and known is None and len(self._peers) >= PEERS_MAX:
-            answer = Answer(0, f"{PEERS_MAX} peers are known here already", "peers")
+            answer = Answer(0, f"this member already has the maximum of {PEERS_MAX} peers", "peers")
         if answer.refusal:
             fields = {"local-member-id": f"{self._identity.member_id:x}", "remote-peer-id": f"{hello.sender:x}"}
             fields |= {"local-member-cluster-id": f"{self._identity.cluster_id:x}", "remote-addr": address}
@@ -214,7 +214,7 @@ class PeerTransport(PeersPort):
         return peer
 
     def take_snapshot(self, transport: asyncio.Transport, hello: Hello, data: bytes) -> None:
-        assert self._group is not None, "who is greeted finds the transport at work"
+        assert self._group is not None, "a hello is accepted only while the transport serves"
         peer = self._peers[hello.sender]
         reader, writer = open_streams(transport, data)
         peer.transfers.add(transport)

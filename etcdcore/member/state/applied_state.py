@@ -273,7 +273,7 @@ class AppliedState:
                     self.applier.apply(command, None, False)
                     self.uncommitted_count += 1
             self.applied_index = entry.index
-        assert self.store.current_revision == revision, "the log does not lead where it led before"
+        assert self.store.current_revision == revision, "replaying the log has reached a different revision"
         self.store.counts = self.lessor.counts = counts
         self.watch_hub.restore(self.store)
         if was_primary:

@@ -36,7 +36,7 @@ def force_single_member(parts: OpenedParts, applied_index: LogIndex) -> None:
     own = parts.identity.member_id
     config = _last_configuration(parts, applied_index)
     if own not in config.members():
-        raise DataDirUnusable(f"{parts.data_dir.path} holds no state of a cluster that this member could go on with")
+        raise DataDirUnusable(f"{parts.data_dir.path} holds no cluster configuration that includes this member")
     changes: list[ConfChangeV2] = []
     if config.is_joint():
         changes.append(ConfChangeV2())
