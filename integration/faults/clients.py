@@ -40,7 +40,7 @@ class RealTime:
     def after(self, delay_s: float, act: Callable[[], None]) -> None:
         self._loop.call_later(delay_s, act)
 
-    def note(self, line: str) -> None:
+    def trace(self, line: str) -> None:
         self.notes.append(f"{self.now_s:.4f} {line}")
 
 
@@ -68,7 +68,7 @@ class Doors:
             return
         self._transports[name] = made[0]
 
-    def cut(self, name: str) -> None:
+    def partition(self, name: str) -> None:
         """The client's host is gone: it sends nothing any more, and nobody closes its connection either."""
         if name in self._transports:
             self._transports[name].pause_reading()
@@ -117,7 +117,7 @@ class RealClient(SimClient):
         if wire is self._wire and self.session is not None and self.is_connected:
             (xid,) = struct.unpack_from(">i", frame)
             if xid == PING_XID:
-                self.session.heard_s = max(self.session.heard_s, self._pinged_s.popleft())
+                self.session.last_sent_s = max(self.session.last_sent_s, self._pinged_s.popleft())
             elif self._pending and self._pending[0][0] == xid and (operation := self._pending[0][1]) is not None:
-                self.session.heard_s = max(self.session.heard_s, operation.called_s)
+                self.session.last_sent_s = max(self.session.last_sent_s, operation.called_s)
         super().received(wire, frame)

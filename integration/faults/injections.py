@@ -93,7 +93,7 @@ class Injections:
         await until(lambda: _in_flight(loads, member) > 0, what=f"somebody asks {member.name}", poll_s=0.02)
         began_s = loads[0].time.now_s
         seen = await self.kinds[kind](loads, member)
-        loads[0].time.note(f"FAULT {kind} of {member.name}: {seen or 'nothing was seen of it'}")
+        loads[0].time.trace(f"FAULT {kind} of {member.name}: {seen or 'nothing was seen of it'}")
         (self.counts if seen else self.without_effect)[kind] += 1
         ended_s = loads[0].time.now_s
         await self._cluster.wait_serving()

@@ -118,7 +118,7 @@ class ZooKeeperLoad(Load):
         await until(lambda: first.is_connected, what="the first client connects", poll_s=0.02)
         if self.traffic.root:
             first.create(self.traffic.root, b"")
-        self.traffic.set_scene(first)
+        self.traffic.create_znodes(first)
         await until(lambda: first.pending_count == 0, what="the scene is set", poll_s=0.02)
         while len(self.clients) < CLIENTS:
             self._add_client()
@@ -132,7 +132,7 @@ class ZooKeeperLoad(Load):
         return client
 
     def _act(self, client: RealClient) -> None:
-        if client.is_over:
+        if client.is_dead:
             return
         if self._is_loading and client.is_connected and not client.is_paused and client.pending_count < PENDING_MAX:
             self.traffic.one_request(client)
@@ -141,7 +141,7 @@ class ZooKeeperLoad(Load):
     @property
     def alive(self) -> list[RealClient]:
         """Those whose process lives."""
-        return [client for client in self.clients if not client.is_over]
+        return [client for client in self.clients if not client.is_dead]
 
     def in_flight(self, server: str) -> int:
         return sum(client.pending_count for client in self.alive if client.server == server)
@@ -176,7 +176,7 @@ class ZooKeeperLoad(Load):
         def are_answered() -> bool:
             waiting.intersection_update(self.alive)
             for client in list(waiting):
-                if client.session is not None and client.is_connected and client.session.heard_s > now_s:
+                if client.session is not None and client.is_connected and client.session.last_sent_s > now_s:
                     waiting.discard(client)
             return not waiting
 

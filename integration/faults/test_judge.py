@@ -72,7 +72,7 @@ def _recorded() -> History:
 
     def note(client: str, place: int, kind: Kind, path: str, zxid: int, at_s: float, **known: object) -> Operation:
         operation = Operation(len(history.operations), client, int(client[6:]), 1, kind, path, {}, at_s, at_s + 0.5)
-        operation.code, operation.zxid, operation.seen_zxid, operation.place = 0, zxid, zxid, place
+        operation.code, operation.zxid, operation.seen_zxid, operation.position = 0, zxid, zxid, place
         for name, value in known.items():
             setattr(operation, name, value)
         history.operations.append(operation)
@@ -107,7 +107,9 @@ def test_a_correct_history_of_sessions_passes(tmp_path: Path) -> None:
         "a name is given twice": _set(5, result="/q/n-0000000000"),
         "a session's answers go back": _set(4, seen_zxid=10, zxid=10, mzxid=10),
         "an event is lost": lambda history: history.events.clear(),
-        "an event comes after the answer that shows its change": lambda history: setattr(history.events[0], "place", 5),
+        "an event comes after the answer that shows its change": lambda history: setattr(
+            history.events[0], "position", 5
+        ),
         "a read after sync is stale": _set(4, zxid=12, result=b"", mzxid=0, versions={"/r1": 0}),
         "two writes have one zxid": _set(2, zxid=11),
     }.items(),

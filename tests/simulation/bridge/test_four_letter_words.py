@@ -27,7 +27,7 @@ def test_a_word_counts_as_a_packet_received_before_it_is_answered(tmp_path: Path
     run_world(script, tmp_path)
 
 
-def test_the_connection_that_asks_shows_its_word_and_is_read_no_more(tmp_path: Path) -> None:
+def test_stat_lists_its_own_connection_with_one_packet_and_reading_disabled(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         world.open_session()
         lines = ask(world, "stat").splitlines()
@@ -40,7 +40,7 @@ def test_the_connection_that_asks_shows_its_word_and_is_read_no_more(tmp_path: P
     run_world(script, tmp_path)
 
 
-def test_a_reset_connection_has_done_nothing(tmp_path: Path) -> None:
+def test_crst_resets_the_statistics_of_a_connection(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         peer.create("/a")
@@ -74,7 +74,7 @@ def test_the_configuration_is_that_of_a_standalone_server(tmp_path: Path) -> Non
     run_world(script, tmp_path)
 
 
-def test_dump_groups_connections_by_their_end(tmp_path: Path) -> None:
+def test_dump_groups_connections_by_their_expiry_time(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         first = world.open_session()
         second = world.open_session()

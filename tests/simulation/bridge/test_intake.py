@@ -11,7 +11,7 @@ from zkbridge.jute.records import SyncRequest
 from zkbridge.server.connection.pipeline import HELD_BYTES_MAX, PENDING_REQUESTS_MAX
 
 
-def test_past_the_outstanding_limit_who_waits_is_not_read_and_who_does_not_is(tmp_path: Path) -> None:
+def test_past_the_outstanding_limit_only_connections_with_pending_requests_are_paused(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         first, second, reader = world.open_session(), world.open_session(), world.open_session()
         first.create("/a")

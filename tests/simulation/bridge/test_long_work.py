@@ -73,7 +73,7 @@ LONG_REQUESTS = {
 
 @pytest.mark.parametrize("name", LONG_REQUESTS)
 @pytest.mark.parametrize("is_behind_a_write", [False, True])
-def test_long_requests_of_many_connections_take_turns(tmp_path, name, is_behind_a_write):
+def test_long_requests_of_many_connections_are_spread_over_iterations(tmp_path, name, is_behind_a_write):
     async def script(world):
         peers = [world.open_session() for _ in range(5)]
         for peer in peers:
@@ -217,7 +217,7 @@ def test_oversized_quota_statistics_are_replaced_instead_of_parsed_with_every_wr
 
 @pytest.mark.parametrize("opcode", [opcodes.GET_DATA, opcodes.GET_CHILDREN, opcodes.GET_CHILDREN2, opcodes.GET_ACL])
 @pytest.mark.parametrize("is_behind_a_write", [False, True])
-def test_large_replies_for_many_connections_take_turns(tmp_path, opcode, is_behind_a_write):
+def test_large_replies_for_many_connections_are_spread_over_iterations(tmp_path, opcode, is_behind_a_write):
     async def script(world):
         small, *peers = (world.open_session() for _ in range(21))
         acl = [*OPEN, *(ACL(1, Id("digest", f"user{n}:hash")) for n in range(2000))]

@@ -17,7 +17,7 @@ READS = MultiReadRequest([(4, GetDataRequest("/", False))]).encode()
 END_BYTES = 9
 
 
-def test_a_refused_multi_read_has_a_body_only_if_it_was_a_whole_multi(tmp_path: Path) -> None:
+def test_a_refused_multi_read_has_a_body_only_if_it_was_a_well_formed_multi(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         mixed = READS[:-END_BYTES] + CHECKS

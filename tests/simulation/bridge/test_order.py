@@ -19,7 +19,7 @@ from zkbridge.plan.plan import Plan
 EVENT_XID = -1
 
 
-def test_a_read_waits_for_its_own_sessions_write_and_for_nobody_elses(tmp_path: Path) -> None:
+def test_a_read_waits_only_for_its_own_sessions_writes(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         writer, reader = world.open_session(), world.open_session()
         created = writer.create("/a")
@@ -33,7 +33,7 @@ def test_a_read_waits_for_its_own_sessions_write_and_for_nobody_elses(tmp_path: 
     run_world(script, tmp_path)
 
 
-def test_a_client_who_comes_back_sees_what_its_last_connection_has_asked_for(tmp_path: Path) -> None:
+def test_a_reconnecting_client_sees_the_writes_of_its_previous_connection(tmp_path: Path) -> None:
     """Otherwise the client would repeat the request and get two ephemerals. ZooKeeper has one queue for both
     connections.
     """
@@ -53,7 +53,7 @@ def test_a_client_who_comes_back_sees_what_its_last_connection_has_asked_for(tmp
     run_world(script, tmp_path)
 
 
-def test_who_leaves_while_its_last_connections_writes_are_in_flight_may_come_back(tmp_path: Path) -> None:
+def test_a_client_can_reconnect_after_abandoning_a_handshake_that_waited_for_its_writes(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         last = world.open_session()
         last.create("/a")
@@ -84,7 +84,7 @@ def test_an_error_about_a_write_in_flight_is_answered_only_when_that_write_is_de
     run_world(script, tmp_path)
 
 
-def test_what_is_read_behind_a_sync_does_not_show_the_writes_behind_it(tmp_path: Path) -> None:
+def test_a_read_after_a_sync_does_not_show_later_writes(tmp_path: Path) -> None:
     """A sync may take longer than a write. ZooKeeper executes a client's requests in the order in which they came."""
 
     async def script(world: World) -> None:
@@ -109,7 +109,7 @@ def test_what_is_read_behind_a_sync_does_not_show_the_writes_behind_it(tmp_path:
     run_world(script, tmp_path)
 
 
-def test_the_event_of_a_write_leaves_before_its_answer(tmp_path: Path) -> None:
+def test_the_event_of_a_write_is_sent_before_its_reply(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         peer.create("/a")
@@ -141,7 +141,7 @@ def test_a_write_of_a_session_whose_key_is_gone_fails_and_those_behind_it_are_pl
     run_world(script, tmp_path)
 
 
-def test_an_error_about_a_write_that_came_to_nothing_is_not_told(tmp_path: Path) -> None:
+def test_an_error_that_depends_on_a_rejected_write_is_not_sent(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         dead, alive, other = world.open_session(), world.open_session(), world.open_session()
         world.backend.revoke_lease(dead.session_id)
@@ -152,14 +152,14 @@ def test_an_error_about_a_write_that_came_to_nothing_is_not_told(tmp_path: Path)
         behind = other.get_data("/a")
         world.backend.apply_all()
         world.backend.apply_all()
-        assert alive.codes() == [(exists, OK)], "nobody else ever made /a"
+        assert alive.codes() == [(exists, OK)], "no other client created /a"
         assert other.codes()[0] == (missing, -101)
         assert behind > missing
 
     run_world(script, tmp_path)
 
 
-def test_an_answer_that_waits_for_a_write_is_given_though_that_comes_to_nothing(tmp_path: Path) -> None:
+def test_a_reply_that_waits_for_a_write_is_sent_even_if_that_write_is_rejected(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         dead, alive = world.open_session(), world.open_session()
         world.backend.revoke_lease(dead.session_id)
@@ -195,7 +195,7 @@ def test_an_acl_change_of_a_node_in_flight_waits_until_its_revision_is_known(tmp
     run_world(script, tmp_path)
 
 
-def test_an_error_is_not_told_before_its_time_to_whom_an_older_write_has_held_up(tmp_path: Path) -> None:
+def test_an_error_is_not_sent_early_to_a_client_that_waited_for_an_older_write(tmp_path: Path) -> None:
     """The older write is decided before the write on which the error depends."""
 
     async def script(world: World) -> None:
@@ -209,13 +209,13 @@ def test_an_error_is_not_told_before_its_time_to_whom_an_older_write_has_held_up
         world.backend.revoke_lease(dead.session_id)
         dead.send(opcodes.DELETE, DeleteRequest("/a", -1).encode())
         world.backend.apply_all()
-        assert admin.codes() == [(written, OK), (changed, OK)], "nobody has ever deleted /a"
+        assert admin.codes() == [(written, OK), (changed, OK)], "/a was never deleted"
 
     run_world(script, tmp_path)
 
 
 @pytest.mark.parametrize("opcode", [opcodes.SET_DATA, opcodes.CREATE])
-def test_an_acl_change_of_a_node_that_is_always_in_flight_has_its_turn(tmp_path: Path, opcode: int) -> None:
+def test_an_acl_change_is_not_starved_by_continuous_writes_to_its_znode(tmp_path: Path, opcode: int) -> None:
     async def script(world: World) -> None:
         busy, admin = world.open_session(), world.open_session()
         busy.create("/a")
@@ -238,7 +238,7 @@ def test_an_acl_change_of_a_node_that_is_always_in_flight_has_its_turn(tmp_path:
     run_world(script, tmp_path)
 
 
-def test_who_can_not_be_planned_yet_is_woken_once(tmp_path: Path) -> None:
+def test_a_connection_whose_request_cannot_be_planned_yet_is_woken_once(tmp_path: Path) -> None:
     """Otherwise every failed attempt to plan the request would add another wake-up."""
 
     async def script(world: World) -> None:
@@ -255,7 +255,7 @@ def test_who_can_not_be_planned_yet_is_woken_once(tmp_path: Path) -> None:
     run_world(script, tmp_path)
 
 
-def test_sync_takes_its_place_in_the_order(tmp_path: Path) -> None:
+def test_a_sync_is_answered_in_request_order(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         sync = peer.send(opcodes.SYNC, SyncRequest("/").encode())
@@ -267,7 +267,7 @@ def test_sync_takes_its_place_in_the_order(tmp_path: Path) -> None:
     run_world(script, tmp_path)
 
 
-def test_auth_is_answered_at_once_and_counts_only_for_what_comes_behind_it(tmp_path: Path) -> None:
+def test_auth_is_answered_at_once_and_applies_only_to_later_requests(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         before = peer.send(opcodes.CREATE, _create_for_auth("/before"))
@@ -278,12 +278,12 @@ def test_auth_is_answered_at_once_and_counts_only_for_what_comes_behind_it(tmp_p
         world.backend.apply_all()
         answers = dict(peer.codes())
         assert answers[write] == OK and answers[after] == OK
-        assert before not in answers  # refused at once: nobody had proven anything yet
+        assert before not in answers  # It was refused at once, because the client had no identity yet.
 
     run_world(script, tmp_path)
 
 
-def test_an_unknown_opcode_is_answered_in_its_place_and_ends_the_connection(tmp_path: Path) -> None:
+def test_an_unknown_opcode_is_answered_in_order_and_closes_the_connection(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         write = peer.create("/a")
@@ -296,7 +296,7 @@ def test_an_unknown_opcode_is_answered_in_its_place_and_ends_the_connection(tmp_
     run_world(script, tmp_path)
 
 
-def test_while_the_store_takes_no_writes_they_are_refused_and_reads_go_on(tmp_path: Path) -> None:
+def test_while_the_store_is_unwritable_writes_are_refused_and_reads_are_served(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         world.bridge.mode.store_listener.write_state_changed("disk full")
@@ -311,7 +311,7 @@ def test_while_the_store_takes_no_writes_they_are_refused_and_reads_go_on(tmp_pa
     run_world(script, tmp_path)
 
 
-def test_a_fence_that_could_not_be_taken_back_is_taken_when_writes_go_through_again(tmp_path: Path) -> None:
+def test_a_lost_fence_is_retaken_when_the_store_is_writable_again(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         committer = world.bridge.committer
@@ -351,7 +351,7 @@ def test_a_dropped_write_leaves_nothing_on_the_overlay(tmp_path: Path) -> None:
     run_world(script, tmp_path)
 
 
-def test_a_write_of_unknown_fate_ends_its_connection(tmp_path: Path) -> None:
+def test_a_write_with_an_unknown_outcome_closes_its_connection(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         peer = world.open_session()
         peer.create("/a")

@@ -9,7 +9,7 @@ import re
 from typing import Final
 
 from etcdcore.config.initial_cluster import InitialMember
-from tests.simulation.ensemble.checker import Judge
+from tests.simulation.ensemble.checker import EnsembleChecker
 from tests.simulation.ensemble.client import Client
 from tests.simulation.ensemble.links import Links
 from tests.simulation.ensemble.machine import MemberMachine
@@ -37,13 +37,13 @@ class BridgedMachine(MemberMachine):
         self,
         world: World,
         links: Links,
-        judge: Judge,
+        checker: EnsembleChecker,
         name: str,
-        founders: tuple[InitialMember, ...],
+        initial_members: tuple[InitialMember, ...],
         network: SimNetwork,
         port: int,
     ) -> None:
-        super().__init__(world, links, judge, name, founders)
+        super().__init__(world, links, checker, name, initial_members)
         self.network: Final = network
         self.port: Final = port
         settings = EnsembleSettings(name, "", "new", "", (f"http://{name}:2380",), (), TICK_MS, ELECTION_MS)
@@ -63,18 +63,18 @@ class BridgedScenario(ZooKeeperScenario, Scenario):
 
     def __init__(self, seed: int, faults_wanted: int | None = None, members: int | None = None) -> None:
         super().__init__(seed, faults_wanted, members)
-        self.machines[:] = [self._new_machine(machine.name, machine.founders) for machine in self.machines]
-        self._etcd_clients[:] = [Client(self.judge, server) for server in self.servers]
+        self.machines[:] = [self._new_machine(machine.name, machine.initial_members) for machine in self.machines]
+        self._etcd_clients[:] = [Client(self.checker, server) for server in self.servers]
 
     @property
     def servers(self) -> list[BridgedMachine]:
         """The machines that belong to the ensemble now."""
         return [machine for machine in self.machines if isinstance(machine, BridgedMachine)]
 
-    def _new_machine(self, name: str, founders: tuple[InitialMember, ...] = ()) -> BridgedMachine:
+    def _new_machine(self, name: str, initial_members: tuple[InitialMember, ...] = ()) -> BridgedMachine:
         port = FIRST_PORT + len(self._ports)
         self._ports.append(port)
-        return BridgedMachine(self.world, self.links, self.judge, name, founders, self.network, port)
+        return BridgedMachine(self.world, self.links, self.checker, name, initial_members, self.network, port)
 
     def _load(self) -> None:
         self.world.run_until(lambda: self._leader() is not None, 30, "there is a leader")
@@ -98,7 +98,7 @@ class BridgedScenario(ZooKeeperScenario, Scenario):
             SETTLE_LIMIT_S,
             "all servers are at the same zxid",
         )
-        self._judge_clients()
+        self._check_clients()
 
     def _write_at(self, server: BridgedMachine) -> None:
         """Checks that the server accepts writes again. Roaming clients would move to another server and hide that."""
@@ -106,17 +106,17 @@ class BridgedScenario(ZooKeeperScenario, Scenario):
         client = SimClient(world, self.network, self.history, f"client of {name}", server.port, TIMEOUT_MS)
         world.run_until(lambda: client.is_connected, SETTLE_LIMIT_S, f"{name} opens a session")
         client.set(self._traffic.registers[0], f"last of {name}".encode())
-        self._let_leave(client)
+        self._close_client(client)
 
-    def _let_leave(self, client: SimClient) -> None:
+    def _close_client(self, client: SimClient) -> None:
         """Waits for the client's replies, closes its session and stops the client."""
         client.close()
         self.world.run_until(lambda: client.pending_count == 0, SETTLE_LIMIT_S, f"{client.name} is answered")
         assert client.session is None, f"a write of {client.name} was never decided"
         client.stop()
 
-    def _judge_clients(self) -> None:
-        self.history.skipped += self.judge.skipped
+    def _check_clients(self) -> None:
+        self.history.skipped += self.checker.skipped
         check_all(self.history)
         check_refused(self.history, self.stored_values())
         self._check_trees([server.bridge() for server in self.servers])
@@ -126,7 +126,7 @@ class BridgedScenario(ZooKeeperScenario, Scenario):
         prefix = Keyspace().znode_prefix
         return {
             (re.sub(r"\d{10}$", "", key.removeprefix(prefix).decode()), decode_znode(value).data)
-            for pairs in self.judge.history.values()
+            for pairs in self.checker.history.values()
             for key, value in pairs
             if key.startswith(prefix) and value
         }

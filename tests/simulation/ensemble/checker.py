@@ -17,7 +17,7 @@ from etcdcore.member.driver.committed_entries import CommittedEntries
 from etcdcore.raft.messages import Entry
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import LogIndex, MemberId
-from tests.simulation.harness.raft_checks import Checkers
+from tests.simulation.harness.raft_checks import RaftChecks
 
 
 @dataclass(slots=True)
@@ -36,20 +36,20 @@ class Operation:
     error: str = ""
 
 
-class _Witness(RevisionListener):
+class _Observer(RevisionListener):
     """Compares the revisions that one member applies with those of the other members."""
 
-    def __init__(self, judge: Judge, member: Member) -> None:
-        self._judge: Final = judge
+    def __init__(self, checker: EnsembleChecker, member: Member) -> None:
+        self._checker: Final = checker
         self._member: Final = member
         self._revision = member.revision()
 
     def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
         assert revision > self._revision, f"{self._member.member_id:x} went back from {self._revision} to {revision}"
         self._revision = revision
-        told = tuple((event.kv.key, event.kv.value) for event in events)
-        known = self._judge.history.setdefault(revision, told)
-        assert known == told, f"revision {revision} is {known} and, on {self._member.member_id:x}, {told}"
+        writes = tuple((event.kv.key, event.kv.value) for event in events)
+        known = self._checker.history.setdefault(revision, writes)
+        assert known == writes, f"revision {revision} is {known} and, on {self._member.member_id:x}, {writes}"
 
     def batch_applied(self) -> None:
         return
@@ -62,9 +62,9 @@ class _Witness(RevisionListener):
 
     def state_replaced(self, revision: int) -> None:
         assert revision >= self._revision
-        self._judge.skipped.append((self._revision, revision))
+        self._checker.skipped.append((self._revision, revision))
         self._revision = revision
-        self._judge.snapshots_installed += 1
+        self._checker.snapshots_installed += 1
 
     def member_failed(self, error: BaseException) -> None:
         return
@@ -74,13 +74,13 @@ def _entry_at(log: MemoryStorage, index: LogIndex) -> Entry:
     return log.entries(index, LogIndex(index + 1), 1)[0]
 
 
-class Judge:
+class EnsembleChecker:
     """Collects and checks a run's operations. `history` maps each revision to its writes, as first applied by any
     member.
     """
 
     def __init__(self) -> None:
-        self.checkers: Final = Checkers()
+        self.raft_checks: Final = RaftChecks()
         self.history: Final[dict[int, tuple[tuple[bytes, bytes], ...]]] = {}
         self.operations: Final[list[Operation]] = []
         self.snapshots_installed = 0
@@ -89,47 +89,47 @@ class Judge:
         self._seen: Final[dict[MemberId, Entry]] = {}
         """The last checked entry of each member's log."""
 
-    def witness(self, member: Member) -> RevisionListener:
+    def observer(self, member: Member) -> RevisionListener:
         """Returns the listener to subscribe to a member that has just started."""
-        return _Witness(self, member)
+        return _Observer(self, member)
 
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Checks every entry that any member applies within the block."""
         apply_entry = CommittedEntries._apply_entry
-        checkers = self.checkers
+        raft_checks = self.raft_checks
 
         def watched(committed: CommittedEntries, entry: Entry) -> None:
-            checkers.entry_applied(committed._raft.member_id, committed._raft.term, entry)
+            raft_checks.entry_applied(committed._raft.member_id, committed._raft.term, entry)
             apply_entry(committed, entry)
 
         with patch.object(CommittedEntries, "_apply_entry", watched):
             yield
 
-    def look(self, member: Member) -> None:
+    def check_member(self, member: Member) -> None:
         """Checks a member's invariants and its new log entries. The scenario calls this periodically."""
         raft = member._raft
         raft.check_invariants()
         log = member._log
         log.check_invariants()
         if raft.is_leader:
-            self.checkers.leader_seen(raft.member_id, raft.term, raft._machine.log)
+            self.raft_checks.leader_seen(raft.member_id, raft.term, raft._machine.log)
         first = log.first_index()
         seen = self._seen.get(member.member_id)
         if seen is not None and first <= seen.index <= log.last_index() and _entry_at(log, seen.index) is seen:
-            first = LogIndex(seen.index + 1)  # What is before it was there the last time: a log is cut from its end.
+            first = LogIndex(seen.index + 1)  # Earlier entries are unchanged: only a log's tail is replaced.
         for index in range(first, log.last_index() + 1):
             entry = self._seen[member.member_id] = _entry_at(log, LogIndex(index))
-            self.checkers.entry_written(entry, log.term(LogIndex(index - 1)))
+            self.raft_checks.entry_written(entry, log.term(LogIndex(index - 1)))
 
     def member_died(self, member_id: MemberId) -> None:
-        self.checkers.member_crashed(member_id)
+        self.raft_checks.member_crashed(member_id)
 
     # --- at the end ---
 
     def check(self) -> None:
         """Runs the final checks. Raises AssertionError on a violation."""
-        self.checkers.check_all_kept()
+        self.raft_checks.check_no_violations()
         self._check_writes()
         self._check_reads()
         self._check_order()
@@ -140,7 +140,7 @@ class Judge:
         for revision in sorted(self.history):
             for key, value in self.history[revision]:
                 if key.startswith(b"/"):
-                    continue  # A bridge's; its clients have a history of their own.
+                    continue  # A bridge's key. Its clients have a history of their own.
                 assert value not in found, f"{value!r} was written at {found[value]} and again at {revision}"
                 found[value] = revision
         latest: dict[str, tuple[int, int]] = {}
@@ -156,7 +156,9 @@ class Judge:
                 )
             if revision:
                 number, before = latest.get(operation.process, (0, 0))
-                assert before < revision, f"{operation.process} submitted {number} before {operation}, not so the log"
+                assert before < revision, (
+                    f"{operation.process} submitted {number} before {operation}, but the log has them reversed"
+                )
                 latest[operation.process] = (operation.number, revision)
 
     def _check_reads(self) -> None:
@@ -185,4 +187,4 @@ class Judge:
                 highest = max(highest, answered[position].revision)
                 position += 1
             is_late = operation.revision < highest or (operation.written and operation.revision == highest)
-            assert not is_late, f"{operation} comes after {highest} was answered"
+            assert not is_late, f"{operation} began after {highest} was acknowledged, but is not ordered after it"

@@ -6,7 +6,7 @@ from typing import Final
 
 from etcdcore import CoreError, Outcome, Proposal, Put, PutResult, Range, Txn, TxnResult, is_outcome_unknown
 from etcdcore.apply.commands import EQUAL, TARGET_VALUE, Compare
-from tests.simulation.ensemble.checker import Judge, Operation
+from tests.simulation.ensemble.checker import EnsembleChecker, Operation
 from tests.simulation.ensemble.machine import MemberMachine
 from tests.simulation.harness.server import MemberProcess
 
@@ -49,15 +49,15 @@ class _Answer(Proposal):
 class Client:
     """Submits operations to one machine's member without waiting. If the member dies, their outcome stays unknown."""
 
-    def __init__(self, judge: Judge, machine: MemberMachine) -> None:
-        self._judge: Final = judge
+    def __init__(self, checker: EnsembleChecker, machine: MemberMachine) -> None:
+        self._checker: Final = checker
         self._machine: Final = machine
         self._number = 0
 
     def _begin(self, process: MemberProcess, key: bytes, written: bytes) -> _Answer:
         self._number += 1
         operation = Operation(process.loop.name, self._number, key, written, process.loop.time(), is_unknown=True)
-        self._judge.operations.append(operation)
+        self._checker.operations.append(operation)
         return _Answer(process, operation)
 
     def put(self, key: bytes) -> None:

@@ -18,7 +18,7 @@ WATCH_S: Final = 2.0
 """How long a fault waits for a snapshot transfer that it can interrupt."""
 WATCH_STEP_S: Final = 0.0002
 COMPACTION_S: Final = 0.3
-COMING, READY, INSTALLING = "comes in", "is read into memory", "is being installed"
+RECEIVING, READY, INSTALLING = "is being received", "is being loaded", "is being installed"
 
 
 def stage_of(member: Member) -> str:
@@ -28,7 +28,7 @@ def stage_of(member: Member) -> str:
         return INSTALLING
     if snapshots.is_complete:
         return READY
-    return COMING if snapshots.is_receiving else ""
+    return RECEIVING if snapshots.is_receiving else ""
 
 
 class FarBehind(Scenario):
@@ -70,10 +70,10 @@ class FarBehind(Scenario):
 
     def _kill_receiver(self) -> None:
         rng = self.world.rng
-        wanted, is_power_lost = rng.choice((COMING, READY, INSTALLING, INSTALLING)), rng.random() < 0.5
+        wanted, is_power_lost = rng.choice((RECEIVING, READY, INSTALLING, INSTALLING)), rng.random() < 0.5
         until_s = self.world.now_s + WATCH_S
 
-        def look() -> None:
+        def poll() -> None:
             for machine in self.machines:
                 if machine.process is None or machine.process.outcome is not None:
                     continue
@@ -82,12 +82,12 @@ class FarBehind(Scenario):
                     self._end(machine, f"dies while a snapshot {wanted},", is_power_lost)
                     return
             if self.world.now_s < until_s:
-                self.world.after(WATCH_STEP_S, look)
+                self.world.after(WATCH_STEP_S, poll)
 
-        look()
+        poll()
 
     def _fill_disk(self) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if machine is not None:
             faults.fill_disk(machine, (0.2, 2.0))
 

@@ -29,10 +29,10 @@ class LateMove(BridgedScenario):
         (leader,) = [server for server in self.servers if server is self._leader()]
         followers = [server for server in self.servers if server is not leader]
         client = SimClient(world, self.network, self.history, "mover", followers[0].port, TIMEOUT_MS)
-        world.run_until(lambda: client.is_connected, LIMIT_S, "it is connected")
+        world.run_until(lambda: client.is_connected, LIMIT_S, "the client is connected")
         session = client.session
-        self._traffic.set_scene(client)
-        world.run_until(lambda: not client.pending_count, LIMIT_S, "the scene is set")
+        self._traffic.create_znodes(client)
+        world.run_until(lambda: not client.pending_count, LIMIT_S, "the initial znodes are created")
         client.is_paused = True
         world.run_for(TIMEOUT_MS / 1000 - EARLY_S)
         for follower in followers:
@@ -42,4 +42,4 @@ class LateMove(BridgedScenario):
         client._drop()
         world.run_for(STALL_S + TIMEOUT_MS / 1000)
         self.has_kept_session = client.session is session
-        self._let_leave(client)
+        self._close_client(client)

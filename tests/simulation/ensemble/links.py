@@ -27,7 +27,7 @@ class Links:
     def __init__(self, world: World) -> None:
         self.world: Final = world
         self.processes: Final[dict[MemberId, MemberProcess]] = {}
-        self.cut: Final[set[tuple[MemberId, MemberId]]] = set()
+        self.blocked: Final[set[tuple[MemberId, MemberId]]] = set()
         self.loss = 0.0
         self.repetition = 0.0
         self.lateness = 0.0
@@ -36,21 +36,21 @@ class Links:
         self.streams: Final = Streams(self)
 
     def heal(self) -> None:
-        self.cut.clear()
+        self.blocked.clear()
         self.loss = self.repetition = self.lateness = 0.0
 
     def isolate(self, group: set[MemberId], is_one_way: bool) -> None:
         """Blocks all messages from the group to the other members and, unless `is_one_way`, also those to the group."""
         for member_id in group:
             for other in set(self.processes) - group:
-                self.cut.add((member_id, other))
+                self.blocked.add((member_id, other))
                 if not is_one_way:
-                    self.cut.add((other, member_id))
+                    self.blocked.add((other, member_id))
 
-    def is_cut(self, sender: MemberId, target: MemberId) -> bool:
-        return (sender, target) in self.cut
+    def is_partitioned(self, sender: MemberId, target: MemberId) -> bool:
+        return (sender, target) in self.blocked
 
-    def is_away(self, member_id: MemberId) -> bool:
+    def is_down(self, member_id: MemberId) -> bool:
         """Returns True if the member has no running process."""
         process = self.processes.get(member_id)
         return process is None or process.loop.is_dead or process.outcome is not None
@@ -60,7 +60,7 @@ class Links:
         now.
         """
         rng = self.world.rng
-        if self.is_cut(sender, target) or (self.loss and rng.random() < self.loss):
+        if self.is_partitioned(sender, target) or (self.loss and rng.random() < self.loss):
             self.disturbed_count += 1
             return False
         delay_s = rng.uniform(*DELAY_S)
@@ -70,7 +70,7 @@ class Links:
 
         def arrive() -> None:
             process = self.processes.get(target)
-            if process is not None and not process.loop.is_dead and not self.is_cut(sender, target):
+            if process is not None and not process.loop.is_dead and not self.is_partitioned(sender, target):
                 process.loop.call_soon(lambda: act(process))
 
         self.world.after(delay_s, arrive)
@@ -100,7 +100,7 @@ class Streams:
         self._links: Final = links
         self._due_s: Final[dict[tuple[MemberId, MemberId], float]] = {}
         self._breaks: Final[dict[frozenset[MemberId], int]] = {}
-        self._heard: Final[dict[tuple[MemberId, MemberId], int]] = {}
+        self._notified_breaks: Final[dict[tuple[MemberId, MemberId], int]] = {}
         """The number of breaks that each side has been notified of. Bytes sent before the latest notification are lost
         too.
         """
@@ -113,7 +113,7 @@ class Streams:
         if self._is_broken(sender, target):
             self._break(pair)
             return False
-        number = self._heard.get((sender, target), 0)
+        number = self._notified_breaks.get((sender, target), 0)
         delay_s = world.rng.uniform(*DELAY_S)
         if links.loss and world.rng.random() < links.loss:
             delay_s += world.rng.uniform(0, LATE_S)
@@ -139,7 +139,7 @@ class Streams:
 
     def _is_broken(self, sender: MemberId, target: MemberId) -> bool:
         links = self._links
-        return links.is_away(target) or links.is_cut(sender, target) or links.is_cut(target, sender)
+        return links.is_down(target) or links.is_partitioned(sender, target) or links.is_partitioned(target, sender)
 
     def _break(self, pair: frozenset[MemberId]) -> None:
         """Breaks one stream, and notifies both sides before any later bytes arrive."""
@@ -148,12 +148,12 @@ class Streams:
             process = self._links.processes.get(member_id)
             (other,) = pair - {member_id}
             if process is not None and not process.loop.is_dead:
-                process.loop.call_soon(self._hear, process, member_id, other, number)
+                process.loop.call_soon(self._notify_break, process, member_id, other, number)
             else:
-                self._heard[member_id, other] = number
+                self._notified_breaks[member_id, other] = number
 
-    def _hear(self, process: MemberProcess, member_id: MemberId, other: MemberId, number: int) -> None:
-        self._heard[member_id, other] = number
+    def _notify_break(self, process: MemberProcess, member_id: MemberId, other: MemberId, number: int) -> None:
+        self._notified_breaks[member_id, other] = number
         process.member.inbox.peer_lost(other)
 
     def process_died(self, member_id: MemberId) -> None:
@@ -180,7 +180,7 @@ class SimPeers(PeersPort):
 
     def connected_s(self, member_id: MemberId) -> float:
         """Reports a member as disconnected only if its process has ended. A partitioned link merely falls silent."""
-        return -1.0 if self._links.is_away(member_id) else float("inf")
+        return -1.0 if self._links.is_down(member_id) else float("inf")
 
     def send_data(self, member_id: MemberId, data: bytes) -> bool:
         return self._links.streams.send(self._process.member.member_id, member_id, data)
@@ -189,17 +189,17 @@ class SimPeers(PeersPort):
 class _Receipt:
     """The receiving end of one snapshot transfer. A task writes each piece and acknowledges it."""
 
-    def __init__(self, links: Links, process: MemberProcess, message: Message, tell: Callable[[int], None]) -> None:
+    def __init__(self, links: Links, process: MemberProcess, message: Message, notify: Callable[[int], None]) -> None:
         self._links: Final = links
         self._process: Final = process
         self._message: Final = message
-        self._tell: Final = tell
+        self._notify: Final = notify
         self.pieces: Final[asyncio.Queue[bytes]] = asyncio.Queue()
         process.loop.create_task(self._receive(), name="snapshot_receipt")
 
     def _answer(self, offset: int) -> None:
         message = self._message
-        self._links.deliver(message.target, message.sender, lambda process: self._tell(offset))
+        self._links.deliver(message.target, message.sender, lambda process: self._notify(offset))
 
     async def _receive(self) -> None:
         sink = self._process.member.snapshots.open_sink(self._message)
@@ -216,7 +216,7 @@ class _Receipt:
             self._process.member.inbox.messages_received([decode_message(encode_message(self._message))])
             self._answer(sink.offset)
         except (SnapshotBroken, TimeoutError):
-            return  # the sender hears nothing, and gives up
+            return  # The sender gets no acknowledgement and times out.
         finally:
             sink.close()
 

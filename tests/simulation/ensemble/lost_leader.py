@@ -23,16 +23,16 @@ LIMIT_S: Final = 30.0
 class LostLeader(BridgedScenario):
     """Injects `fault` (`kill`, `stop` or `break_streams`) while every follower has requests pending at the leader."""
 
-    def __init__(self, seed: int, happens: Callable[[LostLeader], None], members: int) -> None:
+    def __init__(self, seed: int, fault: Callable[[LostLeader], None], members: int) -> None:
         super().__init__(seed, faults_wanted=0, members=members)
-        self._happens: Final = happens
+        self._fault: Final = fault
         self._led: MemberMachine | None = None
         self._writers: Final[list[SimClient]] = []
         self.at_s = 0.0
         self.connections: Final[list[int]] = []
         """The number of connections that each client has made."""
 
-    def _some(self) -> MemberMachine | None:
+    def _random_server(self) -> MemberMachine | None:
         return self._led
 
     def kill(self) -> None:
@@ -57,20 +57,22 @@ class LostLeader(BridgedScenario):
             name = f"client{len(self._writers) + 1}"
             self._writers.append(SimClient(world, self.network, self.history, name, server.port, TIMEOUT_MS))
         world.run_until(lambda: all(one.is_connected for one in self._writers), LIMIT_S, "all are connected")
-        self._traffic.set_scene(self._writers[0])
-        world.run_until(lambda: not self._writers[0].pending_count, LIMIT_S, "the scene is set")
+        self._traffic.create_znodes(self._writers[0])
+        world.run_until(lambda: not self._writers[0].pending_count, LIMIT_S, "the initial znodes are created")
         self._is_loading = True
         for client in self._writers:
             self._write(client, 0)
         world.run_for(BEFORE_S)
-        world.run_until(lambda: all(map(_asks, others)), LIMIT_S, "the leader is asked by all")
+        world.run_until(
+            lambda: all(map(_has_forwarded_requests, others)), LIMIT_S, "all followers have requests at the leader"
+        )
         self.at_s = world.now_s
-        self._happens(self)
+        self._fault(self)
         world.run_for(AFTER_S)
         self._is_loading = False
         self.connections.extend(client.connection for client in self._writers)
         for client in self._writers:
-            self._let_leave(client)
+            self._close_client(client)
 
     def _write(self, client: SimClient, number: int) -> None:
         """Pipelines three writes, of which the second fails, and schedules the next three."""
@@ -95,6 +97,6 @@ class LostLeader(BridgedScenario):
         return max(after - before for moments in answers_s.values() for before, after in pairwise(moments))
 
 
-def _asks(server: BridgedMachine) -> bool:
+def _has_forwarded_requests(server: BridgedMachine) -> bool:
     link = server.bridge().mode.link
     return link is not None and link.undecided_count > 0

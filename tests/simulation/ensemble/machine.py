@@ -7,22 +7,27 @@ from typing import Final
 from etcdcore.config.initial_cluster import InitialMember, JoinedCluster
 from etcdcore.member.member import Member
 from etcdcore.types import MemberId
-from tests.simulation.ensemble.checker import Judge
+from tests.simulation.ensemble.checker import EnsembleChecker
 from tests.simulation.ensemble.links import Links, SimPeers
 from tests.simulation.harness.server import Machine, MemberProcess
 from tests.simulation.harness.world import World
 
 
 class MemberMachine(Machine):
-    """Connects its member to the `links` and to the checker. `founders` is empty on a joining member's machine."""
+    """Connects its member to the links and the checker. A joining member's `initial_members` is empty."""
 
     def __init__(
-        self, world: World, links: Links, judge: Judge, name: str, founders: tuple[InitialMember, ...]
+        self,
+        world: World,
+        links: Links,
+        checker: EnsembleChecker,
+        name: str,
+        initial_members: tuple[InitialMember, ...],
     ) -> None:
         super().__init__(world, name)
         self.links: Final = links
-        self.judge: Final = judge
-        self.founders: Final = founders
+        self.checker: Final = checker
+        self.initial_members: Final = initial_members
         self.joined: JoinedCluster | None = None
         """The cluster that has added this machine's member, if it is a joining member."""
         self.kept_entries = world.rng.choice((0, 4, 1000))
@@ -32,11 +37,11 @@ class MemberMachine(Machine):
             process,
             lambda member: SimPeers(self.links, process),
             name=self.name,
-            founders=self.founders,
+            founders=self.initial_members,
             joined=self.joined,
         )
         self.links.processes[member.member_id] = process
-        member.subscribe(self.judge.witness(member))
+        member.subscribe(self.checker.observer(member))
         return member
 
     @property

@@ -35,7 +35,7 @@ class ReplacingScenario(Scenario):
         lost = self.world.rng.choice(others)
         member_id = lost.member_id
         self.world.fault(f"{lost.name} is lost for good, and replaced")
-        self.judge.member_died(member_id)
+        self.checker.member_died(member_id)
         lost.end()
         self.machines.remove(lost)
         self._lost.append(lost)
@@ -49,7 +49,7 @@ class ReplacingScenario(Scenario):
             await admin.remove_member(lost_id)
             added = await admin.add_member([url], False, int(self.world.now_s))
         except CoreError as error:
-            self.world.note(f"{name} finds no place: {error.text}")
+            self.world.trace(f"{name} could not be added: {error.text}")
             return
         known = tuple(
             KnownMember(one.member_id, one.name, one.peer_urls, one.client_urls, one.is_learner)
@@ -62,7 +62,7 @@ class ReplacingScenario(Scenario):
     def _join(self, machine: MemberMachine) -> None:
         machine.start()
         self.machines.append(machine)
-        client = Client(self.judge, machine)
+        client = Client(self.checker, machine)
         self._etcd_clients.append(client)
         self._act(client)
         self.replaced_count += 1

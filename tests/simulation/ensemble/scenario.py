@@ -13,7 +13,7 @@ from etcdcore.errors import CoreError, EngineError
 from etcdcore.mvcc.hashing import KvHash
 from etcdcore.storage.errors import StorageError
 from etcdcore.types import MemberId
-from tests.simulation.ensemble.checker import Judge
+from tests.simulation.ensemble.checker import EnsembleChecker
 from tests.simulation.ensemble.client import Client
 from tests.simulation.ensemble.links import Links
 from tests.simulation.ensemble.machine import MemberMachine
@@ -24,7 +24,7 @@ from tests.simulation.harness.scenario import SeededScenario
 
 KEYS: Final = tuple(b"r%d" % number for number in range(4))
 LOAD_S: Final = 5.0
-LOOK_S: Final = 0.05
+POLL_S: Final = 0.05
 START_LIMIT_S: Final = 30.0
 SETTLE_LIMIT_S: Final = 60.0
 
@@ -40,15 +40,16 @@ class Scenario(SeededScenario):
         rng = self.world.rng
         count = rng.choice((3, 3, 5)) if members is None else members
         self.links: Final = Links(self.world)
-        self.judge: Final = Judge()
+        self.checker: Final = EnsembleChecker()
         self.votes: Final = Votes()
-        founders = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in "abcde"[:count])
+        initial_members = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in "abcde"[:count])
         self.machines: Final = [
-            MemberMachine(self.world, self.links, self.judge, founder.name, founders) for founder in founders
+            MemberMachine(self.world, self.links, self.checker, initial_member.name, initial_members)
+            for initial_member in initial_members
         ]
         self._lost: Final[list[MemberMachine]] = []
         """Machines that will never start again."""
-        self._etcd_clients: Final = [Client(self.judge, machine) for machine in self.machines]
+        self._etcd_clients: Final = [Client(self.checker, machine) for machine in self.machines]
         self._faults_wanted = rng.randint(3, 9) if faults_wanted is None else faults_wanted
         self._faults[:] = [
             self._kill,
@@ -63,7 +64,7 @@ class Scenario(SeededScenario):
             self._isolate,
             self._isolate,
             self._isolate_leader,
-            self._cut_one_way,
+            self._partition_one_way,
             self._disturb,
             self._disturb,
             self._slow_disk,
@@ -74,17 +75,17 @@ class Scenario(SeededScenario):
 
     def _new_machine(self, name: str) -> MemberMachine:
         """Returns an empty machine for a joining member."""
-        return MemberMachine(self.world, self.links, self.judge, name, ())
+        return MemberMachine(self.world, self.links, self.checker, name, ())
 
     def _run(self) -> None:
-        with self.judge.watching(), self.votes.watching():
+        with self.checker.watching(), self.votes.watching():
             for machine in self.machines:
                 machine.start()
             self._check_logs()
             self._load()
             self._settle()
             self._compare()
-            self.judge.check()
+            self.checker.check()
 
     def _dispose(self) -> None:
         for machine in (*self.machines, *self._lost):
@@ -92,9 +93,9 @@ class Scenario(SeededScenario):
 
     def _counts(self) -> dict[str, int]:
         return {
-            "writes": sum(1 for operation in self.judge.operations if operation.written and operation.revision),
-            "snapshots": self.judge.snapshots_installed,
-            "terms": len(self.judge.checkers.leaders),
+            "writes": sum(1 for operation in self.checker.operations if operation.written and operation.revision),
+            "snapshots": self.checker.snapshots_installed,
+            "terms": len(self.checker.raft_checks.leaders),
         }
 
     def _in_flight(self) -> int:
@@ -104,8 +105,8 @@ class Scenario(SeededScenario):
     def _check_logs(self) -> None:
         for machine in self.machines:
             if machine.process is not None and machine.process.outcome is None:
-                self.judge.look(machine.member())
-        self.world.after(LOOK_S, self._check_logs)
+                self.checker.check_member(machine.member())
+        self.world.after(POLL_S, self._check_logs)
 
     def _load(self) -> None:
         world = self.world
@@ -189,7 +190,7 @@ class Scenario(SeededScenario):
 
     # --- faults ---
 
-    def _some(self) -> MemberMachine | None:
+    def _random_server(self) -> MemberMachine | None:
         alive = [machine for machine in self.machines if machine.process is not None]
         return self.world.rng.choice(alive) if alive else None
 
@@ -206,12 +207,12 @@ class Scenario(SeededScenario):
 
     def _end(self, machine: MemberMachine, what: str, is_power_lost: bool) -> None:
         self.world.fault(f"{machine.name}: {what}")
-        self.judge.member_died(machine.member_id)
+        self.checker.member_died(machine.member_id)
         machine.end(is_power_lost)
         self.world.after(self.world.rng.uniform(0.0, 1.5), lambda: self._restart(machine))
 
     def _kill(self) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if machine is not None:
             self._end(machine, "kill -9", False)
 
@@ -221,7 +222,7 @@ class Scenario(SeededScenario):
             self._end(machine, "kill -9 of the leader", False)
 
     def _lose_power(self) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if machine is not None:
             self._end(machine, "power failure", True)
 
@@ -245,7 +246,7 @@ class Scenario(SeededScenario):
                 self._end(machine, "power failure of all", True)
 
     def _stop(self) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if machine is None or machine.process is None or machine.process.outcome is not None:
             return
         process = machine.process
@@ -254,13 +255,13 @@ class Scenario(SeededScenario):
 
         def restart() -> None:
             if machine.process is process:
-                self.judge.member_died(machine.member_id)
+                self.checker.member_died(machine.member_id)
                 self._restart(machine)
 
         self.world.when(lambda: machine.process is not process or process.outcome is not None, restart)
 
     def _pause(self) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if machine is not None and machine.process is not None:
             faults.pause(machine.process, 2.0)
 
@@ -280,8 +281,8 @@ class Scenario(SeededScenario):
             self.links.isolate({machine.member_id}, False)
             self._heal_later(f"{machine.name}, the leader, was partitioned")
 
-    def _cut_one_way(self) -> None:
-        machine = self._some()
+    def _partition_one_way(self) -> None:
+        machine = self._random_server()
         if machine is not None:
             self.links.isolate({machine.member_id}, True)
             self._heal_later(f"{machine.name}'s outgoing messages were blocked")
@@ -300,7 +301,7 @@ class Scenario(SeededScenario):
             leader.member().submit(Compaction(leader.member().revision()), None)
 
     def _defragment(self) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if machine is None or machine.process is None or machine.process.outcome is not None:
             return
         member = machine.member()
@@ -309,17 +310,17 @@ class Scenario(SeededScenario):
             try:
                 await member.admin.defragment()
             except CoreError as error:
-                self.world.note(f"{machine.name} is not defragmented: {error.text}")
+                self.world.trace(f"{machine.name} is not defragmented: {error.text}")
 
         self.world.fault(f"{machine.name} is defragmented")
         machine.process.spawn(defragment())
 
     def _slow_disk(self) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if machine is not None:
             faults.slow_disk(machine)
 
     def _stall_disk(self) -> None:
-        machine = self._leader() or self._some()
+        machine = self._leader() or self._random_server()
         if machine is not None:
             faults.stall_disk(machine)

@@ -18,13 +18,13 @@ BEFORE_S: Final = 1.0
 LIMIT_S: Final = 30.0
 
 
-class WatchedFollower(BridgedScenario):
+class StaleReads(BridgedScenario):
     """Calls `fault` with the reader's follower. The fault must end by itself within `duration_s`."""
 
-    def __init__(self, seed: int, befall: Callable[[BridgedMachine], None], lasting_s: float) -> None:
+    def __init__(self, seed: int, fault: Callable[[BridgedMachine], None], duration_s: float) -> None:
         super().__init__(seed, faults_wanted=0, members=3)
-        self._befall: Final = befall
-        self._lasting_s: Final = lasting_s
+        self._fault: Final = fault
+        self._duration_s: Final = duration_s
         self.connections = 0
         """The number of connections that the reader has made."""
 
@@ -37,19 +37,19 @@ class WatchedFollower(BridgedScenario):
         writer = SimClient(world, self.network, self.history, "writer", other.port, SESSION_MS)
         reader = SimClient(world, self.network, self.history, "reader", follower.port, SESSION_MS)
         world.run_until(lambda: writer.is_connected and reader.is_connected, LIMIT_S, "both are connected")
-        self._traffic.set_scene(writer)
-        world.run_until(lambda: writer.pending_count == 0, LIMIT_S, "the scene is set")
+        self._traffic.create_znodes(writer)
+        world.run_until(lambda: writer.pending_count == 0, LIMIT_S, "the initial znodes are created")
         self._is_loading = True
         self._write_and_read(writer, reader, 1)
         world.run_for(BEFORE_S)
-        self._befall(follower)
-        world.run_for(self._lasting_s)
+        self._fault(follower)
+        world.run_for(self._duration_s)
         world.run_until(lambda: reader.is_connected, LIMIT_S, "the reader is served again")
         world.run_for(BEFORE_S)
         self._is_loading = False
         self.connections = reader.connection
         for client in (writer, reader):
-            self._let_leave(client)
+            self._close_client(client)
 
     def _write_and_read(self, writer: SimClient, reader: SimClient, number: int) -> None:
         if self._is_loading:

@@ -31,14 +31,14 @@ CAUGHT_BY = {"fence forgotten": 51, "session expired by two": 2}
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
-def test_no_seed_breaks_a_promise_to_a_client(chunk: int) -> None:
+def test_no_seed_violates_a_client_guarantee(chunk: int) -> None:
     faults = writes = 0
     for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
         scenario = BridgedScenario(seed)
         faults += len(scenario.run().faults)
         writes += scenario.write_count
     assert faults > 2 * SEEDS_PER_CHUNK, "faults take effect"
-    assert writes > 100 * SEEDS_PER_CHUNK, "clients get on"
+    assert writes > 100 * SEEDS_PER_CHUNK, "clients make progress"
 
 
 def test_bridges_that_skip_parts_of_the_log_serve_their_clients() -> None:
@@ -46,7 +46,7 @@ def test_bridges_that_skip_parts_of_the_log_serve_their_clients() -> None:
     assert snapshots > FAR_BEHIND_SEEDS // 2
 
 
-def test_servers_are_replaced_under_their_clients() -> None:
+def test_servers_are_replaced_under_client_load() -> None:
     scenarios = [BridgedReplacing(seed) for seed in range(1, 1 + REPLACING_SEEDS)]
     assert sum(scenario.run().snapshots for scenario in scenarios) > 0
     assert sum(scenario.replaced_count for scenario in scenarios) > REPLACING_SEEDS // 2
@@ -54,32 +54,32 @@ def test_servers_are_replaced_under_their_clients() -> None:
 
 @pytest.mark.parametrize("members", [3, 5])
 @pytest.mark.parametrize(
-    ("happens", "gap_s", "terms"),
+    ("fault", "gap_s", "terms"),
     [(LostLeader.kill, 3 * ELECTION_MS / 1000, 2), (LostLeader.stop, 0.1, 2), (LostLeader.break_streams, 0.1, 1)],
     ids=["killed", "stopped", "streams broken"],
 )
 def test_clients_of_other_servers_notice_nothing_of_a_lost_leader(
-    happens: Callable[[LostLeader], None], gap_s: float, terms: int, members: int
+    fault: Callable[[LostLeader], None], gap_s: float, terms: int, members: int
 ) -> None:
     """They see only a pause during the election. Writes in flight get their normal replies, error replies included."""
-    scenario = LostLeader(1, happens, members)
-    assert scenario.run().terms >= terms, "another one leads"
-    assert set(scenario.connections) == {1}, "nobody had to connect again"
+    scenario = LostLeader(1, fault, members)
+    assert scenario.run().terms >= terms, "another server leads"
+    assert set(scenario.connections) == {1}, "no client had to reconnect"
     assert {write.code for write in scenario.asked(Kind.SET)} == {OK}
     refused = scenario.asked(Kind.DELETE)
     assert {delete.code for delete in refused} == {NO_NODE}
-    assert any(delete.called_s <= scenario.at_s < delete.returned_s for delete in refused), "some were on their way"
+    assert any(delete.called_s <= scenario.at_s < delete.returned_s for delete in refused), "some were in flight"
     assert scenario.longest_gap_s() <= gap_s
 
 
 @pytest.mark.parametrize("goes_to_leader", [False, True])
-def test_a_session_whose_client_is_back_in_time_does_not_expire_while_that_is_written(goes_to_leader: bool) -> None:
+def test_a_session_that_reconnects_in_time_does_not_expire_while_its_move_is_committed(goes_to_leader: bool) -> None:
     scenario = LateMove(1, goes_to_leader)
     scenario.run()
     assert scenario.has_kept_session
 
 
-def test_servers_whose_session_ids_begin_alike_never_give_out_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_servers_with_the_same_session_id_prefix_never_issue_the_same_id(monkeypatch: pytest.MonkeyPatch) -> None:
     """All member ids map to one first byte here, and all servers start together. The clients fail on a repeated id."""
     monkeypatch.setattr(write_path, "SERVER_ID_MAX", 0)
     scenario = BridgedScenario(1, faults_wanted=0)

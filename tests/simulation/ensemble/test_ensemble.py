@@ -25,18 +25,18 @@ CAUGHT_BY = {
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
-def test_no_seed_breaks_a_promise(chunk: int) -> None:
+def test_no_seed_violates_a_guarantee(chunk: int) -> None:
     summaries = [Scenario(seed).run() for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK)]
     assert sum(len(summary.faults) for summary in summaries) > 2 * len(summaries), "faults take effect"
-    assert sum(summary.writes for summary in summaries) > 100 * len(summaries), "clients get on"
+    assert sum(summary.writes for summary in summaries) > 100 * len(summaries), "clients make progress"
     assert sum(summary.snapshots for summary in summaries) > 0, "members fall far behind"
 
 
-def test_members_that_die_while_a_snapshot_comes_to_them_catch_up() -> None:
+def test_members_that_die_while_receiving_a_snapshot_catch_up() -> None:
     runs = [FarBehind(seed) for seed in range(1, 1 + FAR_BEHIND_SEEDS)]
     snapshots = sum(run.run().snapshots for run in runs)
     assert snapshots > len(runs)
-    assert [stage for run in runs for stage in run.hits], "some die at the right moment"
+    assert [stage for run in runs for stage in run.hits], "some members die during a transfer"
 
 
 def test_a_seed_replays_exactly() -> None:
@@ -57,12 +57,12 @@ def test_members_are_replaced_under_load() -> None:
     assert sum(scenario.replaced_count for scenario in scenarios) > len(scenarios) // 2
 
 
-def test_a_leader_whose_disk_is_full_hands_over() -> None:
+def test_a_leader_whose_disk_is_full_transfers_the_leadership() -> None:
     noticed_count = 0
     for seed in range(1, 6):
         scenario = FullLeader(seed)
         scenario.run()
         if scenario.has_noticed:
             noticed_count += 1
-            assert scenario.successor not in (None, scenario.full), f"seed {seed}: it keeps the lead"
+            assert scenario.successor not in (None, scenario.full), f"seed {seed}: it is still the leader"
     assert noticed_count >= 3

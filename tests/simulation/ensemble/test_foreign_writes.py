@@ -51,12 +51,12 @@ class ForeignWrites(BridgedScenario):
 
     def _load(self) -> None:
         writers = [self._connect(f"writer at {server.name}", server) for server in self.servers]
-        self._traffic.set_scene(writers[0])
+        self._traffic.create_znodes(writers[0])
         for number in range(ROUNDS):
             self._remove_under(writers, f"/gone{number}", self.servers[number % len(self.servers)])
-        assert {writer.connection for writer in writers} == {1}, "nobody had to connect again"
+        assert {writer.connection for writer in writers} == {1}, "no client had to reconnect"
         for writer in writers:
-            self._let_leave(writer)
+            self._close_client(writer)
 
     def _remove_under(self, writers: list[SimClient], path: str, server: BridgedMachine) -> None:
         owner = self._connect(f"owner of {path}", server)
@@ -72,7 +72,7 @@ class ForeignWrites(BridgedScenario):
         self._wait_answered(writers)
         owner.stop()
 
-    def _judge_clients(self) -> None:
+    def _check_clients(self) -> None:
         """Checks that each server has the tree that a restart would load. The history checkers cannot handle foreign
         writes.
         """
@@ -101,18 +101,18 @@ def test_writes_to_a_znode_that_an_etcd_client_removes_succeed_or_find_no_node(m
     assert {write.code for write in scenario.history.operations if write.kind is Kind.SET} == {OK, NO_NODE}
 
 
-class HeldUp(BridgedScenario):
+class NoOpForeignWrites(BridgedScenario):
     """A normal run with all faults and checks, plus foreign writes that change nothing but make the writer wait."""
 
     def _drive_client(self, client: SimClient) -> None:
-        machine = self._some()
+        machine = self._random_server()
         if self._is_loading and machine is not None and self.world.rng.random() < 0.1:
             machine.member().submit(DeleteRange(KEYSPACE.znode_key("/nothing")), None)
         super()._drive_client(client)
 
 
 @pytest.mark.parametrize("seed", range(1, 1 + scaled(4)))
-def test_writes_that_wait_for_foreign_ones_keep_their_promises_under_faults(seed: int) -> None:
-    scenario = HeldUp(seed, members=3)
+def test_writes_that_wait_for_foreign_writes_keep_their_guarantees_under_faults(seed: int) -> None:
+    scenario = NoOpForeignWrites(seed, members=3)
     scenario.run()
     assert scenario.write_count > 0

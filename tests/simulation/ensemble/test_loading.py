@@ -25,9 +25,9 @@ async def load_slowly(*arguments: Any) -> ReplicaLoader | None:
 class RollingRestart(BridgedScenario):
     """Restarts the followers with the given indexes, and stops or kills the leader while they load their trees."""
 
-    def __init__(self, places: tuple[int, ...], is_killed: bool) -> None:
+    def __init__(self, indexes: tuple[int, ...], is_killed: bool) -> None:
         super().__init__(1, faults_wanted=0, members=3)
-        self._places = places
+        self._indexes = indexes
         self._is_killed = is_killed
         self.successor = -1
 
@@ -35,24 +35,24 @@ class RollingRestart(BridgedScenario):
         world = self.world
         client = self._add_client()
         world.run_until(lambda: client.is_connected, LIMIT_S, "a client connects")
-        self._traffic.set_scene(client)
-        world.run_until(lambda: not client.pending_count, LIMIT_S, "the scene is set")
-        self._let_leave(self.clients.pop())
+        self._traffic.create_znodes(client)
+        world.run_until(lambda: not client.pending_count, LIMIT_S, "the initial znodes are created")
+        self._close_client(self.clients.pop())
         leader = self._leader()
         assert leader is not None and leader.process is not None
         followers = [machine for machine in self.machines if machine is not leader]
         with patch("zkbridge.server.startup.load_tree", load_slowly):
-            for place in self._places:
-                self.judge.member_died(followers[place].member_id)
-                followers[place].end()
-                followers[place].start()
+            for index in self._indexes:
+                self.checker.member_died(followers[index].member_id)
+                followers[index].end()
+                followers[index].start()
             world.run_for(LOAD_S / 3)
         if self._is_killed:
-            self.judge.member_died(leader.member_id)
+            self.checker.member_died(leader.member_id)
             leader.end()
         else:
             leader.process.ask_to_stop()
-        world.run_until(lambda: self._leader() in followers, LOAD_S / 2, "another one leads")
+        world.run_until(lambda: self._leader() in followers, LOAD_S / 2, "another server leads")
         self.successor = [one is self._leader() for one in followers].index(True)
         world.run_for(LOAD_S)
 

@@ -63,8 +63,8 @@ class LongSteps(BridgedScenario):
         world.run_until(
             lambda: all(client.is_connected for client in self.pinned_clients), LIMIT_S, "all are connected"
         )
-        self._traffic.set_scene(self.pinned_clients[0])
-        world.run_until(lambda: not self.pinned_clients[0].pending_count, LIMIT_S, "the scene is set")
+        self._traffic.create_znodes(self.pinned_clients[0])
+        world.run_until(lambda: not self.pinned_clients[0].pending_count, LIMIT_S, "the initial znodes are created")
         self._is_loading = True
         for lease_id, server in enumerate(self.ranked, 1):
             self.grant(lease_id)
@@ -74,8 +74,8 @@ class LongSteps(BridgedScenario):
         self._is_loading = False
         self.links.heal()
         for client in self.pinned_clients:
-            world.run_until(lambda client=client: client.is_connected, LIMIT_S, "it is served again")
-            self._let_leave(client)
+            world.run_until(lambda client=client: client.is_connected, LIMIT_S, "the client is served again")
+            self._close_client(client)
 
     async def _renew(self, member, lease_id):
         while self._is_loading:
@@ -143,7 +143,7 @@ def test_a_series_of_long_steps_does_not_stop_expiry(monkeypatch):
     LongSteps(1, monkeypatch, script).run()
 
 
-def test_a_leader_that_is_cut_off_during_a_long_step_is_replaced(monkeypatch):
+def test_a_leader_that_is_partitioned_during_a_long_step_is_replaced(monkeypatch):
     def script(scenario):
         step_s, old = 1, scenario.ranked[0]
         scenario.pinned_clients.pop(0).stop()

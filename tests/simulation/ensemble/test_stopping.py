@@ -26,7 +26,7 @@ class Shutdown(Scenario):
         processes = [machine.process for machine in chosen]
         for machine in self.machines:
             if machine not in chosen:
-                self.judge.member_died(machine.member_id)
+                self.checker.member_died(machine.member_id)
                 machine.end()
         for process in processes:
             world.after(SKEW_S + world.rng.uniform(0, SKEW_S), process.ask_to_stop)
@@ -37,7 +37,7 @@ class Shutdown(Scenario):
                 self.took_s = world.now_s - began_s
                 for machine in self.machines:
                     if machine in chosen:
-                        self.judge.member_died(machine.member_id)
+                        self.checker.member_died(machine.member_id)
                     self._restart(machine)
             else:
                 world.after(SKEW_S, poll)

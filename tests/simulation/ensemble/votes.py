@@ -40,7 +40,9 @@ class Votes:
     def _check(self, member_id: MemberId, term: Term, vote: MemberId) -> None:
         given_term, given_vote = self._given.get(member_id, (Term(0), MemberId(0)))
         is_known = term > given_term or (term == given_term and vote == given_vote)
-        assert is_known, f"{member_id:x} voted for {given_vote:x} in {given_term}, and knows of {vote:x} in {term}"
+        assert is_known, (
+            f"{member_id:x} voted for {given_vote:x} in {given_term}, but restarted with a vote for {vote:x} in {term}"
+        )
 
     @contextmanager
     def watching(self) -> Iterator[None]:

@@ -76,9 +76,9 @@ class Clients:
                 for key in [key for key in self._waiting if key[0] is peer]:
                     del self._waiting[key]
                     self.unknown += 1
-                newcomer = Peer(bridge)
-                newcomer.connect()
-                self._peers[index] = bridge, newcomer
+                replacement = Peer(bridge)
+                replacement.connect()
+                self._peers[index] = bridge, replacement
 
     def all_answered(self) -> bool:
         return not self._waiting

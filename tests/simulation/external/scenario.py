@@ -54,7 +54,7 @@ class TimedBackend(StepBackend):
         self._step_later()
         return revision
 
-    def hear_bridges(self, live: frozenset[str]) -> None:
+    def notify_live_bridges(self, live: frozenset[str]) -> None:
         self._loop.call_soon(self.listener.bridges_changed, live)
 
     def _step_later(self) -> None:
@@ -95,7 +95,7 @@ class ExternalProcess(BridgeProcess):
         self._open_bridge(self._network, ExternalMode(bridge_config(self._port, TICK_MS), self.backend))
 
 
-class SharedScenario(ZooKeeperScenario):
+class ExternalScenario(ZooKeeperScenario):
     """One run in external mode. The number of faults is drawn from the seed unless `faults_wanted` is given."""
 
     def __init__(self, seed: int, faults_wanted: int | None = None) -> None:
@@ -112,7 +112,7 @@ class SharedScenario(ZooKeeperScenario):
             self._pause,
             self._lose_answers,
             self._lose_answers,
-            self._cut_client,
+            self._partition_client,
             self._reset_client,
         ]
 
@@ -137,7 +137,7 @@ class SharedScenario(ZooKeeperScenario):
 
     def _start(self, number: int) -> ExternalProcess:
         name = f"bridge{number + 1}"
-        self.world.note(f"{name} starts")
+        self.world.trace(f"{name} starts")
         return ExternalProcess(name, self.network, self._store, FIRST_PORT + number)
 
     def _all_serve(self) -> bool:
@@ -168,12 +168,12 @@ class SharedScenario(ZooKeeperScenario):
         self._dead.append(process)
         self._bridges[number] = self._start(number)
 
-    def _some(self) -> ExternalProcess | None:
+    def _random_server(self) -> ExternalProcess | None:
         alive = [process for process in self._bridges if process.is_serving]
         return self.world.rng.choice(alive) if alive else None
 
     def _kill(self) -> None:
-        process, rng = self._some(), self.world.rng
+        process, rng = self._random_server(), self.world.rng
         if process is not None:
             self.world.fault(f"kill -9 of {process.name}")
             process.kill()
@@ -181,7 +181,7 @@ class SharedScenario(ZooKeeperScenario):
             self.world.after(rng.uniform(0.0, 1.0), lambda: self._replace(process))
 
     def _stop(self) -> None:
-        process = self._some()
+        process = self._random_server()
         if process is None:
             return
         self.world.fault(f"SIGTERM to {process.name}")
@@ -196,12 +196,12 @@ class SharedScenario(ZooKeeperScenario):
         self.world.when(lambda: process.outcome is not None or process.loop.is_dead, restart)
 
     def _pause(self) -> None:
-        process = self._some()
+        process = self._random_server()
         if process is not None:
             faults.pause(process, 1.0)
 
     def _lose_answers(self) -> None:
-        process = self._some()
+        process = self._random_server()
         if process is not None:
             backend = process.backend
             backend.loss = 0.3
@@ -212,10 +212,10 @@ class SharedScenario(ZooKeeperScenario):
                 lambda: backend.lost_count,
             )
 
-    def _cut_client(self) -> None:
+    def _partition_client(self) -> None:
         client = self.world.rng.choice(self.clients)
-        if self.network.cut(client.name):
-            self.world.fault(f"{client.name} is cut off", client.pending_count)
+        if self.network.partition(client.name):
+            self.world.fault(f"{client.name} is partitioned", client.pending_count)
         self.world.after(self.world.rng.uniform(0.1, 3.0), lambda: self.network.heal(client.name))
 
     def _reset_client(self) -> None:

@@ -32,10 +32,10 @@ class SharedStore:
         self.revision = 1
         self.bridges: Final[dict[str, StepBackend]] = {}
 
-    def tell_bridges(self) -> None:
+    def announce_bridges(self) -> None:
         """Sends the names of all live bridges to each of them."""
         for backend in self.bridges.values():
-            backend.hear_bridges(frozenset(self.bridges))
+            backend.notify_live_bridges(frozenset(self.bridges))
 
     def decide(self, chains: list[Chain]) -> list[int]:
         """Applies one transaction and returns how many writes of each chain took effect. All guards see the state
@@ -137,10 +137,10 @@ class StepBackend(ExternalBackend):
     async def claim_name(self) -> int:
         name = next(number for number in range(1, 127) if str(number) not in self.store.bridges)
         self.store.bridges[str(name)] = self
-        self.store.tell_bridges()
+        self.store.announce_bridges()
         return name
 
-    def hear_bridges(self, live: frozenset[str]) -> None:
+    def notify_live_bridges(self, live: frozenset[str]) -> None:
         """Passes the names of the live bridges to this bridge."""
         self.listener.bridges_changed(live)
 
@@ -148,7 +148,7 @@ class StepBackend(ExternalBackend):
         """Removes this bridge from the live ones, as the expiry of its lease does."""
         for name in [name for name, backend in self.store.bridges.items() if backend is self]:
             del self.store.bridges[name]
-        self.store.tell_bridges()
+        self.store.announce_bridges()
 
     def submit(self, write: GuardedWrite) -> None:
         self.outbox.submit(write)

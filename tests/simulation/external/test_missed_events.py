@@ -54,8 +54,8 @@ class TwoBridges:
         return [reply.code for reply in self.replies()]
 
 
-def run_two(tmp_path, story, reload_count=1):
-    """Runs `script` on two bridges and expects `reload_count` reloads. The replicas must be equal afterwards."""
+def run_two(tmp_path, steps, reload_count=1):
+    """Runs `steps` on two bridges and expects `reload_count` reloads. The replicas must be equal afterwards."""
 
     async def script(world):
         for _ in range(2):
@@ -63,7 +63,7 @@ def run_two(tmp_path, story, reload_count=1):
         two = TwoBridges(world)
         two.seen(lambda: two.there.create("/p"))
         with capture_logs() as lines:
-            story(two)
+            steps(two)
             world.settle()
         assert [line["event"] for line in lines].count("tree_read_anew") == reload_count
         await world.start_bridge(tmp_path)  # The store still holds a tree that loads.
@@ -84,110 +84,110 @@ def multi_codes(reply):
 
 @pytest.mark.parametrize("has_acl", [False, True])
 def test_a_set_with_an_outdated_version_is_refused(tmp_path, has_acl):
-    def story(two):
+    def steps(two):
         if has_acl:
             two.seen(lambda: set_acl(two.there, "/p", OPEN))
         two.missed(lambda: two.there.set_data("/p"))
         two.here.set_data("/p", version=0)
         assert two.codes() == [BAD_VERSION]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_set_with_the_current_version_succeeds(tmp_path):
-    def story(two):
+    def steps(two):
         two.missed(lambda: two.there.set_data("/p"))
         two.here.set_data("/p", version=1)
         assert two.codes() == [0]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 @pytest.mark.parametrize("path", ["/", "/p"])
 def test_a_missed_acl_is_enforced(tmp_path, path):
-    def story(two):
+    def steps(two):
         two.missed(lambda: set_acl(two.there, path, READ_ONLY))
         two.here.create(f"{path.rstrip('/')}/child")
         assert two.codes() == [NO_AUTH]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_missed_znode_is_not_overwritten(tmp_path):
-    def story(two):
+    def steps(two):
         two.missed(lambda: two.there.create("/p/lock"))
         two.here.create("/p/lock")
         assert two.codes() == [NODE_EXISTS]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_sequential_name_is_not_given_twice(tmp_path):
-    def story(two):
+    def steps(two):
         two.missed(lambda: (two.there.create("/p/a-", SEQUENTIAL), two.there.delete("/p/a-0000000000")))
         two.here.create("/p/a-", SEQUENTIAL)
         assert [reply.body[4:] for reply in two.replies()] == [b"/p/a-0000000001"]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_deleted_znode_gets_no_child(tmp_path):
-    def story(two):
+    def steps(two):
         two.missed(lambda: two.there.delete("/p"))
         two.here.create("/p/child")
         assert two.codes() == [NO_NODE]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 @pytest.mark.parametrize("sees_sibling", [False, True])
 def test_a_znode_with_a_missed_child_is_not_deleted(tmp_path, sees_sibling):
     """After the sibling's events, the mod_revision of the parent's children key is the current one."""
 
-    def story(two):
+    def steps(two):
         two.missed(lambda: two.there.create("/p/child"))
         if sees_sibling:
             two.seen(lambda: (two.there.create("/p/sibling"), two.there.delete("/p/sibling")))
         two.here.delete("/p")
         assert two.codes() == [NOT_EMPTY]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_znode_with_an_ephemeral_of_a_missed_session_is_not_deleted(tmp_path):
-    def story(two):
+    def steps(two):
         owner = Peer(two.world.bridges[1])
         two.missed(owner.connect)
         two.seen(lambda: owner.create("/p/child", EPHEMERAL))
         two.here.delete("/p")
         assert two.codes() == [NOT_EMPTY]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
-def test_a_znode_whose_child_went_with_a_missed_lease_is_deleted(tmp_path):
-    def story(two):
+def test_a_znode_is_deleted_although_the_revocation_of_its_childs_lease_was_missed(tmp_path):
+    def steps(two):
         two.seen(lambda: two.there.create("/p/child", EPHEMERAL))
         two.missed(lambda: two.world.store.revoke(two.there.session_id))
         two.here.delete("/p")
         assert two.codes() == [0]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_container_with_a_missed_child_is_not_reaped(tmp_path):
-    def story(two):
+    def steps(two):
         two.seen(lambda: make_due_container(two.there, "/c"))
         two.missed(lambda: two.there.create("/c/child"))
         two.seen(lambda: two.world.bridges[0].mode.reaper.reap("/c"))
         assert Keyspace().znode_key("/c") in two.world.store.keys
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 @pytest.mark.parametrize("writes", [False, True])
 def test_a_check_of_an_outdated_version_fails_its_multi(tmp_path, writes):
-    def story(two):
+    def steps(two):
         others = [f"/other{number}" for number in range(20)]
         two.seen(lambda: [two.there.create(path) for path in others])
         two.missed(lambda: two.there.set_data("/p"))
@@ -197,11 +197,11 @@ def test_a_check_of_an_outdated_version_fails_its_multi(tmp_path, writes):
         two.here.send(opcodes.MULTI, MultiRequest(operations).encode())
         assert [multi_codes(reply)[0] for reply in two.replies()] == [BAD_VERSION]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_race_on_one_key_does_not_hide_a_missed_event_of_another(tmp_path):
-    def story(two):
+    def steps(two):
         two.seen(lambda: two.there.create("/busy"))
         two.missed(lambda: two.there.set_data("/p"))
         two.there.set_data("/busy")
@@ -210,33 +210,33 @@ def test_a_race_on_one_key_does_not_hide_a_missed_event_of_another(tmp_path):
         two.here.send(opcodes.MULTI, MultiRequest([(opcodes.CHECK, check) for check in checks]).encode())
         assert [multi_codes(reply)[0] for reply in two.replies()] == [BAD_VERSION]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_session_that_moved_away_writes_nothing_here(tmp_path):
-    def story(two):
+    def steps(two):
         session = two.world.bridges[0].replica.sessions[two.here.session_id]
         two.missed(lambda: Peer(two.world.bridges[1]).connect(session.session_id, session.password))
         two.here.set_data("/p")
         assert two.codes() == [] and two.here.transport.is_closed
         assert two.world.bridges[1].replica.znodes["/p"].version == 0
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_close_spares_the_znode_that_replaced_its_ephemeral(tmp_path):
-    def story(two):
+    def steps(two):
         two.seen(lambda: two.here.create("/p/e", EPHEMERAL))
         two.missed(lambda: (two.there.delete("/p/e"), two.there.create("/p/e")))
         two.here.send(opcodes.CLOSE_SESSION)
         assert two.codes() == [0]
         assert "/p/e" in two.world.bridges[1].replica.znodes
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_only_the_stale_write_of_a_merged_transaction_loses(tmp_path):
-    def story(two):
+    def steps(two):
         other = two.world.open_session(two.world.bridges[0])
         two.missed(lambda: two.there.set_data("/p"))
         two.here.set_data("/p", version=0)
@@ -244,33 +244,33 @@ def test_only_the_stale_write_of_a_merged_transaction_loses(tmp_path):
         assert two.codes() == [BAD_VERSION]
         assert 2 in two.stale.batch_sizes and [code for _, code in other.codes()] == [0]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_progress_that_overtakes_the_bridges_own_write_causes_a_reload(tmp_path):
-    def story(two):
+    def steps(two):
         two.here.set_data("/p")
         assert two.stale.send()
         two.stale.is_dropping_events = True
         assert two.stale.watch()
         two.stale.is_dropping_events = False
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_the_reload_fires_the_watches_of_missed_changes_only(tmp_path):
-    def story(two):
+    def steps(two):
         two.seen(lambda: two.there.create("/quiet"))
         two.seen(lambda: [two.here.get_data(path, watch=True) for path in ("/p", "/quiet")])
         two.missed(lambda: two.there.set_data("/p"))
         two.there.set_data("/p")
         assert [reply.body[12:] for reply in two.replies()] == [b"/p"]
 
-    run_two(tmp_path, story)
+    run_two(tmp_path, steps)
 
 
 def test_a_race_lost_to_a_znode_that_is_gone_again_causes_no_reload(tmp_path):
-    def story(two):
+    def steps(two):
         away = two.world.backends[1]
         two.there.create("/p/lock")
         assert away.send() and away.answer()
@@ -282,7 +282,7 @@ def test_a_race_lost_to_a_znode_that_is_gone_again_causes_no_reload(tmp_path):
             pass
         assert two.codes() == [NO_NODE]
 
-    run_two(tmp_path, story, reload_count=0)
+    run_two(tmp_path, steps, reload_count=0)
 
 
 @pytest.mark.parametrize("seed", range(scaled(40)))

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from tests.scale import scaled
-from tests.simulation.external.scenario import SharedScenario
+from tests.simulation.external.scenario import ExternalScenario
 from tests.simulation.harness.planted import is_caught, plant
 from zkbridge.backend.external.interface import GuardedWrite
 from zkbridge.backend.external.outbox import Outbox
@@ -20,14 +20,14 @@ CAUGHT_BY = 1
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
-def test_no_seed_breaks_a_promise_to_a_client(chunk: int) -> None:
+def test_no_seed_violates_a_client_guarantee(chunk: int) -> None:
     faults = writes = 0
     for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
-        summary = SharedScenario(seed).run()
+        summary = ExternalScenario(seed).run()
         faults += len(summary.faults)
         writes += summary.writes
     assert faults > SEEDS_PER_CHUNK, "faults take effect"
-    assert writes > 100 * SEEDS_PER_CHUNK, "clients get on"
+    assert writes > 100 * SEEDS_PER_CHUNK, "clients make progress"
 
 
 @contextmanager
@@ -44,4 +44,4 @@ def _guards_forgotten() -> Iterator[None]:
 
 
 def test_a_write_without_its_guards_is_caught() -> None:
-    assert is_caught(_guards_forgotten, lambda seed: SharedScenario(seed).run(), CAUGHT_BY)
+    assert is_caught(_guards_forgotten, lambda seed: ExternalScenario(seed).run(), CAUGHT_BY)

@@ -29,7 +29,7 @@ def pass_time(bridge: Bridge, from_ms: int, ms: int) -> None:
         bridge.mode.expirer.expire(now_ms)
 
 
-def test_a_client_that_comes_to_another_bridge_takes_its_session_along(tmp_path: Path) -> None:
+def test_a_session_moves_with_its_client_to_another_bridge(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         old = world.open_session(first)
@@ -53,7 +53,7 @@ def test_a_client_that_comes_to_another_bridge_takes_its_session_along(tmp_path:
     run_shared(script)
 
 
-def test_a_client_that_comes_back_sees_what_its_last_connection_has_asked_for(tmp_path: Path) -> None:
+def test_a_reconnecting_client_sees_the_writes_of_its_previous_connection(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         last = world.open_session(bridge)
@@ -67,7 +67,7 @@ def test_a_client_that_comes_back_sees_what_its_last_connection_has_asked_for(tm
     run_shared(script)
 
 
-def test_a_session_opened_a_moment_ago_is_found_by_a_bridge_that_has_not_heard_of_it(tmp_path: Path) -> None:
+def test_a_new_session_is_found_by_a_bridge_whose_replica_does_not_have_it_yet(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         near = world.backends[0]
@@ -100,7 +100,7 @@ def test_a_wrong_password_moves_nothing(tmp_path: Path) -> None:
     run_shared(script)
 
 
-def test_silence_is_counted_by_the_bridge_that_holds_the_session_alone(tmp_path: Path) -> None:
+def test_only_the_bridge_that_holds_a_session_expires_it(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         first, second = [await world.start_bridge(tmp_path) for _ in range(2)]
         peer = world.open_session(first)
@@ -116,7 +116,7 @@ def test_silence_is_counted_by_the_bridge_that_holds_the_session_alone(tmp_path:
     run_shared(script)
 
 
-def test_a_dead_bridges_sessions_get_a_whole_timeout_and_one_heir(tmp_path: Path) -> None:
+def test_one_bridge_adopts_a_dead_bridges_sessions_and_grants_a_full_timeout(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         first, second, third = [await world.start_bridge(tmp_path) for _ in range(3)]
         peer = world.open_session(first)
@@ -136,7 +136,7 @@ def test_a_dead_bridges_sessions_get_a_whole_timeout_and_one_heir(tmp_path: Path
     run_shared(script)
 
 
-def test_a_lease_outlives_the_longest_that_its_session_may_last_without_a_word(tmp_path: Path) -> None:
+def test_a_lease_outlives_the_longest_silence_that_its_session_can_survive(tmp_path: Path) -> None:
     """The lease is renewed when the client sends something, which may be a third of the timeout before its bridge dies.
 
     The other bridges notice the death after 12 s. Then the session gets a full timeout, which may have grown since it
@@ -161,7 +161,7 @@ def test_a_lease_outlives_the_longest_that_its_session_may_last_without_a_word(t
     run_shared(script)
 
 
-def test_a_session_whose_client_has_come_back_elsewhere_is_not_ended(tmp_path: Path) -> None:
+def test_a_session_that_moved_to_another_bridge_is_not_expired(tmp_path: Path) -> None:
     """The old bridge is partitioned for a full timeout, and learns of the move only when its expiry loses the race."""
 
     async def script(world: SharedWorld) -> None:
@@ -203,7 +203,7 @@ def test_silent_sessions_end_together_though_they_have_one_busy_parent(tmp_path:
 
 
 @pytest.mark.parametrize("loses_race", [False, True])
-def test_who_ends_its_session_need_not_wait_for_the_answer(tmp_path: Path, loses_race: bool) -> None:
+def test_a_client_that_closes_its_session_need_not_wait_for_the_reply(tmp_path: Path, loses_race: bool) -> None:
     """ZooKeeper's C client sends the request and closes the socket at once. Another client writes to the same parent
     meanwhile.
     """
@@ -227,7 +227,7 @@ def test_who_ends_its_session_need_not_wait_for_the_answer(tmp_path: Path, loses
 
 
 @pytest.mark.parametrize("is_made_again", [False, True])
-def test_a_session_ends_though_somebody_has_just_deleted_its_ephemeral_and_the_parent(
+def test_a_session_ends_though_another_client_has_just_deleted_its_ephemeral_and_the_parent(
     tmp_path: Path, is_made_again: bool
 ) -> None:
     """The bridge that ends the session has received neither delete, so its first plan must not take effect."""

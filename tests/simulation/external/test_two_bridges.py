@@ -49,7 +49,7 @@ def test_sequential_names_of_two_bridges_are_all_there_and_none_twice(tmp_path: 
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_of_two_who_create_one_znode_one_wins(tmp_path: Path, seed: int) -> None:
+def test_exactly_one_of_two_creates_of_a_znode_succeeds(tmp_path: Path, seed: int) -> None:
     async def script(world: SharedWorld) -> None:
         peers = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         for number in range(10):
@@ -95,7 +95,7 @@ def test_a_sessions_writes_take_effect_in_their_order_over_lost_races(tmp_path: 
     run_shared(script, seed)
 
 
-def test_what_a_session_wrote_behind_a_lost_race_waits_for_it(tmp_path: Path) -> None:
+def test_a_sessions_later_write_waits_for_the_retry_of_one_that_lost_a_race(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         writer, rival = [world.open_session(await world.start_bridge(tmp_path)) for _ in range(2)]
         for path in ("/a", "/b"):
@@ -106,7 +106,7 @@ def test_what_a_session_wrote_behind_a_lost_race_waits_for_it(tmp_path: Path) ->
         rival.send(opcodes.SET_ACL, SetACLRequest("/a", OPEN, -1).encode())
         assert away.send()
         writer.set_data("/a")
-        assert near.send()  # and it has lost
+        assert near.send()  # It loses the race.
         writer.set_data("/b")
         assert not near.send()
         assert near.answer()
@@ -118,7 +118,7 @@ def test_what_a_session_wrote_behind_a_lost_race_waits_for_it(tmp_path: Path) ->
     run_shared(script)
 
 
-def test_behind_a_write_of_unknown_fate_nothing_of_its_session_follows(tmp_path: Path) -> None:
+def test_no_write_of_a_session_follows_one_with_an_unknown_outcome(tmp_path: Path) -> None:
     """A client writes a configuration and then a ready flag. The flag must never be set without the configuration."""
 
     async def script(world: SharedWorld) -> None:
@@ -130,7 +130,7 @@ def test_behind_a_write_of_unknown_fate_nothing_of_its_session_follows(tmp_path:
         rival.send(opcodes.SET_ACL, SetACLRequest("/config", OPEN, -1).encode())
         assert away.send()
         writer.set_data("/config", b"new")
-        assert near.send()  # and it has lost, which nobody hears
+        assert near.send()  # It loses the race, but the response is lost.
         writer.set_data("/ready", b"yes")
         assert near.lose_answer()
         world.settle()
@@ -140,7 +140,7 @@ def test_behind_a_write_of_unknown_fate_nothing_of_its_session_follows(tmp_path:
     run_shared(script)
 
 
-def test_behind_a_write_that_never_reached_the_store_nothing_of_its_session_follows(tmp_path: Path) -> None:
+def test_no_write_of_a_session_follows_one_that_never_reached_the_store(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         writer = world.open_session(await world.start_bridge(tmp_path))
         for path in ("/config", "/ready"):
@@ -150,7 +150,7 @@ def test_behind_a_write_that_never_reached_the_store_nothing_of_its_session_foll
         writer.set_data("/config", b"new")
         (chain,) = outbox.take()
         writer.set_data("/ready", b"yes")
-        outbox.failed(chain, "nobody answers", False)
+        outbox.failed(chain, "no endpoint answers", False)
         world.settle()
         assert writer.transport.is_closed
         assert [world.bridges[0].replica.znodes[path].data for path in ("/config", "/ready")] == [b"", b""]
@@ -158,7 +158,7 @@ def test_behind_a_write_that_never_reached_the_store_nothing_of_its_session_foll
     run_shared(script)
 
 
-def test_unrelated_writes_of_one_moment_share_a_revision_and_siblings_never_do(tmp_path: Path) -> None:
+def test_concurrent_unrelated_writes_share_a_revision_and_siblings_never_do(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         peers = [world.open_session(bridge) for _ in range(4)]
@@ -177,7 +177,7 @@ def test_unrelated_writes_of_one_moment_share_a_revision_and_siblings_never_do(t
     run_shared(script)
 
 
-def test_a_refusal_is_confirmed_by_the_store_before_it_is_told(tmp_path: Path) -> None:
+def test_an_error_is_confirmed_by_the_store_before_it_is_sent(tmp_path: Path) -> None:
     """The other bridge has already deleted the child, but this bridge has not received the event."""
 
     async def script(world: SharedWorld) -> None:
@@ -206,7 +206,7 @@ def test_a_refusal_is_confirmed_by_the_store_before_it_is_told(tmp_path: Path) -
     run_shared(script)
 
 
-def test_who_asks_for_a_znode_whose_key_an_etcd_client_deleted_is_answered(tmp_path: Path) -> None:
+def test_a_create_of_a_znode_whose_key_an_etcd_client_deleted_is_answered(tmp_path: Path) -> None:
     """The znode stays in the tree because it has children, although its key is gone from the store."""
 
     async def script(world: SharedWorld) -> None:
@@ -294,7 +294,7 @@ def test_a_session_with_a_thousand_ephemerals_ends_in_one_revision(tmp_path: Pat
     run_shared(script)
 
 
-def test_the_end_of_a_lease_is_written_down_for_all_parents_though_one_is_busy(tmp_path: Path) -> None:
+def test_a_revoked_lease_updates_the_pzxid_of_all_parents_though_one_is_busy(tmp_path: Path) -> None:
     """A bridge that starts later must show the same Stats. The final check of `run_shared` compares them."""
 
     async def script(world: SharedWorld) -> None:
@@ -317,7 +317,7 @@ def test_the_end_of_a_lease_is_written_down_for_all_parents_though_one_is_busy(t
     run_shared(script)
 
 
-def test_the_end_of_a_lease_is_written_down_for_many_parents_with_acls(tmp_path: Path) -> None:
+def test_a_revoked_lease_updates_the_pzxid_of_many_parents_with_acls(tmp_path: Path) -> None:
     """A parent with an ACL needs more compares, and etcd limits the compares of one transaction."""
 
     async def script(world: SharedWorld) -> None:
@@ -341,7 +341,7 @@ def test_the_end_of_a_lease_is_written_down_for_many_parents_with_acls(tmp_path:
     run_shared(script)
 
 
-def test_a_session_ends_on_a_store_that_takes_less_at_once(tmp_path: Path) -> None:
+def test_a_session_ends_on_a_store_with_a_low_limit_of_operations(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path, Limits(16, 1 << 20, True))
         owner = world.open_session(bridge)
@@ -358,7 +358,7 @@ def test_a_session_ends_on_a_store_that_takes_less_at_once(tmp_path: Path) -> No
     run_shared(script)
 
 
-def test_what_the_server_looked_at_for_itself_is_no_burden_to_the_next_write(tmp_path: Path) -> None:
+def test_the_servers_own_reads_add_no_guards_to_the_next_write(tmp_path: Path) -> None:
     """The server reads more keys than one transaction can compare: deleted parents, and containers that are already
     reaped.
     """
@@ -386,7 +386,7 @@ def test_what_the_server_looked_at_for_itself_is_no_burden_to_the_next_write(tmp
     run_shared(script)
 
 
-def test_a_container_is_reaped_though_its_parent_is_busy_and_what_took_its_place_is_not(tmp_path: Path) -> None:
+def test_a_container_is_reaped_though_its_parent_is_busy_but_a_znode_that_replaced_one_is_not(tmp_path: Path) -> None:
     async def script(world: SharedWorld) -> None:
         bridge = await world.start_bridge(tmp_path)
         peer, busy = [world.open_session(bridge) for _ in range(2)]

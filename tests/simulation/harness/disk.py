@@ -9,7 +9,7 @@ they are written again. They vanish when the power fails or they are evicted.
 Worked example, a file of 8 synced bytes with `write_synced(b"xyz", 8)` in flight:
     killed          8 bytes, and 0 to 3 more
     power failure   8 bytes, and each unsynced sector with a probability of one half
-    completed       11 bytes whatever happens
+    completed       11 bytes whatever fault
     failed          11 bytes, also after another sync; 8 bytes after a power failure or an eviction
 """
 
@@ -28,7 +28,7 @@ from tests.simulation.harness.threads import current_threads
 from tests.simulation.harness.world import World
 
 SECTOR_BYTES: Final = 512
-ROOM_BYTES: Final = 1 << 40
+FREE_BYTES: Final = 1 << 40
 LATENCY_S: Final = (0.0001, 0.002)
 """The latency of one operation on a healthy disk: minimum and maximum."""
 
@@ -39,7 +39,7 @@ class _File:
     def __init__(self) -> None:
         self.data = bytearray()
         self.synced = b""
-        self.under_way: tuple[bytes, int] | None = None
+        self.in_flight: tuple[bytes, int] | None = None
         self.lost: Final[set[int]] = set()
         """The offsets of the sectors that are clean in the page cache and differ from the disk."""
 
@@ -91,7 +91,7 @@ class SimDisk:
         self.refused_count = 0
         self.delayed_count = 0
 
-    def rest(self) -> None:
+    def delay(self) -> None:
         """Delays the calling thread by one operation's latency. The event loop is not delayed, as it does no disk I/O
         while it serves.
         """
@@ -100,15 +100,15 @@ class SimDisk:
             stall_s = max(self.stalled_until_s - self.world.now_s, 0.0)
             if stall_s or self.latency_s != LATENCY_S:
                 self.delayed_count += 1
-            threads.rest(stall_s + self.world.rng.uniform(*self.latency_s))
+            threads.sleep(stall_s + self.world.rng.uniform(*self.latency_s))
 
     def kill(self) -> None:
         """Simulates the death of the process: the page cache stays, with a random prefix of each write in flight."""
         for file in self.files.values():
-            if file.under_way is not None:
-                data, offset = file.under_way
+            if file.in_flight is not None:
+                data, offset = file.in_flight
                 file.write(data[: self.world.rng.randint(0, len(data))], offset)
-                file.under_way = None
+                file.in_flight = None
         self.engine.rollback()
         if self.is_failing:
             self.fail_write_back()
@@ -135,9 +135,9 @@ class SimDisk:
         for file in self.files.values():
             file.evict()
             after = bytearray(file.data)
-            if file.under_way is not None:
-                _put(after, *file.under_way)
-                file.under_way = None
+            if file.in_flight is not None:
+                _put(after, *file.in_flight)
+                file.in_flight = None
             self._lose_sectors(file, after)
         for path in list(self.files):
             if path not in self.synced_names:
@@ -178,11 +178,11 @@ class SimFileOps(FileOps):
         self._next = 3
         self.is_dead = False
 
-    def _check(self, needs_room: bool = False) -> None:
-        self._disk.rest()
+    def _check(self, needs_space: bool = False) -> None:
+        self._disk.delay()
         if self.is_dead:
             raise OSError(errno.EIO, "this process is dead")
-        if needs_room and self._disk.is_full:
+        if needs_space and self._disk.is_full:
             self._disk.refused_count += 1
             raise OSError(errno.ENOSPC, "No space left on device")
 
@@ -236,9 +236,9 @@ class SimFileOps(FileOps):
 
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
         file = self._file(descriptor)
-        file.under_way = (data, offset)
+        file.in_flight = (data, offset)
         self._check(True)
-        file.under_way = None
+        file.in_flight = None
         file.write(data, offset)
         self._sync(file)
 
@@ -308,7 +308,7 @@ class SimFileOps(FileOps):
                 names[known] = file
 
     def free_bytes(self, path: Path) -> int:
-        return 0 if self._disk.is_full else ROOM_BYTES
+        return 0 if self._disk.is_full else FREE_BYTES
 
 
 class _SimIncoming(IncomingEngine):
@@ -316,22 +316,22 @@ class _SimIncoming(IncomingEngine):
 
     def __init__(self, disk: SimDisk, engine: SimEngine) -> None:
         self._disk: Final = disk
-        self._beside: Final = engine
+        self._predecessor: Final = engine
         self._incoming: Final = disk.engine.open_incoming()
 
-    def _rest(self) -> None:
-        self._disk.rest()
-        self._beside.check_alive()
+    def _delay(self) -> None:
+        self._disk.delay()
+        self._predecessor.check_alive()
 
     def append(self, table: int, pairs: list[tuple[bytes, bytes]]) -> None:
-        self._rest()
+        self._delay()
         if self._disk.is_full:
             self._disk.refused_count += 1
             raise EngineFull("No space left on device")
         self._incoming.append(table, pairs)
 
     def finish(self) -> None:
-        self._rest()
+        self._delay()
         self._incoming.finish()
 
     def close(self) -> None:
@@ -341,20 +341,20 @@ class _SimIncoming(IncomingEngine):
 class SimEngine(Engine):
     """The machine's storage engine as one process has opened it. Its sync has the disk's latency."""
 
-    def __init__(self, disk: SimDisk, beside: SimEngine | None = None) -> None:
+    def __init__(self, disk: SimDisk, predecessor: SimEngine | None = None) -> None:
         """Opens the disk's engine or, if `predecessor` is given, the engine that is to replace `predecessor`."""
         self._disk: Final = disk
-        self._beside: Final = beside
-        if beside is None:
+        self._predecessor: Final = predecessor
+        if predecessor is None:
             disk.open_engine()
-        successor = None if beside is None else disk.engine.successor
+        successor = None if predecessor is None else disk.engine.successor
         self._engine: Final = disk.engine if successor is None else successor
         self._is_dead = False
 
     @property
     def is_dead(self) -> bool:
         """True once the process has died. From then on its operations do not reach the disk."""
-        return self._is_dead if self._beside is None else self._beside.is_dead
+        return self._is_dead if self._predecessor is None else self._predecessor.is_dead
 
     @is_dead.setter
     def is_dead(self, is_dead: bool) -> None:
@@ -398,7 +398,7 @@ class SimEngine(Engine):
 
     def sync(self) -> None:
         self._alive()
-        self._disk.rest()
+        self._disk.delay()
         engine = self._alive()
         if self._disk.is_failing:
             self._disk.refused_count += 1
@@ -415,14 +415,14 @@ class SimEngine(Engine):
         return self._alive().has_open_view
 
     def rewrite(self) -> None:
-        self._disk.rest()
+        self._disk.delay()
 
     def swap(self) -> None:
         self._alive()
 
     def open_incoming(self) -> IncomingEngine:
         self._alive()
-        self._disk.rest()
+        self._disk.delay()
         return _SimIncoming(self._disk, self)
 
     def open_successor(self) -> Engine | None:

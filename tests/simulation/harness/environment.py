@@ -28,7 +28,7 @@ def simulated_system(world: World) -> Iterator[None]:
 
     def time_ns() -> int:
         loop = _loop()
-        return int((world.now_s + (loop.wall_offset_s if loop is not None else 0.0)) * 1e9)
+        return int((world.now_s + (loop.wall_clock_offset_s if loop is not None else 0.0)) * 1e9)
 
     def thread(*, target: Any, name: str, daemon: bool) -> SimThread:
         return SimThread(_threads(), target)

@@ -19,7 +19,7 @@ from tests.simulation.harness.world import World
 if TYPE_CHECKING:
     from tests.simulation.harness.network import SimServer
 
-TURN_S: Final = (1e-6, 30e-6)
+CALLBACK_S: Final = (1e-6, 30e-6)
 """The virtual time that one callback takes: minimum and maximum."""
 CLOSE_TRIES: Final = 50
 """How often `_close` retries. A coroutine awaits at most a few times while it cleans up."""
@@ -46,7 +46,7 @@ class SimLoop(asyncio.AbstractEventLoop):
         self._is_step_due = False
         self._is_paused = False
         self.is_dead = False
-        self.wall_offset_s = 0.0
+        self.wall_clock_offset_s = 0.0
         """The difference between this process's wall clock and the world's time. A fault can change it."""
 
     # --- running ---
@@ -93,7 +93,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def _step_soon(self) -> None:
         if self._ready and not self._is_step_due and not self._is_paused and not self.is_dead:
             self._is_step_due = True
-            self.world.after(self.world.rng.uniform(*TURN_S), self._step)
+            self.world.after(self.world.rng.uniform(*CALLBACK_S), self._step)
 
     def _step(self) -> None:
         self._is_step_due = False
@@ -152,7 +152,7 @@ class SimLoop(asyncio.AbstractEventLoop):
     def create_future(self) -> asyncio.Future[Any]:
         return asyncio.Future(loop=self)
 
-    def create_task(  # type: ignore[override]  # eager starts and other options are asked for by nobody here
+    def create_task(  # type: ignore[override]  # the product uses no other options
         self, coro: Coroutine[Any, Any, Any], *, name: str | None = None, context: contextvars.Context | None = None
     ) -> asyncio.Task[Any]:
         task = asyncio.Task(coro, loop=self, name=name, context=context)
@@ -182,7 +182,7 @@ class SimLoop(asyncio.AbstractEventLoop):
 
     # --- network ---
 
-    async def create_server(  # type: ignore[override]  # only what the product gives it
+    async def create_server(  # type: ignore[override]  # only the parameters that the product uses
         self, protocol_factory: Callable[[], asyncio.Protocol], host: str | None, port: int, *, backlog: int = 100
     ) -> SimServer:
         assert self.listen is not None, f"{self.name} has no network"
@@ -209,6 +209,6 @@ def _close(coro: object) -> None:
     for _ in range(CLOSE_TRIES):
         try:
             coro.close()
-        except BaseException:  # what a dead process meets while it is taken apart is nobody's
+        except BaseException:  # Errors while a dead process unwinds mean nothing.
             continue
         return

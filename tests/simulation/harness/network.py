@@ -44,7 +44,7 @@ class SimNetwork:
         self.world: Final = world
         self._ports: Final[dict[int, tuple[SimLoop, Callable[[], asyncio.Protocol]]]] = {}
         self.connections: Final[list[Connection]] = []
-        self._cut: Final[set[str]] = set()
+        self._partitioned: Final[set[str]] = set()
         self._client_port = 40_000
 
     def listen(self, loop: SimLoop) -> Callable[[Callable[[], asyncio.Protocol], str, int], SimServer]:
@@ -69,7 +69,7 @@ class SimNetwork:
 
     def _accept(self, name: str, port: int, client: asyncio.Protocol) -> None:
         found = self._ports.get(port)
-        if found is None or found[0].is_dead or name in self._cut:
+        if found is None or found[0].is_dead or name in self._partitioned:
             self.world.after(0.001, lambda: client.connection_lost(ConnectionRefusedError()))
             return
         loop, factory = found
@@ -78,9 +78,9 @@ class SimNetwork:
         self.connections.append(connection)
         connection.open(factory, client)
 
-    def cut(self, name: str) -> bool:
+    def partition(self, name: str) -> bool:
         """Blocks all traffic between a client and the servers. Returns True if the client had a connection."""
-        self._cut.add(name)
+        self._partitioned.add(name)
         found = [connection for connection in self.connections if connection.name == name]
         for connection in found:
             connection.is_broken = self.world.rng.random() < 0.5
@@ -92,13 +92,13 @@ class SimNetwork:
         An intact connection delivers the delayed bytes. A connection that lost bytes stays silent until one side closes
         it.
         """
-        if name in self._cut:
-            self._cut.discard(name)
+        if name in self._partitioned:
+            self._partitioned.discard(name)
             for connection in [connection for connection in self.connections if connection.name == name]:
                 connection.release()
 
-    def is_cut(self, name: str) -> bool:
-        return name in self._cut
+    def is_partitioned(self, name: str) -> bool:
+        return name in self._partitioned
 
     def is_delivering(self, transport: asyncio.BaseTransport | None) -> bool:
         """Returns True if bytes written to the transport now will reach the other end soon."""
@@ -173,7 +173,7 @@ class SimTransport(asyncio.Transport):
         self._client_port: Final = client_port
         self.protocol: asyncio.Protocol | None = None
         self._arrived = bytearray()
-        self._on_way_bytes = 0
+        self._in_flight_bytes = 0
         self._due_s = 0.0
         self._is_reading = True
         self._is_closing = False
@@ -192,14 +192,16 @@ class SimTransport(asyncio.Transport):
     def is_delivering(self) -> bool:
         """True if bytes written now will reach the other end soon."""
         connection = self._connection
-        return connection.is_open and not connection.is_broken and not connection.network.is_cut(connection.name)
+        return (
+            connection.is_open and not connection.is_broken and not connection.network.is_partitioned(connection.name)
+        )
 
     def write(self, data: Any) -> None:
         if self._is_closing or not self._connection.is_open:
             return
         if self._connection.is_broken:
             return
-        if self._connection.network.is_cut(self._connection.name):
+        if self._connection.network.is_partitioned(self._connection.name):
             self._connection.hold(self, bytes(data))
             return
         self._send(lambda: self._other.arrive(bytes(data)), len(data))
@@ -207,11 +209,11 @@ class SimTransport(asyncio.Transport):
     def _send(self, act: Callable[[], None], size: int) -> None:
         world = self._connection.network.world
         other = self._other
-        other._on_way_bytes += size
+        other._in_flight_bytes += size
         other._due_s = max(other._due_s, world.now_s) + world.rng.uniform(*DELAY_S)
 
         def deliver() -> None:
-            other._on_way_bytes -= size
+            other._in_flight_bytes -= size
             act()
 
         world.after(other._due_s - world.now_s, deliver)
@@ -221,7 +223,7 @@ class SimTransport(asyncio.Transport):
 
     def unread_bytes(self) -> int:
         """Returns the number of bytes for this end that are in flight or not read yet."""
-        return self._on_way_bytes + len(self._arrived)
+        return self._in_flight_bytes + len(self._arrived)
 
     def get_write_buffer_size(self) -> int:
         return self._other.unread_bytes()
@@ -243,7 +245,7 @@ class SimTransport(asyncio.Transport):
         size = len(self._arrived)
         rng = self._connection.network.world.rng
         if size > 1 and rng.random() < 0.05:
-            size = rng.randint(1, size)  # a read ends where it will
+            size = rng.randint(1, size)  # A read may return fewer bytes than have arrived.
         data = bytes(self._arrived[:size])
         del self._arrived[:size]
         self.protocol.data_received(data)
@@ -295,8 +297,8 @@ class SimTransport(asyncio.Transport):
             self._is_lost = True
             protocol.connection_lost(error)
 
-        if not self._is_server and self._connection.network.is_cut(self._connection.name):
-            return  # the reset is lost on its way; the client finds out by itself
+        if not self._is_server and self._connection.network.is_partitioned(self._connection.name):
+            return  # The partition swallows the reset, so the client has to time out.
         self._call(lose)
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:

@@ -8,7 +8,7 @@ from etcdcore.raft.messages import Entry
 from etcdcore.types import LogIndex, MemberId, Term
 
 
-class Promise:
+class SafetyProperty:
     """One safety property, with the number of times it was checked and its violations."""
 
     def __init__(self, name: str) -> None:
@@ -16,22 +16,22 @@ class Promise:
         self.check_count = 0
         self.violations: list[str] = []
 
-    def check(self, is_kept: bool, text: str) -> None:
+    def check(self, holds: bool, text: str) -> None:
         self.check_count += 1
-        if not is_kept:
+        if not holds:
             self.violations.append(text)
 
 
-class Checkers:
+class RaftChecks:
     """Checks every leader, written entry, applied entry and read that the simulator reports."""
 
     def __init__(self) -> None:
-        self.election_safety = Promise("election safety")
-        self.leader_append_only = Promise("leader append-only")
-        self.log_matching = Promise("log matching")
-        self.leader_completeness = Promise("leader completeness")
-        self.state_machine_safety = Promise("state machine safety")
-        self.linearizable_reads = Promise("linearizable reads")
+        self.election_safety = SafetyProperty("election safety")
+        self.leader_append_only = SafetyProperty("leader append-only")
+        self.log_matching = SafetyProperty("log matching")
+        self.leader_completeness = SafetyProperty("leader completeness")
+        self.state_machine_safety = SafetyProperty("state machine safety")
+        self.linearizable_reads = SafetyProperty("linearizable reads")
         self.leaders: dict[Term, MemberId] = {}
         self.committed: dict[LogIndex, tuple[Term, bytes]] = {}
         self._committed_in: dict[LogIndex, Term] = {}
@@ -39,7 +39,7 @@ class Checkers:
         self._index_of: dict[bytes, LogIndex] = {}
         self._leader_logs: dict[MemberId, tuple[Term, dict[LogIndex, Term]]] = {}
 
-    def promises(self) -> list[Promise]:
+    def properties(self) -> list[SafetyProperty]:
         return [
             self.election_safety,
             self.leader_append_only,
@@ -49,9 +49,9 @@ class Checkers:
             self.linearizable_reads,
         ]
 
-    def check_all_kept(self) -> None:
-        for promise in self.promises():
-            assert not promise.violations, f"{promise.name}: {promise.violations[:3]}"
+    def check_no_violations(self) -> None:
+        for safety in self.properties():
+            assert not safety.violations, f"{safety.name}: {safety.violations[:3]}"
 
     def leader_seen(self, member_id: MemberId, term: Term, log: RaftLog) -> None:
         """Checks a member that considers itself the leader. The simulator calls this repeatedly during a run."""

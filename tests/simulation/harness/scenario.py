@@ -46,7 +46,7 @@ class SeededScenario:
             try:
                 self._run()
             except BaseException as error:
-                error.add_note(world.story())
+                error.add_note(world.failure_report())
                 raise
             finally:
                 self._dispose()

@@ -80,7 +80,7 @@ class MemberProcess(Process):
         super().__init__(machine.world, name)
 
     def _open(self) -> None:
-        self.loop.wall_offset_s = self.machine.wall_offset_s
+        self.loop.wall_clock_offset_s = self.machine.wall_clock_offset_s
         self.member = self.machine.open_member(self)
 
     async def _serve(self) -> None:
@@ -142,7 +142,7 @@ class Machine:
         self.world: Final = world
         self.name: Final = name
         self.disk: Final = SimDisk(world)
-        self.wall_offset_s = 0.0
+        self.wall_clock_offset_s = 0.0
         self.commit_interval_ms = world.rng.choice((20, 100, 400))
         self.checkpoint_interval_s = world.rng.choice((0.2, 1.0, 5.0))
         self.kept_entries = 4
@@ -155,7 +155,7 @@ class Machine:
         assert self.process is None, "a machine runs one process at a time"
         self._start_count += 1
         self.process = self.process_type(self, f"{self.name}.{self._start_count}")
-        self.world.note(f"{self.name} starts")
+        self.world.trace(f"{self.name} starts")
 
     def open_member(self, process: MemberProcess, *connect: Callable[[Member], PeersPort], **settings: Any) -> Member:
         """Opens the member of a starting process. An ensemble adds `connect` and more `MemberConfig` fields."""

@@ -42,10 +42,10 @@ class SimThreads:
         thread = greenlet(work, parent=self._main)
         self._begun[:] = [other for other in self._begun if not other.dead]
         self._begun.append(thread)
-        self._go_on(thread)
+        self._schedule(thread)
         return thread
 
-    def rest(self, duration_s: float) -> None:
+    def sleep(self, duration_s: float) -> None:
         """Suspends the calling thread for `duration_s` of virtual time."""
         thread = getcurrent()
         self.world.after(duration_s, lambda: self._enter(thread))
@@ -57,7 +57,7 @@ class SimThreads:
 
     def wake(self, thread: greenlet) -> None:
         """Makes a waiting thread runnable."""
-        self._go_on(thread)
+        self._schedule(thread)
 
     def pause(self) -> None:
         """Keeps all threads from running until `resume` is called."""
@@ -68,7 +68,7 @@ class SimThreads:
         self._is_paused = False
         held, self._held[:] = list(self._held), []
         for thread in held:
-            self._go_on(thread)
+            self._schedule(thread)
 
     def kill(self) -> None:
         """Keeps all threads from ever running again."""
@@ -82,12 +82,12 @@ class SimThreads:
         assert self._is_dead, "only a dead process can be disposed of"
         for thread in self._begun:
             thread.parent = getcurrent()
-            with suppress(BaseException):  # what a dead process meets while it is taken apart is nobody's
+            with suppress(BaseException):  # Errors while a dead process unwinds mean nothing.
                 thread.throw(GreenletExit)
         self._begun.clear()
         self._held.clear()
 
-    def _go_on(self, thread: greenlet) -> None:
+    def _schedule(self, thread: greenlet) -> None:
         self.world.after(self.world.rng.uniform(*START_S), lambda: self._enter(thread))
 
     def _enter(self, thread: greenlet) -> None:

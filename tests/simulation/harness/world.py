@@ -8,7 +8,7 @@ from heapq import heappop, heappush
 from random import Random
 from typing import Final
 
-TOLD_LINES: Final = 60
+REPORT_LINES: Final = 60
 
 
 class SimulationStuck(AssertionError):
@@ -47,7 +47,7 @@ class World:
     def step(self) -> None:
         """Advances the time to the next event and runs that event."""
         if not self._events:
-            raise SimulationStuck(f"seed {self.seed}: nothing is left to happen at {self.now_s:.6f}")
+            raise SimulationStuck(f"seed {self.seed}: no event is left at {self.now_s:.6f}")
         self.now_s, _, act = heappop(self._events)
         self.event_count += 1
         act()
@@ -66,7 +66,7 @@ class World:
         self.after(duration_s, lambda: reached.append(True))
         self.run_until(lambda: bool(reached), duration_s + 1, "time passes")
 
-    def note(self, line: str) -> None:
+    def trace(self, line: str) -> None:
         """Appends a line to the trace."""
         text = f"{self.now_s:.6f} {line}"
         self._digest.update(text.encode())
@@ -93,16 +93,16 @@ class World:
     def _count_fault(self, line: str, in_flight: int, effect: int) -> None:
         if in_flight and effect:
             self.faults.append(f"{self.now_s:.3f} {line}, with {in_flight} requests in flight")
-            self.note(f"FAULT {line}")
+            self.trace(f"FAULT {line}")
         else:
-            self.note(f"without effect: {line}")
+            self.trace(f"without effect: {line}")
 
     def digest(self) -> str:
         """Returns a hash of the trace so far. Two runs with equal digests have behaved the same."""
         return self._digest.hexdigest()[:16]
 
-    def story(self) -> str:
+    def failure_report(self) -> str:
         """Returns the text for a failure: the command that replays the seed, all faults, and the end of the trace."""
-        again = f"again: make simulate SEEDS=1 FIRST={self.seed}"
-        lines = [f"seed {self.seed} at {self.now_s:.3f} ({again})", *self.faults, "...", *self._lines[-TOLD_LINES:]]
+        again = f"replay: make simulate SEEDS=1 FIRST={self.seed}"
+        lines = [f"seed {self.seed} at {self.now_s:.3f} ({again})", *self.faults, "...", *self._lines[-REPORT_LINES:]]
         return "\n".join(lines)

@@ -9,7 +9,7 @@ from tests.waiting import until
 
 
 @on_loop
-async def test_an_expired_lease_is_revoked_unless_the_listener_takes_care_of_it(tmp_path: Path) -> None:
+async def test_an_expired_lease_is_revoked_unless_the_listener_handles_it(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, recorder):
         recorder.keeps.add(8)
         await decide(member, LeaseGrant(7, 1))

@@ -67,7 +67,7 @@ class Chaos:
             network.isolate(group, members)
         elif draw < 0.018:
             one, other = self.rng.sample(sorted(members), 2)
-            network.cut.add((one, other))
+            network.blocked.add((one, other))
         elif draw < 0.020 and cluster.leader() is not None:
             leader = cluster.leader()
             assert leader is not None
@@ -124,7 +124,7 @@ class Chaos:
                 self.joint_count += 1
 
 
-class RestlessLeaders(Chaos):
+class UnstableLeaders(Chaos):
     """Partitions each leader soon after its election and reconnects the previous one, as in figure 8 of the Raft paper.
 
     This leaves entries of old terms in some logs. Later leaders replicate them, each in a message of its own.
@@ -133,7 +133,7 @@ class RestlessLeaders(Chaos):
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster)
         self._term = Term(0)
-        self._cut_at = 0
+        self._isolate_at = 0
 
     def _inject_fault(self) -> None:
         cluster = self.cluster
@@ -142,10 +142,10 @@ class RestlessLeaders(Chaos):
             return
         if leader.term > self._term:
             self._term = leader.term
-            self._cut_at = cluster.now + self.rng.choice((0, 0, 0, 1, 2, 3, 5, 8))
+            self._isolate_at = cluster.now + self.rng.choice((0, 0, 0, 1, 2, 3, 5, 8))
             cluster.network.delay_max = self.rng.choice((1, 3))
-        if cluster.now <= self._cut_at:
+        if cluster.now <= self._isolate_at:
             cluster.propose(leader.member_id, LARGE + b"%d" % cluster.now)
-        if cluster.now == self._cut_at:
-            cluster.network.cut.clear()
+        if cluster.now == self._isolate_at:
+            cluster.network.blocked.clear()
             cluster.network.isolate({leader.member_id}, set(cluster.members))

@@ -12,7 +12,7 @@ from etcdcore.raft.messages import MSG_SNAPSHOT, ConfChangeV2, ConfState, Messag
 from etcdcore.raft.raw_node import RawNode
 from etcdcore.raft.replicator import RaftConfig
 from etcdcore.types import MemberId, Term
-from tests.simulation.harness.raft_checks import Checkers
+from tests.simulation.harness.raft_checks import RaftChecks
 from tests.simulation.raft.disk import Disk
 from tests.simulation.raft.member import Member
 from tests.simulation.raft.network import Network
@@ -62,7 +62,7 @@ class Cluster:
         self.rng = Random(seed)
         self.now = 0
         self.network = Network(self.rng)
-        self.checkers = Checkers()
+        self.checkers = RaftChecks()
         self.disk_delay_max = 0
         self.tick_probability = 1.0
         self.acknowledged: list[bytes] = []
@@ -132,10 +132,10 @@ class Cluster:
                 if target is not None and target.driver is not None:
                     target.receive(message)
                     if self.rng.random() < 0.5:
-                        target.work_off()
+                        target.run_pending()
             self._report()
             for member_id in order:
-                self.members[member_id].work_off()
+                self.members[member_id].run_pending()
             self.check()
 
     def run_until_leader(self, steps_max: int = 400) -> RawNode:
@@ -260,7 +260,7 @@ class Cluster:
         if config.is_joint() or any(member.running().state.applied_index != leader.commit_index for member in members):
             return False
         values = self.members[leader.member_id].values()
-        assert all(member.values() == values for member in members), "one log, and another state"
+        assert all(member.values() == values for member in members), "members with the same log have different states"
         return True
 
     def _describe(self) -> str:

@@ -11,7 +11,7 @@ from etcdcore.raft.messages import ConfState, Entry, HardState, Snapshot, Snapsh
 from etcdcore.raft.storage import MemoryStorage
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.types import LogIndex, Term
-from tests.simulation.harness.raft_checks import Checkers
+from tests.simulation.harness.raft_checks import RaftChecks
 
 
 class Write:
@@ -38,7 +38,7 @@ class Disk(LogPort):
     copy.
     """
 
-    def __init__(self, conf_state: ConfState, rng: Random, checkers: Checkers) -> None:
+    def __init__(self, conf_state: ConfState, rng: Random, checkers: RaftChecks) -> None:
         self._rng: Final = rng
         self._checkers: Final = checkers
         self.engine = MemoryEngine()
@@ -65,7 +65,7 @@ class Disk(LogPort):
         if self._pending:
             self._pending[-1].release_before = index
         else:
-            self._cut(index)
+            self._truncate_before(index)
 
     # --- durability and crashes ---
 
@@ -90,7 +90,7 @@ class Disk(LogPort):
         self._write_entries(write.entries)
         if write.hard_state is not None:
             self._hard_state = write.hard_state
-        self._cut(write.release_before)
+        self._truncate_before(write.release_before)
         return write.token
 
     def _write_entries(self, entries: list[Entry]) -> None:
@@ -101,7 +101,7 @@ class Disk(LogPort):
         del self._entries[position:]
         self._entries.extend(entries)
 
-    def _cut(self, index: LogIndex) -> None:
+    def _truncate_before(self, index: LogIndex) -> None:
         count = index - 1 - self._base.index
         if count > 0:
             self._base = SnapshotMeta(LogIndex(index - 1), self._entries[count - 1].term, self._base.conf_state)

@@ -32,10 +32,10 @@ COMPACT_EVERY: Final = 25
 """Applied entries between two checkpoints."""
 KEEP: Final = 6
 """The entries that stay in memory below a checkpoint. They are few, so that slow members need snapshots."""
-TURNS_MAX: Final = 200
+ITERATIONS_MAX: Final = 200
 
 
-class Witness(RevisionListener):
+class Observer(RevisionListener):
     """Reports the revisions that one member applies to the cluster."""
 
     def __init__(self, cluster: Cluster, member_id: MemberId) -> None:
@@ -87,7 +87,7 @@ class Member(PeersPort, Host, Clock):
         self._installing = None
         self._seen_index = self._checkpoint_index = state.applied_index
         self.driver = Driver(CONFIG, raft, log, state, life, self.disk, self, self, self, rng.getrandbits(64))
-        self.driver.listeners.append(Witness(self._cluster, self.member_id))
+        self.driver.listeners.append(Observer(self._cluster, self.member_id))
         self.driver.start()
 
     def crash(self) -> None:
@@ -106,11 +106,11 @@ class Member(PeersPort, Host, Clock):
         if message.snapshot is None or not driver.raft.is_installing:
             driver.step(message)
 
-    def work_off(self) -> None:
+    def run_pending(self) -> None:
         """Runs all work that the driver has scheduled, and reports the disk writes that are durable by now."""
         driver = self.running()
         driver.process_ready()
-        for _ in range(TURNS_MAX):
+        for _ in range(ITERATIONS_MAX):
             token = self.disk.complete_due()
             if token:
                 driver.durable(token)
@@ -124,10 +124,10 @@ class Member(PeersPort, Host, Clock):
                 driver.run_apply()
             else:
                 break
-            self._look(driver)
+            self._check_applied(driver)
         self._maybe_checkpoint(driver)
 
-    def _look(self, driver: Driver) -> None:
+    def _check_applied(self, driver: Driver) -> None:
         """Checks the entries that were applied since the last call."""
         log, applied = self.disk.log, driver.state.applied_index
         for index in range(self._seen_index + 1, applied + 1):
@@ -149,7 +149,7 @@ class Member(PeersPort, Host, Clock):
 
     # --- snapshots ---
 
-    def travelling(self, message: Message) -> Message:
+    def with_state_copy(self, message: Message) -> Message:
         """Returns the snapshot message as it is sent, naming a copy of the member's current state."""
         driver = self.running()
         state = driver.state
@@ -186,7 +186,7 @@ class Member(PeersPort, Host, Clock):
 
     def send(self, messages: Sequence[Message]) -> None:
         for message in messages:
-            self._cluster.send(message if message.snapshot is None else self.travelling(message))
+            self._cluster.send(message if message.snapshot is None else self.with_state_copy(message))
 
     def send_data(self, member_id: MemberId, data: bytes) -> bool:
         return False

@@ -18,11 +18,11 @@ class Network:
         self.loss = 0.0
         self.duplication = 0.0
         self.delay_max = 1
-        self.cut: set[tuple[MemberId, MemberId]] = set()
+        self.blocked: set[tuple[MemberId, MemberId]] = set()
 
     def send(self, now: int, message: Message) -> bool:
         """Queues the message for delivery. Returns False if it is lost."""
-        if (message.sender, message.target) in self.cut or self._rng.random() < self.loss:
+        if (message.sender, message.target) in self.blocked or self._rng.random() < self.loss:
             return False
         copies = 2 if self._rng.random() < self.duplication else 1
         for _ in range(copies):
@@ -38,7 +38,7 @@ class Network:
         arrived = []
         while self._queue and self._queue[0][0] <= now:
             message = decode_message(heapq.heappop(self._queue)[2])
-            if (message.sender, message.target) not in self.cut:
+            if (message.sender, message.target) not in self.blocked:
                 arrived.append(message)
         return arrived
 
@@ -46,11 +46,11 @@ class Network:
         """Blocks the links between the two groups in both directions."""
         for one in group:
             for other in others - group:
-                self.cut.add((one, other))
-                self.cut.add((other, one))
+                self.blocked.add((one, other))
+                self.blocked.add((other, one))
 
     def heal(self) -> None:
-        self.cut.clear()
+        self.blocked.clear()
         self.loss = 0.0
         self.duplication = 0.0
         self.delay_max = 1

@@ -12,19 +12,19 @@ import pytest
 from etcdcore.raft.replicator import Replicator
 from tests.scale import scaled
 from tests.simulation.harness.planted import is_caught, plant
-from tests.simulation.harness.raft_checks import Promise
-from tests.simulation.raft.chaos import Chaos, RestlessLeaders
+from tests.simulation.harness.raft_checks import SafetyProperty
+from tests.simulation.raft.chaos import Chaos, UnstableLeaders
 from tests.simulation.raft.cluster import Cluster
 
-KEPT_SEEDS = (1033, 1185, 2368)
+REGRESSION_SEEDS = (1033, 1185, 2368)
 """Regression seeds. The first two left a cluster without a leader for good after the leader's own removal. In the
 third, a candidate won an election although a membership change had removed it meanwhile.
 """
-SEEDS = (*range(1, 1 + scaled(12)), *KEPT_SEEDS)
+SEEDS = (*range(1, 1 + scaled(12)), *REGRESSION_SEEDS)
 STEPS = 2000
-RESTLESS_SEEDS = (5, 6, 8, 11)
+UNSTABLE_SEEDS = (5, 6, 8, 11)
 """The first of these seeds catches the planted bug."""
-RESTLESS_STEPS = 1500
+UNSTABLE_STEPS = 1500
 CLUSTERS = ("three members", "five members", "changing members")
 
 
@@ -42,50 +42,50 @@ def run(kind: str, seed: int) -> Chaos:
     return chaos
 
 
-def check_kept(kind: str, name: str, check_count_min: int) -> None:
+def check_property(kind: str, name: str, check_count_min: int) -> None:
     """Checks that the named property held in all runs, and was checked often enough."""
     check_count = 0
     for seed in SEEDS:
-        promise: Promise = getattr(run(kind, seed).cluster.checkers, name)
-        assert not promise.violations, f"{kind}, seed {seed}: {promise.violations[:3]}"
-        check_count += promise.check_count
+        safety: SafetyProperty = getattr(run(kind, seed).cluster.checkers, name)
+        assert not safety.violations, f"{kind}, seed {seed}: {safety.violations[:3]}"
+        check_count += safety.check_count
     assert check_count >= check_count_min * len(SEEDS), f"only {check_count} checks of {name}"
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_a_term_has_one_leader_at_most(kind: str) -> None:
     """Election safety, Raft paper §5.2."""
-    check_kept(kind, "election_safety", 500)
+    check_property(kind, "election_safety", 500)
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_a_leader_only_appends_to_its_log(kind: str) -> None:
     """Leader append-only, Raft paper §5.3."""
-    check_kept(kind, "leader_append_only", 500)
+    check_property(kind, "leader_append_only", 500)
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_logs_with_one_entry_in_common_agree_up_to_it(kind: str) -> None:
     """Log matching, Raft paper §5.3."""
-    check_kept(kind, "log_matching", 300)
+    check_property(kind, "log_matching", 300)
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_a_leader_has_every_entry_committed_in_earlier_terms(kind: str) -> None:
     """Leader completeness, Raft paper §5.4."""
-    check_kept(kind, "leader_completeness", 20)
+    check_property(kind, "leader_completeness", 20)
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_no_two_members_apply_different_entries_at_one_index(kind: str) -> None:
     """State machine safety, Raft paper §5.4.3."""
-    check_kept(kind, "state_machine_safety", 300)
+    check_property(kind, "state_machine_safety", 300)
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
 def test_a_read_sees_all_that_was_committed_before_it_was_asked(kind: str) -> None:
     """ReadIndex, Raft thesis §6.4."""
-    check_kept(kind, "linearizable_reads", 10)
+    check_property(kind, "linearizable_reads", 10)
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
@@ -104,16 +104,16 @@ def test_membership_changes_really_happen_under_faults() -> None:
     assert sum(chaos.joint_count for chaos in runs) > 2 * len(runs)
 
 
-def _run_restless(seed: int) -> None:
-    chaos = RestlessLeaders(Cluster(seed, 5))
-    chaos.run(RESTLESS_STEPS)
-    chaos.cluster.checkers.check_all_kept()
+def _run_unstable(seed: int) -> None:
+    chaos = UnstableLeaders(Cluster(seed, 5))
+    chaos.run(UNSTABLE_STEPS)
+    chaos.cluster.checkers.check_no_violations()
 
 
-def test_leaders_that_are_cut_off_one_after_the_other_lose_nothing() -> None:
+def test_leaders_that_are_partitioned_one_after_another_lose_nothing() -> None:
     """Raft paper, figure 8."""
-    for seed in RESTLESS_SEEDS:
-        _run_restless(seed)
+    for seed in UNSTABLE_SEEDS:
+        _run_unstable(seed)
 
 
 def test_a_commit_from_an_old_term_is_caught() -> None:
@@ -134,4 +134,4 @@ def test_a_commit_from_an_old_term_is_caught() -> None:
         with plant(Replicator, "_maybe_commit", count_only):
             yield
 
-    assert is_caught(planted, _run_restless, RESTLESS_SEEDS[0])
+    assert is_caught(planted, _run_unstable, UNSTABLE_SEEDS[0])

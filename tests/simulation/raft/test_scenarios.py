@@ -20,7 +20,7 @@ def ids(*numbers: int) -> set[MemberId]:
     return {MemberId(number) for number in numbers}
 
 
-def cut_off(cluster: Cluster, *numbers: int) -> None:
+def isolate(cluster: Cluster, *numbers: int) -> None:
     cluster.network.isolate(ids(*numbers), set(cluster.members))
 
 
@@ -29,15 +29,15 @@ def test_a_member_that_returns_from_a_partition_does_not_disturb_the_leader() ->
     cluster = Cluster(1, 3)
     leader = cluster.run_until_leader()
     term = leader.term
-    lonely = next(i for i in (1, 2, 3) if i != leader.member_id)
-    cut_off(cluster, lonely)
+    isolated = next(i for i in (1, 2, 3) if i != leader.member_id)
+    isolate(cluster, isolated)
     cluster.step(300)
-    assert cluster.node(lonely).term == term
+    assert cluster.node(isolated).term == term
     cluster.network.heal()
     cluster.step(100)
     assert leader.is_leader
     assert leader.term == term
-    assert cluster.node(lonely).leader_id == leader.member_id
+    assert cluster.node(isolated).leader_id == leader.member_id
 
 
 def test_without_pre_vote_the_same_member_does_disturb() -> None:
@@ -45,8 +45,8 @@ def test_without_pre_vote_the_same_member_does_disturb() -> None:
     cluster = Cluster(1, 3, pre_vote=False, check_quorum=False)
     leader = cluster.run_until_leader()
     term = leader.term
-    lonely = next(i for i in (1, 2, 3) if i != leader.member_id)
-    cut_off(cluster, lonely)
+    isolated = next(i for i in (1, 2, 3) if i != leader.member_id)
+    isolate(cluster, isolated)
     cluster.step(300)
     cluster.network.heal()
     cluster.step(100)
@@ -59,13 +59,13 @@ def test_a_leader_without_a_quorum_steps_down_and_takes_no_more_proposals() -> N
     """Check-quorum, Raft thesis §6.2."""
     cluster = Cluster(2, 5)
     leader = cluster.run_until_leader()
-    cut_off(cluster, leader.member_id)
+    isolate(cluster, leader.member_id)
     cluster.step(30)
     assert not leader.is_leader
     with pytest.raises(ProposalDropped):
         leader.propose(b"")
     cluster.settle()
-    cluster.checkers.check_all_kept()
+    cluster.checkers.check_no_violations()
 
 
 def test_a_leader_with_only_a_learner_left_steps_down() -> None:
@@ -89,7 +89,7 @@ def test_a_deposed_leader_answers_no_read() -> None:
     """
     cluster = Cluster(4, 3, check_quorum=False)
     old = cluster.run_until_leader()
-    cut_off(cluster, old.member_id)
+    isolate(cluster, old.member_id)
     cluster.step(100)
     new = cluster.leader()
     assert new is not None
@@ -105,7 +105,7 @@ def test_a_deposed_leader_answers_no_read() -> None:
     cluster.read(new.member_id)
     cluster.step(20)
     assert cluster.reads_answered == 1
-    cluster.checkers.check_all_kept()
+    cluster.checkers.check_no_violations()
 
 
 def test_followers_serve_linearizable_reads() -> None:
@@ -118,7 +118,7 @@ def test_followers_serve_linearizable_reads() -> None:
         cluster.step()
     cluster.step(20)
     assert cluster.reads_answered == 20
-    cluster.checkers.check_all_kept()
+    cluster.checkers.check_no_violations()
 
 
 def test_leadership_moves_to_the_chosen_member_within_a_few_steps() -> None:
@@ -177,7 +177,7 @@ def test_a_transfer_waits_until_the_target_has_the_whole_log() -> None:
     assert cluster.node(target).is_leader
     cluster.settle()
     assert len(cluster.acknowledged) >= 1
-    cluster.checkers.check_all_kept()
+    cluster.checkers.check_no_violations()
 
 
 def test_a_new_member_catches_up_as_a_learner_and_is_promoted() -> None:
@@ -225,7 +225,7 @@ def test_three_voters_are_exchanged_for_three_others_by_one_joint_change() -> No
     assert now is not None
     assert now.status().conf_state.voters == (4, 5, 6)
     assert now.status().conf_state.voters_outgoing == ()
-    cluster.checkers.check_all_kept()
+    cluster.checkers.check_no_violations()
 
 
 def test_in_a_joint_configuration_neither_half_decides_alone() -> None:
@@ -247,7 +247,7 @@ def test_in_a_joint_configuration_neither_half_decides_alone() -> None:
     cluster.step(200)
     assert cluster.leader() is None
     cluster.settle()
-    cluster.checkers.check_all_kept()
+    cluster.checkers.check_no_violations()
 
 
 def test_a_member_that_fell_behind_the_log_catches_up_by_a_snapshot() -> None:
@@ -263,7 +263,7 @@ def test_a_member_that_fell_behind_the_log_catches_up_by_a_snapshot() -> None:
     cluster.step(40)
     assert cluster.members[slow].snapshots_installed >= 1
     assert cluster.members[slow].values() == cluster.members[leader.member_id].values()
-    cluster.checkers.check_all_kept()
+    cluster.checkers.check_no_violations()
 
 
 def test_a_cluster_of_one_elects_itself_and_commits_through_the_same_code() -> None:
@@ -305,7 +305,7 @@ def test_pipelining_never_exceeds_the_window() -> None:
     leader = cluster.run_until_leader()
     cluster.settle()
     other = next(iter(ids(1, 2) - {leader.member_id}))
-    cluster.network.cut.add((other, leader.member_id))
+    cluster.network.blocked.add((other, leader.member_id))
     for i in range(8):
         cluster.propose(leader.member_id, b"x" * 150 + b"%d" % i)
         cluster.step()

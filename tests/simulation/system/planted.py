@@ -91,7 +91,7 @@ def ephemeral_left_behind() -> Iterator[None]:
 
 
 @contextmanager
-def unsynced_page_believed() -> Iterator[None]:
+def unsynced_page_trusted() -> Iterator[None]:
     """Makes a checkpoint skip the engine's sync, so that the log is truncated beyond what the engine has on disk."""
 
     def marks_only(self: Checkpoints, meta: SnapshotMeta) -> bool:
@@ -103,26 +103,26 @@ def unsynced_page_believed() -> Iterator[None]:
 
 
 @contextmanager
-def cached_log_tail_believed() -> Iterator[None]:
+def cached_log_tail_trusted() -> Iterator[None]:
     """Makes a starting server trust the log's tail in the page cache, and sync it without rewriting it."""
     with plant(_WalReader, "_rewrite_last_group", lambda self, descriptor, *rest: self._ops.sync(descriptor)):
         yield
 
 
 @contextmanager
-def cached_commits_believed() -> Iterator[None]:
+def cached_commits_trusted() -> Iterator[None]:
     """Makes a server that restarts without a reboot continue from the engine's last commit, even an unsynced one."""
     with plant(SimDisk, "open_engine", lambda self: None):
         yield
 
 
 @contextmanager
-def lease_renewed_by_a_dead_connection() -> Iterator[None]:
+def sessions_never_expire() -> Iterator[None]:
     """Touches every session that is due to expire, so that sessions without a client never end."""
     expired = SessionTable.expired
 
-    def never(self: SessionTable, now_ms: int) -> Any:
-        for session in expired(self, now_ms):
+    def never(self: SessionTable, now_ms: int, delay_ms: int) -> Any:
+        for session in expired(self, now_ms, delay_ms):
             self.touch(session, now_ms)
         return []
 
@@ -152,7 +152,7 @@ def deletion_events_lost() -> Iterator[None]:
 
 
 @contextmanager
-def lasting_watches_told_nothing() -> Iterator[None]:
+def persistent_watches_never_fire() -> Iterator[None]:
     """Accepts persistent watches but never fires them."""
     with plant(table, "_union", lambda one_shot, lasting: one_shot):
         yield
@@ -163,10 +163,10 @@ PLANTED: Final = {
     "apply before commit": apply_before_commit,
     "event after the answer": event_after_the_answer,
     "ephemeral left behind": ephemeral_left_behind,
-    "unsynced page believed": unsynced_page_believed,
-    "lease renewed by a dead connection": lease_renewed_by_a_dead_connection,
+    "unsynced page trusted": unsynced_page_trusted,
+    "sessions never expire": sessions_never_expire,
     "watch lost at reattach": watch_lost_at_reattach,
     "child events lost": child_events_lost,
     "deletion events lost": deletion_events_lost,
-    "lasting watches told nothing": lasting_watches_told_nothing,
+    "persistent watches never fire": persistent_watches_never_fire,
 }

@@ -22,7 +22,7 @@ from tests.simulation.ensemble.bridged import BridgedScenario
 from tests.simulation.ensemble.far_behind import BridgedFarBehind, FarBehind
 from tests.simulation.ensemble.replaced import BridgedReplacing, ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario as EnsembleScenario
-from tests.simulation.external.scenario import SharedScenario
+from tests.simulation.external.scenario import ExternalScenario
 from tests.simulation.harness.scenario import SeededScenario
 from tests.simulation.system.scenario import Scenario
 
@@ -34,7 +34,7 @@ KINDS: Final[dict[str, Callable[[int, int | None], SeededScenario]]] = {
     "servers-far-behind": BridgedFarBehind,
     "members-replaced": ReplacingScenario,
     "servers-replaced": BridgedReplacing,
-    "servers-on-etcd": SharedScenario,
+    "servers-on-etcd": ExternalScenario,
 }
 """The scenarios by name. "members" have only etcd clients, and "servers" also have bridges and ZooKeeper clients."""
 CHUNK: Final = 20
@@ -77,9 +77,9 @@ def fails(seed: int, kind: str, faults_wanted: int | None = None) -> str:
 def shrink(seed: int, kind: str) -> str:
     """Returns the report of the failing seed, with the fewest faults that still make it fail."""
     for faults_wanted in range(6):
-        story = fails(seed, kind, faults_wanted)
-        if story:
-            return f"{kind}: still fails with {faults_wanted} faults:\n{story}"
+        report = fails(seed, kind, faults_wanted)
+        if report:
+            return f"{kind}: still fails with {faults_wanted} faults:\n{report}"
     return f"{kind}:\n{fails(seed, kind)}"
 
 

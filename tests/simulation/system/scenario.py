@@ -37,7 +37,7 @@ class StandaloneMachine(Machine):
         super().__init__(world, "one")
         self.network: Final = network
         self.config: Final = bridge_config(FIRST_PORT, TICK_MS)
-        self.wall_offset_s = 1_700_000_000.0
+        self.wall_clock_offset_s = 1_700_000_000.0
 
 
 class Scenario(ZooKeeperScenario):
@@ -62,7 +62,7 @@ class Scenario(ZooKeeperScenario):
             lambda: faults.fill_disk(self.machine, (0.1, 1.5), self._restart_if_ended),
             self._fail_disk,
             self._jump_clock,
-            self._cut_client,
+            self._partition_client,
             self._reset_client,
             self._kill_client,
             self._pause_client,
@@ -105,7 +105,7 @@ class Scenario(ZooKeeperScenario):
         disk.is_full = disk.is_failing = False
         disk.latency_s, disk.stalled_until_s = LATENCY_S, 0.0
         for client in self.clients:
-            if not client.is_over:
+            if not client.is_dead:
                 self.network.heal(client.name)
                 client.is_paused = False
         self.keep_running()
@@ -230,30 +230,30 @@ class Scenario(ZooKeeperScenario):
     def _jump_clock(self) -> None:
         process = self.machine.process
         jump_s = self.world.rng.choice((-1.0, 1.0)) * self.world.rng.uniform(1.0, 5 * HOUR_S)
-        self.machine.wall_offset_s += jump_s
+        self.machine.wall_clock_offset_s += jump_s
         if process is not None:
-            process.loop.wall_offset_s = self.machine.wall_offset_s
+            process.loop.wall_clock_offset_s = self.machine.wall_clock_offset_s
             self.world.fault(f"the wall clock jumps by {jump_s:.0f} s")
 
-    def _some_client(self) -> SimClient | None:
+    def _random_client(self) -> SimClient | None:
         alive = self._live_clients()
         waiting = [client for client in alive if client.pending_count]
         return self.world.rng.choice(waiting or alive) if alive else None
 
-    def _cut_client(self) -> None:
-        client = self._some_client()
-        if client is not None and self.network.cut(client.name):
-            self.world.fault(f"{client.name} is cut off", client.pending_count)
+    def _partition_client(self) -> None:
+        client = self._random_client()
+        if client is not None and self.network.partition(client.name):
+            self.world.fault(f"{client.name} is partitioned", client.pending_count)
             self.world.after(self.world.rng.uniform(0.1, 3.0), lambda: self.network.heal(client.name))
 
     def _reset_client(self) -> None:
-        client = self._some_client()
+        client = self._random_client()
         if client is not None and client.is_connected:
             self.world.fault(f"{client.name}'s connection is reset", client.pending_count)
             self.network.reset(client.name)
 
     def _kill_client(self) -> None:
-        client = self._some_client()
+        client = self._random_client()
         if client is not None:
             self.world.fault(f"{client.name} dies", client.pending_count)
             if self.world.rng.random() < 0.5:
@@ -263,7 +263,7 @@ class Scenario(ZooKeeperScenario):
             self._add_client()
 
     def _pause_client(self) -> None:
-        client = self._some_client()
+        client = self._random_client()
         if client is not None:
             self.world.fault(f"{client.name} sends nothing", client.pending_count)
             client.is_paused = True

@@ -32,7 +32,7 @@ class DamagedLog(Scenario):
 
 
 @pytest.mark.parametrize("seed", range(1, 1 + scaled(5)))
-def test_a_flipped_bit_in_the_log_is_refused_and_all_is_there_once_it_is_as_before(seed: int) -> None:
+def test_a_flipped_bit_in_the_log_prevents_the_start_and_nothing_is_lost_after_its_repair(seed: int) -> None:
     scenario = DamagedLog(seed, faults_wanted=0)
     assert scenario.run().writes > 100
     assert scenario.refusal is not None

@@ -9,7 +9,7 @@ import pytest
 from etcdcore.storage.errors import WalCorrupted
 from tests.scale import scaled
 from tests.simulation.harness.disk import SimFileOps
-from tests.simulation.system.planted import cached_commits_believed, cached_log_tail_believed
+from tests.simulation.system.planted import cached_commits_trusted, cached_log_tail_trusted
 from tests.simulation.system.scenario import Scenario
 
 SEEDS = range(1, 1 + scaled(10))
@@ -45,7 +45,7 @@ class FailedSync(Scenario):
             world.run_until(lambda: machine.running().outcome is not None, 30, "the server ends")
             disk.is_failing = False
         else:
-            world.run_until(lambda: any(file.under_way for file in disk.files.values()), 30, "a write is in flight")
+            world.run_until(lambda: any(file.in_flight for file in disk.files.values()), 30, "a write is in flight")
             machine.end()
             disk.fail_write_back()
 
@@ -64,11 +64,11 @@ def test_no_acknowledged_write_is_lost_where_the_kernel_evicts_nothing(seed: int
 
 
 def test_a_start_that_trusts_the_cached_tail_of_the_log_is_caught() -> None:
-    with cached_log_tail_believed(), pytest.raises(WalCorrupted):
+    with cached_log_tail_trusted(), pytest.raises(WalCorrupted):
         for seed in range(1, 30):
             FailedSync(seed, True, 60).run()
 
 
 def test_a_start_that_trusts_the_cached_commits_of_the_engine_is_caught() -> None:
-    with cached_commits_believed(), pytest.raises(AssertionError, match="pages that were never written"):
+    with cached_commits_trusted(), pytest.raises(AssertionError, match="pages that were never written"):
         FailedSync(1, False, 0.2).run()

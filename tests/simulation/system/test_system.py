@@ -16,18 +16,18 @@ CAUGHT_BY = {
     "apply before commit": 3,
     "event after the answer": 1,
     "ephemeral left behind": 1,
-    "unsynced page believed": 5,
-    "lease renewed by a dead connection": 7,
+    "unsynced page trusted": 5,
+    "sessions never expire": 7,
     "watch lost at reattach": 2,
     "child events lost": 1,
     "deletion events lost": 1,
-    "lasting watches told nothing": 1,
+    "persistent watches never fire": 1,
 }
 """The first seed that catches each planted bug."""
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
-def test_no_seed_breaks_a_promise(chunk: int) -> None:
+def test_no_seed_violates_a_guarantee(chunk: int) -> None:
     """Each seed has four clients and some faults. A failure shows the trace and the command that replays it."""
     faults = 0
     for seed in range(1 + chunk * SEEDS_PER_CHUNK, 1 + (chunk + 1) * SEEDS_PER_CHUNK):
@@ -35,7 +35,7 @@ def test_no_seed_breaks_a_promise(chunk: int) -> None:
     assert faults > SEEDS_PER_CHUNK, "faults take effect"
 
 
-def test_no_seed_breaks_a_promise_when_every_request_waits_for_the_slicer(monkeypatch) -> None:
+def test_no_seed_violates_a_guarantee_when_every_request_waits_for_the_slicer(monkeypatch) -> None:
     monkeypatch.setattr("etcdcore.slicing.SLICE_S", 0.0)
     monkeypatch.setattr("zkbridge.server.connection.connection.STEP_COST", 1)
     monkeypatch.setattr("zkbridge.server.frontend.dispatcher.STEP_COST", 1)

@@ -41,14 +41,14 @@ def check_write_order(history: History) -> None:
     writes = history.acknowledged_writes()
     seen: dict[tuple[int, str], Operation] = {}
     for write in writes:
-        if write.kind not in (Kind.DELETE, Kind.CLOSE):  # their answers don't tell their own
+        if write.kind not in (Kind.DELETE, Kind.CLOSE):  # Their replies do not contain their own zxid.
             for subject in _subjects(write) if history.shares_zxids else [""]:
                 other = seen.setdefault((write.zxid, subject), write)
-                require(other is write, f"{write} and {other} have one zxid")
+                require(other is write, f"{write} and {other} have the same zxid")
     progress = Progress(writes)
     for write in writes:
         before = progress.before(write.called_s)
-        require(before < write.zxid, f"{write} was asked for after {before:#x} was answered, and got less")
+        require(before < write.zxid, f"{write} was sent after {before:#x} was acknowledged, but its zxid is not higher")
 
 
 def _subjects(write: Operation) -> list[str]:
@@ -61,7 +61,7 @@ def _subjects(write: Operation) -> list[str]:
 def check_session_order(history: History) -> None:
     """Checks that the zxids that a session sees never decrease, also across reconnects, and include its own writes."""
     latest: dict[int, int] = {}
-    for operation in sorted(history.operations, key=lambda done: (done.client, done.place)):
+    for operation in sorted(history.operations, key=lambda done: (done.client, done.position)):
         if operation.code is None or operation.code != 0 or operation.kind is Kind.CLOSE:
             continue
         before = latest.get(operation.session_id, 0)
@@ -89,16 +89,16 @@ def check_reads(history: History) -> None:
         if read.kind not in (Kind.GET, Kind.SYNC_GET) or not read.is_acknowledged:
             continue
         writes = written[read.path]
-        place = bisect_right(writes, (read.zxid, b"\xff")) - 1
-        if place >= 0 and writes[place][0] > read.mzxid:
-            raise Broken(f"{read} does not show the write {writes[place]} that was acknowledged")
+        position = bisect_right(writes, (read.zxid, b"\xff")) - 1
+        if position >= 0 and writes[position][0] > read.mzxid:
+            raise Broken(f"{read} does not show the write {writes[position]} that was acknowledged")
         matching = [value for zxid, value in writes if zxid == read.mzxid]
         if matching:
             require(read.result == matching[0], f"{read} shows another value than the write with its mzxid put")
         elif read.result:
             assert isinstance(read.result, bytes)
-            require(read.result in unknown[read.path], f"{read} shows a value that nobody put at its mzxid")
-        require(read.mzxid <= read.zxid, f"{read} shows the future")
+            require(read.result in unknown[read.path], f"{read} shows a value that no write put at its mzxid")
+        require(read.mzxid <= read.zxid, f"{read} has an mzxid above its zxid")
         if read.kind is Kind.SYNC_GET:
             before = progress.before(read.called_s)
             require(read.zxid >= before, f"{read} misses {before:#x}, acknowledged before its sync")
@@ -127,7 +127,7 @@ def check_expiry(history: History) -> None:
     for life in history.sessions.values():
         # A session that the client asked to close may have ended without the client getting the reply.
         if life.ended == "expired" and life.session_id not in closing:
-            silence_s = max(life.silence_s, life.ended_s - life.heard_s)
+            silence_s = max(life.silence_s, life.ended_s - life.last_sent_s)
             require(silence_s * 2000 > life.timeout_ms, f"{life} expired though its client was never silent for long")
 
 
@@ -161,7 +161,7 @@ def check_final(history: History, data: dict[str, tuple[bytes, int, int]], sessi
             require(owner in sessions, f"{path} is left behind by session {owner:#x}, which is over")
     for life in history.sessions.values():
         if life.session_id in sessions:
-            require(not life.ended, f"session {life.session_id:#x} lives, its client was told that it {life.ended}")
+            require(not life.ended, f"session {life.session_id:#x} lives, but its client saw it {life.ended}")
             for path, created in life.ephemerals.items():
                 deletes = [
                     done

@@ -52,7 +52,7 @@ ANY_WATCHES: Final = 3
 RETRY_S: Final = 0.05
 
 
-class Surroundings(Protocol):
+class Environment(Protocol):
     """The clock, the random generator and the trace that a client needs."""
 
     @property
@@ -63,7 +63,7 @@ class Surroundings(Protocol):
 
     def after(self, delay_s: float, act: Callable[[], None]) -> None: ...
 
-    def note(self, line: str) -> None: ...
+    def trace(self, line: str) -> None: ...
 
 
 class Connector(Protocol):
@@ -72,7 +72,7 @@ class Connector(Protocol):
     def connect(self, name: str, port: int, client: asyncio.Protocol) -> None:
         """Calls the client's `connection_made`, or `connection_lost` if the connection is refused."""
 
-    def cut(self, name: str) -> object:
+    def partition(self, name: str) -> object:
         """Blocks all traffic of the named client."""
 
     def is_delivering(self, transport: asyncio.BaseTransport | None) -> bool:
@@ -113,7 +113,7 @@ class SimClient:
     """A client that connects by itself and pings. With `is_paused` it stops pinging, so that its session can expire."""
 
     def __init__(
-        self, world: Surroundings, network: Connector, history: History, name: str, port: int, timeout_ms: int
+        self, world: Environment, network: Connector, history: History, name: str, port: int, timeout_ms: int
     ) -> None:
         self._world: Final = world
         self._network: Final = network
@@ -124,20 +124,20 @@ class SimClient:
         self._wire: Wire | None = None
         self.is_connected = False
         self.is_paused = False
-        self.is_over = False
+        self.is_dead = False
         self.session: SessionLife | None = None
         self._password = bytes(16)
         self.last_zxid = 0
         self._xid = 0
         self.connection = 0
-        self._place = 0
-        self._heard_s = 0.0
+        self._position = 0
+        self._last_received_s = 0.0
         self._pending: Final[deque[tuple[int, Operation | None]]] = deque()
         self.data_watches: Final[set[str]] = set()
         self.exist_watches: Final[set[str]] = set()
         """The paths of watches that were set on znodes that did not exist."""
         self.child_watches: Final[set[str]] = set()
-        self.lasting_watches: Final[dict[bool, set[str]]] = {False: set(), True: set()}
+        self.persistent_watches: Final[dict[bool, set[str]]] = {False: set(), True: set()}
         """The paths of persistent watches. The key is True for the recursive ones."""
         self._act(0.0, self._connect)
         self._act(timeout_ms / 3000, self._keep_alive)
@@ -148,18 +148,18 @@ class SimClient:
         self._world.after(delay_s, act)
 
     def _connect(self) -> None:
-        if self._wire is None and not self.is_over:
+        if self._wire is None and not self.is_dead:
             self._wire = Wire(self)
-            self._heard_s = self._world.now_s
+            self._last_received_s = self._world.now_s
             self._network.connect(self.name, self.port, self._wire)
 
     def connected(self, wire: Wire) -> None:
         """Sends the connect request once the socket is open."""
         if wire is not self._wire:
             return
-        self._heard_s = self._world.now_s
+        self._last_received_s = self._world.now_s
         session_id = self.session.session_id if self.session is not None else 0
-        self._speaks()
+        self._record_send()
         request = ConnectRequest(0, self.last_zxid, self._timeout_ms, session_id, self._password, False)
         wire.send(request.encode())
 
@@ -170,7 +170,7 @@ class SimClient:
         self._wire = None
         self.is_connected = False
         self._pending.clear()
-        if not self.is_over:
+        if not self.is_dead:
             self._act(self._world.rng.uniform(RETRY_S / 2, RETRY_S), self._connect)
 
     def _drop(self) -> None:
@@ -181,9 +181,9 @@ class SimClient:
                 wire.transport.abort()
 
     def _keep_alive(self) -> None:
-        if self.is_over:
+        if self.is_dead:
             return
-        silent_s = self._world.now_s - self._heard_s
+        silent_s = self._world.now_s - self._last_received_s
         if self._wire is not None and not self.is_paused:
             if silent_s > self._timeout_ms * 2 / 3000:
                 self._drop()
@@ -193,26 +193,26 @@ class SimClient:
 
     def stop(self) -> None:
         """Simulates the death of the client's process: the connection is reset, and the session is left to expire."""
-        self.is_over = True
+        self.is_dead = True
         self._drop()
 
     def leave(self) -> None:
         """Simulates the loss of the client's host: the client falls silent, and the server's connection stays open."""
-        self.is_over = True
-        self._network.cut(self.name)
+        self.is_dead = True
+        self._network.partition(self.name)
 
     # --- sending ---
 
     def _send_frame(self, body: bytes) -> None:
         assert self._wire is not None
-        self._speaks()
+        self._record_send()
         self._wire.send(body)
 
-    def _speaks(self) -> None:
+    def _record_send(self) -> None:
         """Records activity of the session, unless the network is partitioned or the connection has lost bytes."""
         transport = self._wire.transport if self._wire is not None else None
         if self.session is not None and self._network.is_delivering(transport):
-            self.session.speaks(self._world.now_s)
+            self.session.record_send(self._world.now_s)
 
     def _request(self, opcode: int, record: bytes, operation: Operation | None) -> None:
         self._xid += 1
@@ -292,10 +292,10 @@ class SimClient:
         ]
         self._request(opcodes.MULTI, multi.MultiRequest(operations).encode(), operation)
 
-    def ask(self, opcode: int, path: str, record: bytes, judge: Callable[[int, bytes], None]) -> None:
+    def ask(self, opcode: int, path: str, record: bytes, check_reply: Callable[[int, bytes], None]) -> None:
         """Sends any request. `check_reply` is called with the error code and the body of the reply."""
         operation = self._operation(Kind.OTHER, path)
-        operation.judge = judge
+        operation.check_reply = check_reply
         self._request(opcode, record, operation)
 
     def authenticate(self, scheme: str, secret: bytes) -> None:
@@ -314,9 +314,9 @@ class SimClient:
 
     def received(self, wire: Wire, frame: bytes) -> None:
         """Handles the next frame from the server."""
-        if wire is not self._wire or self.is_over:
+        if wire is not self._wire or self.is_dead:
             return
-        self._heard_s = self._world.now_s
+        self._last_received_s = self._world.now_s
         if not self.is_connected:
             self._established(frame)
             return
@@ -324,9 +324,9 @@ class SimClient:
         if xid == PING_XID:
             return
         if xid == AUTH_XID:
-            assert code == OK, f"{self.name} is not who it is: {code}"
+            assert code == OK, f"{self.name} failed to authenticate: {code}"
             return
-        self._place += 1
+        self._position += 1
         if xid == EVENT_XID:
             self._fired(WatcherEvent.decode(frame, 16), zxid)
             return
@@ -334,7 +334,7 @@ class SimClient:
             self.last_zxid = max(self.last_zxid, zxid)
         if xid == SET_WATCHES_XID:
             assert code == OK, f"{self.name} can't set its watches again: {code}"
-            self._history.resumes.append(Resume(self.name, self.connection, self._place, zxid))
+            self._history.resumes.append(Resume(self.name, self.connection, self._position, zxid))
             return
         expected, operation = self._pending.popleft()
         assert xid == expected, f"{self.name}: answer to {xid}, expected {expected}: answers are out of order"
@@ -358,14 +358,14 @@ class SimClient:
             self._password = bytes(response.passwd or b"")
         else:
             self._set_watches()
-        self._world.note(f"{self.name} has session {response.session_id:#x}")
+        self._world.trace(f"{self.name} has session {response.session_id:#x}")
 
     def _set_watches(self) -> None:
         """Restores the session's watches on a new connection."""
         once = [sorted(paths) for paths in (self.data_watches, self.exist_watches, self.child_watches)]
-        lasting = [sorted(self.lasting_watches[is_recursive]) for is_recursive in (False, True)]
-        if any(lasting):
-            record = SetWatches2(self.last_zxid, *once, *lasting).encode()
+        persistent = [sorted(self.persistent_watches[is_recursive]) for is_recursive in (False, True)]
+        if any(persistent):
+            record = SetWatches2(self.last_zxid, *once, *persistent).encode()
             self._send_frame(struct.pack(">ii", SET_WATCHES_XID, opcodes.SET_WATCHES2) + record)
         elif any(once):
             record = SetWatches(self.last_zxid, *once).encode()
@@ -373,7 +373,7 @@ class SimClient:
 
     def _forget_watches(self, path: str | None = None) -> None:
         """Forgets the watches on `path`, or all watches if it is None."""
-        for paths in (self.data_watches, self.exist_watches, self.child_watches, *self.lasting_watches.values()):
+        for paths in (self.data_watches, self.exist_watches, self.child_watches, *self.persistent_watches.values()):
             if path is None:
                 paths.clear()
             else:
@@ -382,7 +382,7 @@ class SimClient:
     def _end_session(self, how: str) -> None:
         assert self.session is not None
         self.session.ended, self.session.ended_s = how, self._world.now_s
-        self._world.note(f"{self.name} lost session {self.session.session_id:#x}: {how}")
+        self._world.trace(f"{self.name} lost session {self.session.session_id:#x}: {how}")
         self.session = None
         self._password = bytes(16)
         self._forget_watches()
@@ -391,9 +391,9 @@ class SimClient:
     def _fired(self, event: WatcherEvent, zxid: int) -> None:
         path = event.path or ""
         self._history.events.append(
-            Event(self.name, self.connection, path, event.type, self._place, self._world.now_s, zxid)
+            Event(self.name, self.connection, path, event.type, self._position, self._world.now_s, zxid)
         )
-        self._world.note(f"{self.name} hears event {event.type} of {path}")
+        self._world.trace(f"{self.name} receives event {event.type} of {path}")
         if event.type == 4:
             self.child_watches.discard(path)
         else:
@@ -403,15 +403,15 @@ class SimClient:
 
     def _answered(self, operation: Operation, zxid: int, code: int, body: bytes) -> None:
         operation.returned_s = self._world.now_s
-        operation.code, operation.zxid, operation.seen_zxid, operation.place = code, zxid, zxid, self._place
-        if operation.judge is not None:
-            operation.judge(code, body)
+        operation.code, operation.zxid, operation.seen_zxid, operation.position = code, zxid, zxid, self._position
+        if operation.check_reply is not None:
+            operation.check_reply(code, body)
         elif code == OK:
             self._take_result(operation, body)
         elif operation.watch and operation.has_set_watch:
             self.exist_watches.add(operation.path)
         what = f"{operation.kind.value} {operation.path}"
-        self._world.note(f"{self.name} {what} -> {code} {zxid:#x} {operation.result!r}")
+        self._world.trace(f"{self.name} {what} -> {code} {zxid:#x} {operation.result!r}")
 
     def _take_result(self, operation: Operation, body: bytes) -> None:
         kind = operation.kind
@@ -426,7 +426,7 @@ class SimClient:
             if operation.watch:
                 self.data_watches.add(operation.path)
         elif kind in (Kind.ADD_WATCH, Kind.ADD_RECURSIVE_WATCH):
-            self.lasting_watches[kind is Kind.ADD_RECURSIVE_WATCH].add(operation.path)
+            self.persistent_watches[kind is Kind.ADD_RECURSIVE_WATCH].add(operation.path)
         elif kind is Kind.REMOVE_WATCHES:
             self._forget_watches(operation.path)
         elif kind is Kind.SET:
@@ -459,7 +459,7 @@ class RoamingClient(SimClient):
     """A client that picks a random one of `ports` for every connection attempt. The caller may extend the list."""
 
     def __init__(
-        self, world: Surroundings, network: Connector, history: History, name: str, ports: list[int], timeout_ms: int
+        self, world: Environment, network: Connector, history: History, name: str, ports: list[int], timeout_ms: int
     ) -> None:
         super().__init__(world, network, history, name, ports[0], timeout_ms)
         self._ports: Final = ports

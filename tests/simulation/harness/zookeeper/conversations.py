@@ -97,13 +97,13 @@ class Conversation:
         """
         what = f"{self.client.name} asked for {opcodes.SHORT_NAMES[opcode]} with {record!r}"
 
-        def judge(given: int, body: bytes) -> None:
+        def check_reply(given: int, body: bytes) -> None:
             self._is_undecided = self._is_undecided or given in UNDECIDED
             if not self._is_undecided:
                 require(given == code, f"{what}: the answer is {given}, expected {code}")
                 require(given != OK or bool(shows(body)), f"{what}: the answer shows {body!r}")
 
-        self.client.ask(opcode, self.path, record, judge)
+        self.client.ask(opcode, self.path, record, check_reply)
 
     def create(self, name: str = "", code: int = OK, flags: int = 0) -> None:
         """Creates the znode at `path + name`, and expects `code`."""
@@ -114,44 +114,44 @@ class Conversation:
         self.ask(opcodes.DELETE, DeleteRequest(self.path + name, version).encode(), code)
 
 
-def _use_acls(talk: Conversation) -> None:
-    path = talk.path
-    talk.create()
-    talk.create("/kept")
-    talk.ask(opcodes.SET_ACL, SetACLRequest(path, [], -1).encode(), INVALID_ACL)
-    talk.ask(opcodes.SET_ACL, SetACLRequest("none", OPEN, -1).encode(), BAD_ARGUMENTS)
-    talk.ask(opcodes.SET_ACL, SetACLRequest(f"{path}/none", OPEN, -1).encode(), NO_NODE)
-    talk.ask(opcodes.SET_ACL, SetACLRequest(path, OPEN, 3).encode(), BAD_VERSION)
-    talk.ask(opcodes.SET_ACL, SetACLRequest(path, READABLE, 0).encode())
-    talk.ask(opcodes.SET_ACL, SetACLRequest(path, OPEN, -1).encode(), NO_AUTH)
-    talk.ask(opcodes.SET_DATA, SetDataRequest(path, b"2", -1).encode(), NO_AUTH)
-    talk.create("/child", NO_AUTH)
-    talk.ask(
+def _use_acls(conversation: Conversation) -> None:
+    path = conversation.path
+    conversation.create()
+    conversation.create("/kept")
+    conversation.ask(opcodes.SET_ACL, SetACLRequest(path, [], -1).encode(), INVALID_ACL)
+    conversation.ask(opcodes.SET_ACL, SetACLRequest("none", OPEN, -1).encode(), BAD_ARGUMENTS)
+    conversation.ask(opcodes.SET_ACL, SetACLRequest(f"{path}/none", OPEN, -1).encode(), NO_NODE)
+    conversation.ask(opcodes.SET_ACL, SetACLRequest(path, OPEN, 3).encode(), BAD_VERSION)
+    conversation.ask(opcodes.SET_ACL, SetACLRequest(path, READABLE, 0).encode())
+    conversation.ask(opcodes.SET_ACL, SetACLRequest(path, OPEN, -1).encode(), NO_AUTH)
+    conversation.ask(opcodes.SET_DATA, SetDataRequest(path, b"2", -1).encode(), NO_AUTH)
+    conversation.create("/child", NO_AUTH)
+    conversation.ask(
         opcodes.GET_ACL, GetACLRequest(path).encode(), shows=lambda body: GetACLResponse.decode(body).acl == READABLE
     )
-    talk.delete("/kept", NO_AUTH)
+    conversation.delete("/kept", NO_AUTH)
 
 
-def _use_an_identity(talk: Conversation) -> None:
-    path = talk.path
-    talk.client.authenticate("digest", f"user:{path}".encode())
-    talk.ask(opcodes.CREATE, CreateRequest(path, b"1", OWN, 0).encode())
-    talk.ask(opcodes.SET_DATA, SetDataRequest(path, b"2", 0).encode())
-    talk.ask(
+def _use_an_identity(conversation: Conversation) -> None:
+    path = conversation.path
+    conversation.client.authenticate("digest", f"user:{path}".encode())
+    conversation.ask(opcodes.CREATE, CreateRequest(path, b"1", OWN, 0).encode())
+    conversation.ask(opcodes.SET_DATA, SetDataRequest(path, b"2", 0).encode())
+    conversation.ask(
         opcodes.GET_DATA,
         GetDataRequest(path, False).encode(),
         shows=lambda body: GetDataResponse.decode(body).data == b"2",
     )
-    talk.ask(
+    conversation.ask(
         opcodes.WHO_AM_I,
         b"",
         shows=lambda body: "user" in [info.user for info in WhoAmIResponse.decode(body).client_info or ()],
     )
-    talk.delete()
+    conversation.delete()
 
 
-def _fail_a_multi(talk: Conversation) -> None:
-    path = talk.path
+def _fail_a_multi(conversation: Conversation) -> None:
+    path = conversation.path
     request = MultiRequest(
         [
             (opcodes.CREATE, CreateRequest(f"{path}/a", b"", OPEN, 0)),
@@ -165,16 +165,16 @@ def _fail_a_multi(talk: Conversation) -> None:
         results = [result for _, result in MultiResponse.decode(body).results]
         return [result.err for result in results if isinstance(result, ErrorResponse)]
 
-    talk.create()
-    talk.ask(
+    conversation.create()
+    conversation.ask(
         opcodes.MULTI, request.encode(), shows=lambda body: codes(body) == [OK, OK, BAD_VERSION, RUNTIME_INCONSISTENCY]
     )
-    talk.ask(opcodes.EXISTS, ExistsRequest(f"{path}/a", False).encode(), NO_NODE)
-    talk.delete(version=0)
+    conversation.ask(opcodes.EXISTS, ExistsRequest(f"{path}/a", False).encode(), NO_NODE)
+    conversation.delete(version=0)
 
 
-def _use_a_multi(talk: Conversation) -> None:
-    path = talk.path
+def _use_a_multi(conversation: Conversation) -> None:
+    path = conversation.path
     writes = MultiRequest(
         [
             (opcodes.CREATE, CreateRequest(path, b"1", OPEN, 0)),
@@ -199,78 +199,78 @@ def _use_a_multi(talk: Conversation) -> None:
     def shows_children(body: bytes) -> bool:
         return sorted(GetChildren2Response.decode(body).children or (), key=str) == ["c", "s-0000000003", "t"]
 
-    talk.ask(opcodes.MULTI, writes.encode())
-    talk.ask(opcodes.MULTI, checks.encode())
-    talk.ask(opcodes.MULTI_READ, reads.encode(), shows=shows_data)
-    talk.ask(opcodes.GET_CHILDREN2, GetChildren2Request(path, False).encode(), shows=shows_children)
+    conversation.ask(opcodes.MULTI, writes.encode())
+    conversation.ask(opcodes.MULTI, checks.encode())
+    conversation.ask(opcodes.MULTI_READ, reads.encode(), shows=shows_data)
+    conversation.ask(opcodes.GET_CHILDREN2, GetChildren2Request(path, False).encode(), shows=shows_children)
 
 
-def _be_refused(talk: Conversation) -> None:
-    path = talk.path
-    talk.create()
-    talk.create(code=NODE_EXISTS)
-    talk.create("/x/y", NO_NODE)
-    talk.create("/", BAD_ARGUMENTS)
-    talk.create("/flags", BAD_ARGUMENTS, flags=99)
-    talk.create("/e", flags=EPHEMERAL)
-    talk.create("/e/x", NO_CHILDREN_FOR_EPHEMERALS)
-    talk.delete(code=NOT_EMPTY)
-    talk.delete("/x", NO_NODE)
-    talk.ask(opcodes.CREATE, CreateRequest(None, b"", OPEN, 0).encode(), MARSHALLING_ERROR)
-    talk.ask(opcodes.DELETE, DeleteRequest(None, -1).encode(), MARSHALLING_ERROR)
-    talk.ask(opcodes.DELETE, DeleteRequest("none", -1).encode(), BAD_ARGUMENTS)
-    talk.ask(opcodes.DELETE, DeleteRequest(f"{path}/none/none", -1).encode(), NO_NODE)
-    talk.ask(opcodes.SET_DATA, SetDataRequest("none", b"2", -1).encode(), BAD_ARGUMENTS)
-    talk.ask(opcodes.CREATE_TTL, CreateTTLRequest(f"{path}/t", b"", OPEN, TTL, 0).encode(), BAD_ARGUMENTS)
-    talk.ask(opcodes.SET_DATA, SetDataRequest(path, b"2", 5).encode(), BAD_VERSION)
-    talk.ask(opcodes.SET_DATA, SetDataRequest(f"{path}/x", b"2", -1).encode(), NO_NODE)
-    talk.ask(
+def _provoke_errors(conversation: Conversation) -> None:
+    path = conversation.path
+    conversation.create()
+    conversation.create(code=NODE_EXISTS)
+    conversation.create("/x/y", NO_NODE)
+    conversation.create("/", BAD_ARGUMENTS)
+    conversation.create("/flags", BAD_ARGUMENTS, flags=99)
+    conversation.create("/e", flags=EPHEMERAL)
+    conversation.create("/e/x", NO_CHILDREN_FOR_EPHEMERALS)
+    conversation.delete(code=NOT_EMPTY)
+    conversation.delete("/x", NO_NODE)
+    conversation.ask(opcodes.CREATE, CreateRequest(None, b"", OPEN, 0).encode(), MARSHALLING_ERROR)
+    conversation.ask(opcodes.DELETE, DeleteRequest(None, -1).encode(), MARSHALLING_ERROR)
+    conversation.ask(opcodes.DELETE, DeleteRequest("none", -1).encode(), BAD_ARGUMENTS)
+    conversation.ask(opcodes.DELETE, DeleteRequest(f"{path}/none/none", -1).encode(), NO_NODE)
+    conversation.ask(opcodes.SET_DATA, SetDataRequest("none", b"2", -1).encode(), BAD_ARGUMENTS)
+    conversation.ask(opcodes.CREATE_TTL, CreateTTLRequest(f"{path}/t", b"", OPEN, TTL, 0).encode(), BAD_ARGUMENTS)
+    conversation.ask(opcodes.SET_DATA, SetDataRequest(path, b"2", 5).encode(), BAD_VERSION)
+    conversation.ask(opcodes.SET_DATA, SetDataRequest(f"{path}/x", b"2", -1).encode(), NO_NODE)
+    conversation.ask(
         opcodes.GET_EPHEMERALS,
         GetEphemeralsRequest(path).encode(),
         shows=lambda body: GetEphemeralsResponse.decode(body).ephemerals == [f"{path}/e"],
     )
-    talk.ask(
+    conversation.ask(
         opcodes.GET_ALL_CHILDREN_NUMBER,
         GetAllChildrenNumberRequest(path).encode(),
         shows=lambda body: GetAllChildrenNumberResponse.decode(body).total_number == 1,
     )
-    talk.delete("/e")
-    talk.delete()
+    conversation.delete("/e")
+    conversation.delete()
 
 
-def _leave_nodes_to_the_server(talk: Conversation) -> None:
+def _leave_nodes_to_the_server(conversation: Conversation) -> None:
     """Leaves an emptied container and an expired TTL node for the server to delete."""
-    path = talk.path
-    talk.ask(opcodes.CREATE_CONTAINER, CreateRequest(path, b"", OPEN, CONTAINER).encode())
-    talk.create("/a")
-    talk.delete("/a")
-    talk.ask(opcodes.CREATE_TTL, CreateTTLRequest(f"{path}-t", b"", OPEN, TTL, 1).encode())
+    path = conversation.path
+    conversation.ask(opcodes.CREATE_CONTAINER, CreateRequest(path, b"", OPEN, CONTAINER).encode())
+    conversation.create("/a")
+    conversation.delete("/a")
+    conversation.ask(opcodes.CREATE_TTL, CreateTTLRequest(f"{path}-t", b"", OPEN, TTL, 1).encode())
 
 
-def _watch_a_life(talk: Conversation) -> None:
+def _watch_one_znode(conversation: Conversation) -> None:
     """Creates and deletes one znode that has exists, data, persistent and recursive watches."""
-    client, path = talk.client, talk.path
+    client, path = conversation.client, conversation.path
     client.exists(path, True)
     client.add_watch(path, False)
     client.create_ephemeral(path, b"")
     client.get(path, True)
     client.add_watch(path, True)
-    talk.ask(opcodes.CHECK_WATCHES, CheckWatchesRequest(path, ANY_WATCH).encode())
+    conversation.ask(opcodes.CHECK_WATCHES, CheckWatchesRequest(path, ANY_WATCH).encode())
     client.delete(path)
     client.remove_watches(path)
-    talk.ask(opcodes.CHECK_WATCHES, CheckWatchesRequest(path, ANY_WATCH).encode(), NO_WATCHER)
+    conversation.ask(opcodes.CHECK_WATCHES, CheckWatchesRequest(path, ANY_WATCH).encode(), NO_WATCHER)
 
 
-def _be_sent_away(talk: Conversation) -> None:
+def _send_an_unknown_opcode(conversation: Conversation) -> None:
     """Sends an unknown opcode, after which the server closes the connection."""
 
-    def judge(code: int, body: bytes) -> None:
+    def check_reply(code: int, body: bytes) -> None:
         require(code in (UNIMPLEMENTED, *UNDECIDED), f"an unknown opcode was answered with {code}")
 
-    talk.client.ask(UNKNOWN_OPCODE, talk.path, b"", judge)
+    conversation.client.ask(UNKNOWN_OPCODE, conversation.path, b"", check_reply)
 
 
-class _Question(asyncio.Protocol):
+class _FourLetterWord(asyncio.Protocol):
     """Sends a four-letter word on a new connection. The answer must be complete, or absent if the server stops."""
 
     def __init__(self, word: bytes) -> None:
@@ -302,18 +302,18 @@ class Conversations:
             _use_an_identity,
             _fail_a_multi,
             _use_a_multi,
-            _be_refused,
+            _provoke_errors,
             _leave_nodes_to_the_server,
-            _watch_a_life,
-            _watch_a_life,
-            _be_sent_away,
-            self._watch_what_all_share,
-            self._watch_what_all_share,
-            self._ask_for_facts,
-            self._ask_for_facts,
+            _watch_one_znode,
+            _watch_one_znode,
+            _send_an_unknown_opcode,
+            self._toggle_a_shared_watch,
+            self._toggle_a_shared_watch,
+            self._send_four_letter_words,
+            self._send_four_letter_words,
         ]
 
-    def set_scene(self, client: SimClient) -> None:
+    def create_znodes(self, client: SimClient) -> None:
         """Creates the parent znode of all conversations."""
         client.create("/own", b"")
 
@@ -323,13 +323,13 @@ class Conversations:
             self._number += 1
             self._rng.choice(self._kinds)(Conversation(client, f"/own/{client.name}-{self._number}"))
 
-    def _watch_what_all_share(self, talk: Conversation) -> None:
-        client, path = talk.client, self._rng.choice(("/e", "/q", "/r0"))
-        if any(path in paths for paths in client.lasting_watches.values()):
+    def _toggle_a_shared_watch(self, conversation: Conversation) -> None:
+        client, path = conversation.client, self._rng.choice(("/e", "/q", "/r0"))
+        if any(path in paths for paths in client.persistent_watches.values()):
             client.remove_watches(path)
         else:
             client.add_watch(path, self._rng.random() < 0.5)
 
-    def _ask_for_facts(self, talk: Conversation) -> None:
+    def _send_four_letter_words(self, conversation: Conversation) -> None:
         for word in (b"mntr", *self._rng.sample(sorted(FOUR_LETTER_WORDS), 4)):
-            self._network.connect("monitoring", talk.client.port, _Question(word))
+            self._network.connect("monitoring", conversation.client.port, _FourLetterWord(word))

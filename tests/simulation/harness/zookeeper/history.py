@@ -74,9 +74,9 @@ class Operation:
     versions: dict[str, int] = field(default_factory=dict)
     """The data version of each znode in the reply."""
     watch: bool = False
-    place: int = -1
+    position: int = -1
     """The reply's position among all replies and events that the client has received."""
-    judge: Callable[[int, bytes], None] | None = field(default=None, repr=False)
+    check_reply: Callable[[int, bytes], None] | None = field(default=None, repr=False)
     """Checks the error code and the body of the reply when it arrives."""
 
     @property
@@ -97,7 +97,7 @@ class Event:
     connection: int
     path: str
     type: int
-    place: int
+    position: int
     at_s: float
     zxid: int = 0
 
@@ -108,7 +108,7 @@ class Resume:
 
     client: str
     connection: int
-    place: int
+    position: int
     zxid: int
 
 
@@ -120,7 +120,7 @@ class SessionLife:
     client: str
     timeout_ms: int
     opened_s: float
-    heard_s: float
+    last_sent_s: float
     """When the client last sent something that the server may have received."""
     silence_s: float = 0.0
     """The longest gap between two such sends."""
@@ -129,10 +129,10 @@ class SessionLife:
     ended_s: float = 0.0
     ephemerals: dict[str, Operation] = field(default_factory=dict)
 
-    def speaks(self, now_s: float) -> None:
+    def record_send(self, now_s: float) -> None:
         """Records that the client sends something that the server may receive."""
-        self.silence_s = max(self.silence_s, now_s - self.heard_s)
-        self.heard_s = now_s
+        self.silence_s = max(self.silence_s, now_s - self.last_sent_s)
+        self.last_sent_s = now_s
 
 
 @dataclass(slots=True)
@@ -167,5 +167,5 @@ class Progress:
 
     def before(self, moment_s: float) -> int:
         """Returns the highest zxid acknowledged to any client before `moment_s`, or 0 if there is none."""
-        place = bisect_left(self._answered_s, moment_s)
-        return self._zxids[place - 1] if place else 0
+        position = bisect_left(self._answered_s, moment_s)
+        return self._zxids[position - 1] if position else 0

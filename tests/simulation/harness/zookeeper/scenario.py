@@ -46,9 +46,9 @@ class ZooKeeperScenario(SeededScenario):
         """Lets one client create the znodes that the load needs, and then starts the other clients."""
         first = self._add_client()
         self.world.run_until(lambda: first.is_connected, SETUP_LIMIT_S, "the first client connects")
-        self._traffic.set_scene(first)
-        self._conversations.set_scene(first)
-        self.world.run_until(lambda: first.pending_count == 0, SETUP_LIMIT_S, "the scene is set")
+        self._traffic.create_znodes(first)
+        self._conversations.create_znodes(first)
+        self.world.run_until(lambda: first.pending_count == 0, SETUP_LIMIT_S, "the initial znodes are created")
         while len(self.clients) < self.client_count:
             self._add_client()
 
@@ -62,7 +62,7 @@ class ZooKeeperScenario(SeededScenario):
         return RoamingClient(self.world, self.network, self.history, name, self._ports, TIMEOUT_MS)
 
     def _drive_client(self, client: SimClient) -> None:
-        if client.is_over:
+        if client.is_dead:
             return
         if self._is_loading and client.is_connected and not client.is_paused and client.pending_count < PENDING_MAX:
             self._send_requests(client)
@@ -73,7 +73,7 @@ class ZooKeeperScenario(SeededScenario):
         self._traffic.one_request(client)
 
     def _live_clients(self) -> list[SimClient]:
-        return [client for client in self.clients if not client.is_over]
+        return [client for client in self.clients if not client.is_dead]
 
     def _live_session_ids(self) -> set[int]:
         """Returns the sessions that clients hold now. A client may still learn of an expiry and open a new one."""

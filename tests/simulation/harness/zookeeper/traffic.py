@@ -20,7 +20,7 @@ class Traffic:
         self._ephemerals: Final[deque[str]] = deque(maxlen=6)
         """The paths of the ephemerals that clients most recently asked to create."""
 
-    def set_scene(self, client: SimClient) -> None:
+    def create_znodes(self, client: SimClient) -> None:
         """Creates the znodes that the requests need."""
         for path in (*self.registers, f"{self.root}/q", f"{self.root}/e"):
             client.create(path, b"")

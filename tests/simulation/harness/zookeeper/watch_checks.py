@@ -37,7 +37,7 @@ KINDS_OF: Final = {
     CHILDREN_CHANGED: (CHILD,),
 }
 """The kinds of one-shot watches on its path that each event type triggers."""
-LASTING: Final = {Kind.ADD_WATCH: False, Kind.ADD_RECURSIVE_WATCH: True}
+PERSISTENT: Final = {Kind.ADD_WATCH: False, Kind.ADD_RECURSIVE_WATCH: True}
 """Maps each request that adds a persistent watch to True if that watch is recursive."""
 
 
@@ -62,13 +62,13 @@ class _NextChanges:
         changes.sort(key=lambda change: change.after)
         self._after: Final = [change.after for change in changes]
         self._latest: Final = [change.latest for change in changes]
-        for place in range(len(changes) - 2, -1, -1):
-            self._latest[place] = min(self._latest[place], self._latest[place + 1])
+        for position in range(len(changes) - 2, -1, -1):
+            self._latest[position] = min(self._latest[position], self._latest[position + 1])
 
     def due(self, zxid: int) -> int | None:
         """Returns the zxid by which a watch set at `zxid` must have fired, or None if no change follows."""
-        place = bisect_left(self._after, zxid)
-        return self._latest[place] if place < len(self._latest) else None
+        position = bisect_left(self._after, zxid)
+        return self._latest[position] if position < len(self._latest) else None
 
 
 @dataclass(slots=True)
@@ -104,27 +104,27 @@ class _Span:
 def check_watches(history: History) -> None:
     """Checks every client's watch events against all acknowledged writes."""
     changes = _changes_of(history)
-    each_told = [change for change in changes if not change.is_within(history.skipped)]
+    reported_changes = [change for change in changes if not change.is_within(history.skipped)]
     by_kind: dict[tuple[str, str], list[Change]] = defaultdict(list)
     for change in changes:
         if change.type != DATA_CHANGED and change.is_within(history.skipped):
-            continue  # It may have been undone by the end of what was skipped; a new value is a difference for ever.
+            continue  # A later change in the snapshot may have undone it. Only a new value always shows.
         for kind in KINDS_OF[change.type]:
             by_kind[kind, change.path].append(change)
-    following = {place: _NextChanges(found) for place, found in by_kind.items()}
+    following = {position: _NextChanges(found) for position, found in by_kind.items()}
     moments: dict[str, list[Operation | Event | Resume]] = defaultdict(list)
     for operation in history.operations:
-        if operation.place >= 0:
+        if operation.position >= 0:
             moments[operation.client].append(operation)
     for event in history.events:
         moments[event.client].append(event)
     for resume in history.resumes:
         moments[resume.client].append(resume)
     for client in sorted(moments):
-        told = _ClientWatches(client, following)
-        for moment in sorted(moments[client], key=lambda moment: moment.place):
-            told.take(moment)
-        told.check_lasting(each_told)
+        tracked = _ClientWatches(client, following)
+        for moment in sorted(moments[client], key=lambda moment: moment.position):
+            tracked.take(moment)
+        tracked.check_persistent(reported_changes)
 
 
 def _changes_of(history: History) -> list[Change]:
@@ -156,10 +156,10 @@ class _ClientWatches:
         self._client: Final = client
         self._following: Final = following
         self._once: Final[dict[tuple[str, str], _Watch]] = {}
-        self._lasting: Final[dict[tuple[str, bool], _Span]] = {}
+        self._persistent: Final[dict[tuple[str, bool], _Span]] = {}
         """The persistent watches that the client currently relies on, by path and recursiveness."""
         self._spans: Final[list[_Span]] = []
-        self._heard: Final[dict[tuple[int, int, str], list[int]]] = defaultdict(list)
+        self._event_zxids: Final[dict[tuple[int, int, str], list[int]]] = defaultdict(list)
         self._shown: Final[dict[int, int]] = defaultdict(int)
         """The highest zxid in the replies of each connection."""
         self._session_id = 0
@@ -178,43 +178,43 @@ class _ClientWatches:
         return None if following is None else following.due(zxid)
 
     def _take_event(self, event: Event) -> None:
-        what = f"{self._client} was told of {event}"
+        what = f"{self._client} received {event}"
         watches = [kind for kind in KINDS_OF[event.type] if self._once.pop((kind, event.path), None)]
-        spans = [span for span in self._lasting.values() if span.connection == event.connection]
+        spans = [span for span in self._persistent.values() if span.connection == event.connection]
         is_wanted = bool(watches) or any(span.covers(event.type, event.path) for span in spans)
         require(is_wanted, f"{what} without a watch, or twice")
         if event.zxid > 0:
             shown = self._shown[event.connection]
             require(event.zxid > shown, f"{what} after an answer with {shown:#x}")
-            heard = self._heard[event.connection, event.type, event.path]
+            zxids = self._event_zxids[event.connection, event.type, event.path]
             # A session's ephemerals are all deleted at one zxid, and a persistent watch on the parent reports each.
-            require(event.type == CHILDREN_CHANGED or event.zxid not in heard, f"{what} twice")
-            heard.append(event.zxid)
+            require(event.type == CHILDREN_CHANGED or event.zxid not in zxids, f"{what} twice")
+            zxids.append(event.zxid)
 
     def _take_resume(self, resume: Resume) -> None:
         for (kind, path), watch in self._once.items():
             watch.connection = resume.connection
             if watch.is_for_creation:
                 watch.due = self._due(kind, path, resume.zxid)
-        for path, is_recursive in list(self._lasting):
+        for path, is_recursive in list(self._persistent):
             self._begin_span(path, is_recursive, resume.connection, resume.zxid)
         self._shown[resume.connection] = max(self._shown[resume.connection], resume.zxid)
 
     def _begin_span(self, path: str, is_recursive: bool, connection: int, zxid: int) -> None:
         span = _Span(path, is_recursive, connection, zxid, zxid)
-        self._lasting[path, is_recursive] = span
+        self._persistent[path, is_recursive] = span
         self._spans.append(span)
 
     def _take_answer(self, answer: Operation) -> None:
         if answer.session_id != self._session_id:
             self._session_id = answer.session_id
             self._once.clear()
-            self._lasting.clear()
+            self._persistent.clear()
         shown = self._shown[answer.connection] = max(self._shown[answer.connection], answer.seen_zxid)
         for (kind, path), watch in self._once.items():
             is_due = watch.due is not None and watch.due <= shown and watch.connection == answer.connection
             require(not is_due, f"{answer} came before the event for {watch}, set on {kind} of {path}")
-        for span in self._lasting.values():
+        for span in self._persistent.values():
             if span.connection == answer.connection:
                 span.last = shown
         self._set(answer)
@@ -226,22 +226,22 @@ class _ClientWatches:
             kind = CHILD if answer.kind is Kind.CHILDREN else DATA
             due = self._due(kind, path, answer.seen_zxid)
             self._once.setdefault((kind, path), _Watch(due, connection, answer.code != OK))
-        elif answer.code == OK and answer.kind in LASTING:
-            is_recursive = LASTING[answer.kind]
-            if (path, is_recursive) not in self._lasting:
+        elif answer.code == OK and answer.kind in PERSISTENT:
+            is_recursive = PERSISTENT[answer.kind]
+            if (path, is_recursive) not in self._persistent:
                 self._begin_span(path, is_recursive, connection, answer.seen_zxid)
         elif answer.code == OK and answer.kind is Kind.REMOVE_WATCHES:
             for kind in (DATA, CHILD):
                 self._once.pop((kind, path), None)
             for is_recursive in (False, True):
-                self._lasting.pop((path, is_recursive), None)
+                self._persistent.pop((path, is_recursive), None)
 
-    def check_lasting(self, changes: list[Change]) -> None:
+    def check_persistent(self, changes: list[Change]) -> None:
         """Checks that each persistent watch reported every change in its zxid range."""
         for span in self._spans:
             for change in changes:
                 if change.after < span.first or change.latest > span.last or not span.covers(change.type, change.path):
                     continue
-                heard = self._heard[span.connection, change.type, change.path]
-                is_told = any(change.after < zxid <= change.latest for zxid in heard)
-                require(is_told, f"{self._client} was not told of {change}, though it has {span}")
+                zxids = self._event_zxids[span.connection, change.type, change.path]
+                is_reported = any(change.after < zxid <= change.latest for zxid in zxids)
+                require(is_reported, f"{self._client} received no event for {change}, though it has {span}")
