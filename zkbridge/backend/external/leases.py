@@ -1,4 +1,4 @@
-"""Leases of a remote store: granted before they are used, renewed together, revoked when there is time.
+"""Leases of an external etcd: granted before they are used, renewed together, revoked when there is time.
 
 Invariants:
 1. Nothing of a lease's lane is sent before the lease is granted.

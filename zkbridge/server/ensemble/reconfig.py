@@ -5,7 +5,7 @@
 
 A server that is itself to leave goes last, behind the record: once it is no member it hears of no write any more.
 
-The store's members are the truth; `membership_record` mends a record that says something else. A request waits for
+The store's members are the truth; `config_node` mends a record that says something else. A request waits for
 that, since its lines are added to the record's: it would bring back a member that has just left.
 
 Differs: the changes of one request come one after the other, where ZooKeeper makes one new configuration of them. So

@@ -1,4 +1,4 @@
-"""Clients and their sessions: opened, attached, renewed, let go. `session_closer` ends those that nobody closes.
+"""Clients and their sessions: opened, attached, renewed, let go. `expirer` ends those that nobody closes.
 
 A session is a lease and a session key with the same number. The lease is the backstop for when every bridge is gone; it
 is renewed only because bytes came from the client, so a session that this bridge lost sight of ends all the same.
