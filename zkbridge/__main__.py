@@ -1,6 +1,6 @@
-"""The `zkbridge` command as a process, also as `python -m zkbridge`.
+"""The entry point of the `zkbridge` command and of `python -m zkbridge`.
 
-Everything else is imported inside, so that an interrupt is no traceback while modules load either.
+`main` imports the rest of the package, so that Ctrl-C during those imports prints no traceback.
 """
 
 import os
@@ -11,21 +11,21 @@ from types import FrameType
 _EXIT_CLOSED_PIPE = 1
 
 
-def _end_by_interrupt() -> None:
-    """As whoever waits for us expects it: ended by the signal."""
+def _exit_by_sigint() -> None:
+    """Terminates the process by SIGINT, which is the exit status that a shell expects after Ctrl-C."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     os.kill(os.getpid(), signal.SIGINT)
 
 
 def _interrupted(_: int, frame: FrameType | None) -> None:
-    """Python raises the interrupt wherever it is. While a module loads that can be a callback that swallows it."""
+    """Handles SIGINT. During an import it exits at once, because an importlib callback could swallow the exception."""
     if frame is not None and frame.f_code.co_filename.startswith("<frozen importlib"):
-        _end_by_interrupt()
+        _exit_by_sigint()
     raise KeyboardInterrupt
 
 
-def _drop_lost_lines() -> None:
-    """What a full disk or a reader that is gone did not take of the log: at the end Python would fail over it."""
+def _discard_unwritable_log() -> None:
+    """Discards log output that stderr cannot take (full disk, closed pipe), so that Python's final flush succeeds."""
     try:
         if sys.stderr is not None:
             sys.stderr.flush()
@@ -34,7 +34,7 @@ def _drop_lost_lines() -> None:
 
 
 def main() -> None:
-    """Runs the command. A reader that is gone, as `head` is early, and an interrupt end it without a word."""
+    """Runs the command. Exits silently on Ctrl-C or when the reader of its output, such as `head`, closes the pipe."""
     try:
         if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
             signal.signal(signal.SIGINT, _interrupted)
@@ -43,16 +43,16 @@ def main() -> None:
 
             run(prog_name="zkbridge")
         finally:
-            _drop_lost_lines()
-            # Here, not at the interpreter's end, where a failure can only be printed.
+            _discard_unwritable_log()
+            # Flush here, because a broken pipe at interpreter shutdown can no longer be caught.
             if sys.stdout is not None:
                 sys.stdout.flush()
     except BrokenPipeError:
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, sys.stdout.fileno())
+        devnull = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(devnull, sys.stdout.fileno())
         sys.exit(_EXIT_CLOSED_PIPE)
     except KeyboardInterrupt:
-        _end_by_interrupt()
+        _exit_by_sigint()
 
 
 if __name__ == "__main__":

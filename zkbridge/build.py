@@ -1,4 +1,4 @@
-"""Which of the two builds runs: with the hot rooms compiled by mypyc, or plain Python throughout."""
+"""Detects whether this installation is the compiled build (mypyc) or the plain Python build."""
 
 import shlex
 import sys
@@ -14,11 +14,11 @@ HOW_TO_COMPILE: Final = (
 
 
 def is_compiled() -> bool:
-    """Whether what every request passes through is machine code here. Found without loading it."""
+    """Returns True if the request path is compiled. It checks one hot module's file name without loading the module."""
     spec = find_spec("zkbridge.tree.replica")
     return spec is not None and spec.origin is not None and not spec.origin.endswith(".py")
 
 
 def build_name() -> str:
-    """For whoever reads a version or a log."""
+    """Returns the build's name for `--version` and the startup log."""
     return "compiled" if is_compiled() else "plain Python"

@@ -1,4 +1,4 @@
-"""The `zkbridge` command. Its subcommands lie in `zkbridge.commands`, each imported when it is asked for."""
+"""The `zkbridge` command. It imports a subcommand from `zkbridge.commands` only when that subcommand runs."""
 
 import os
 import sys
@@ -14,15 +14,15 @@ from etcdcore.masking import Masker
 from etcdcore.spelling import closest
 
 COMPLETION_VARIABLE: Final = "_ZKBRIDGE_COMPLETE"
-"""Set by the shell's completion script, which asks click what a word may become."""
+"""The variable with which a shell's completion script requests completions from click."""
 SUBCOMMANDS: Final = {
     "serve": ("zkbridge.commands.serve", "Start a server and serve until SIGTERM or SIGINT."),
-    "config": ("zkbridge.commands.config", "Say what becomes of each line of a zoo.cfg."),
-    "etcd-setup": ("zkbridge.commands.etcd_setup", "Make a user for bridges in an etcd cluster."),
+    "config": ("zkbridge.commands.config", "Report the effect of each line of a zoo.cfg."),
+    "etcd-setup": ("zkbridge.commands.etcd_setup", "Create a user for zkbridge in an etcd cluster."),
     "copy": ("zkbridge.commands.copy", "Copy a tree between a data directory and an etcd cluster."),
-    "completion": ("zkbridge.commands.completion", "Print a script that completes zkbridge's words in a shell."),
+    "completion": ("zkbridge.commands.completion", "Print a shell completion script."),
 }
-"""By name: the module whose `COMMAND` it is, and what it does."""
+"""Maps each subcommand to the module that defines its `COMMAND`, and to its help line."""
 _COMMAND_ALIASES: Final = {
     "start": "serve",
     "start-foreground": "serve",
@@ -35,23 +35,23 @@ _FLAG_ALIASES: Final = {"port": "--client-addr", "config-file": "--config", "end
 _EXAMPLES: Final = """Examples:
 
   zkbridge serve
-    Serves on 127.0.0.1:2181 and says where it keeps its data.
+    Serves on 127.0.0.1:2181 and logs its data directory.
 
   zkbridge serve --data-dir /var/lib/zkbridge --client-addr 0.0.0.0:2181
-    Serves other machines, too.
+    Also accepts clients from other machines.
 
   source <(zkbridge completion bash)
-    Completes words in this shell from now on; zsh and fish likewise.
+    Enables tab completion in this shell. zsh and fish are also supported.
 """
 
 
 def is_config_file(word: str) -> bool:
-    """Whether a stray word of the command line probably names a zoo.cfg."""
+    """Returns True if an unexpected command-line argument is probably the path of a zoo.cfg."""
     return word.endswith((".cfg", ".properties", ".conf")) or os.path.isfile(word)
 
 
 class _Subcommands(CommandGroup):
-    """A group that knows what its commands do without having imported them."""
+    """A click group that lists its subcommands in `--help` without importing them."""
 
     def masker(self) -> Masker:
         from zkbridge.config.table.flags import FLAG_MASKER
@@ -95,11 +95,16 @@ def _print_version(ctx: click.Context, _parameter: click.Parameter, is_wanted: b
 
 @click.group(cls=_Subcommands, context_settings={"help_option_names": ["-h", "--help"]})
 @click.option(
-    "--version", is_flag=True, expose_value=False, is_eager=True, callback=_print_version, help="Version and build."
+    "--version",
+    is_flag=True,
+    expose_value=False,
+    is_eager=True,
+    callback=_print_version,
+    help="Show the version and the build.",
 )
 def main() -> None:
     """A ZooKeeper ensemble whose state is an etcd keyspace."""
     if sys.flags.optimize:
         raise click.ClickException(
-            "Python runs with -O (or PYTHONOPTIMIZE), which takes out the checks that keep data safe; run it without"
+            "Python runs with -O (or PYTHONOPTIMIZE), which disables assertions that protect the data; run it without"
         )

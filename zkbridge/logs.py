@@ -1,4 +1,4 @@
-"""structlog's set-up: readable on a terminal, one JSON object a line elsewhere. Everything goes to standard error."""
+"""Configures structlog to write to standard error: readable text on a terminal, and JSON lines otherwise."""
 
 import logging
 import sys
@@ -14,7 +14,7 @@ _LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warning": logging.WARN
 
 
 def set_up_logs(level: str, stream: TextIO | None = None) -> None:
-    """Once, before anything logs. A line below `level` costs three microseconds."""
+    """Configures logging for the process. Call it once, before the first log call."""
     output = sys.stderr if stream is None else stream
     is_terminal = output.isatty()
     processors: list[Processor] = [

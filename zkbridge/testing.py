@@ -1,4 +1,4 @@
-"""A real server for other people's tests: a pytest fixture, and the context manager behind it.
+"""Runs a real server for the tests of other projects, as a pytest fixture or a context manager.
 
     def test_something(zkbridge_server):
         client = KazooClient(zkbridge_server.hosts)
@@ -6,8 +6,8 @@
     with running_server() as server:
         ...
 
-The server runs in a process of its own, on a free port of 127.0.0.1, its data in a directory that goes away with it.
-Importing this module starts nothing; pytest loads it as the plugin `zkbridge`. Only the fixture needs pytest.
+The server runs in its own process on a free port of 127.0.0.1, with a temporary data directory. Importing this module
+starts nothing; pytest loads it as the plugin `zkbridge`. Only the fixture needs pytest.
 """
 
 import os
@@ -40,7 +40,7 @@ _LOG_TAIL_BYTES: Final = 4000
 
 
 class ServerDidNotStart(Exception):
-    """The server ended or stayed silent; the message carries the end of its log."""
+    """The server exited or did not answer in time. The message includes the end of its log."""
 
 
 class RunningServer:
@@ -56,17 +56,17 @@ class RunningServer:
 
     @property
     def hosts(self) -> str:
-        """host:port, as clients want it."""
+        """The server's `host:port`, as a ZooKeeper client's connection string."""
         return f"127.0.0.1:{self.port}"
 
     @property
     def pid(self) -> int:
-        """The server process's number."""
+        """The process id of the server."""
         assert self._process is not None, "the server was not started"
         return self._process.pid
 
     def start(self) -> None:
-        """Start on the data that is there, and wait until it serves. Raises ServerDidNotStart."""
+        """Starts the server on its data directory and waits until it serves. Raises ServerDidNotStart."""
         for attempt in range(_START_ATTEMPTS):
             # The port is kept over a restart, so that clients find the server again.
             port = self.port or _free_port()
@@ -74,7 +74,7 @@ class RunningServer:
             if self._wait_serving(port):
                 self.port = port
                 return
-            # Between our look and the server's bind somebody else may have taken the port: only then try again.
+            # Retry only if another process took the free port before the server could bind it.
             if self.port or attempt == _START_ATTEMPTS - 1 or "in use" not in self.log_tail():
                 break
         self.kill()
@@ -87,7 +87,7 @@ class RunningServer:
             command += ["--config", str(self._config)]
         for name, value in self._flags.items():
             command += [f"--{name}", value] if value else [f"--{name}"]
-        # Settings of the caller's own environment are not this server's.
+        # The server must not inherit settings from the caller's environment.
         from zkbridge.config.launch.jvm_flags import VARIABLES
 
         settings = ("ZKBRIDGE_", "ZOO", "ALLOW_", *VARIABLES)
@@ -109,7 +109,7 @@ class RunningServer:
         return False
 
     def stop(self) -> int:
-        """SIGTERM, and wait for the orderly end. Returns the exit status; harmless on a stopped server."""
+        """Sends SIGTERM if the server is running, waits for it to exit and returns its exit status."""
         process = self._process
         assert process is not None, "the server was not started"
         if process.poll() is None:
@@ -121,25 +121,25 @@ class RunningServer:
             raise
 
     def kill(self) -> None:
-        """kill -9, as in a crash."""
+        """Kills the server with SIGKILL, to simulate a crash."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
 
     def restart(self) -> None:
-        """Stop in order, start on the same data and port."""
+        """Stops the server gracefully and starts it again with the same data and port."""
         self.stop()
         self.start()
 
     def log_tail(self) -> str:
-        """The last lines of the log."""
+        """Returns the last few kilobytes of the server's log."""
         if not self.log_path.exists():
             return ""
         return self.log_path.read_bytes()[-_LOG_TAIL_BYTES:].decode("utf-8", "replace")
 
 
 def ask_four_letter_word(port: int, word: str) -> str:
-    """The answer of a server on 127.0.0.1; empty if there is none."""
+    """Sends a four-letter word to a server on 127.0.0.1. Returns its reply, or "" if the connection fails."""
     try:
         with socket.create_connection(("127.0.0.1", port), timeout=_ANSWER_TIMEOUT_S) as connection:
             connection.sendall(word.encode())
@@ -160,7 +160,7 @@ def _free_port() -> int:
 
 @contextmanager
 def running_server(flags: Mapping[str, str] | None = None, config: Path | None = None) -> Iterator[RunningServer]:
-    """A fresh server that stops with the block. Raises ServerDidNotStart."""
+    """Starts a server with an empty tree and stops it when the block ends. Raises ServerDidNotStart."""
     with tempfile.TemporaryDirectory(prefix="zkbridge-") as directory:
         server = RunningServer(Path(directory), flags, config)
         server.start()

@@ -47,7 +47,8 @@ def test_a_restriction_that_this_user_cannot_read_stops_the_start(folder):
 
 def test_the_health_check_gives_up_root_for_the_servers_user(folder):
     program = (
-        "import os, sys; from zkbridge.commands import image; image._become_like(sys.argv[1], {});"
+        "import os, sys; from zkbridge.commands import image;"
+        "image._adopt_server_identity(sys.argv[1], {});"
         "print(os.getresuid(), os.getresgid(), os.getgroups())"
     )
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, user=USER, group=USER) as server:

@@ -1,1 +1,1 @@
-"""How both commands start and end as processes: what they load, what they say, what a closed pipe does to them."""
+"""Tests both commands as processes: their imports, output, startup errors and reactions to signals and closed pipes."""

@@ -1,4 +1,4 @@
-"""The error about a busy port of the store names the setting that the user gave."""
+"""The error for a busy port names the zkbridge setting that selects another one."""
 
 import socket
 import subprocess

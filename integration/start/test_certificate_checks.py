@@ -1,4 +1,4 @@
-"""A flag of etcdcore that asks for a check of certificates works or stops the start."""
+"""etcdcore enforces each flag that requests a certificate check, or refuses to start."""
 
 import ssl
 import subprocess

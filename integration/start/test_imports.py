@@ -1,4 +1,4 @@
-"""A server loads the libraries that its work needs, when its work needs them: starting is mostly loading."""
+"""A server imports each heavy library only when it needs it, because imports dominate the startup time."""
 
 import re
 import signal
@@ -23,14 +23,14 @@ IMPORTED = re.compile(r"^import time: .*\| +([\w.]+)$", re.MULTILINE)
 
 
 class Started:
-    """A server that tells everything it imports."""
+    """A server process that logs each of its imports."""
 
     def __init__(self, process: subprocess.Popen[bytes], log: Path) -> None:
         self._process = process
         self._log = log
 
     def imported(self) -> set[str]:
-        """The top-level packages so far."""
+        """Returns the top-level packages that the server has imported so far."""
         return {name.partition(".")[0] for name in IMPORTED.findall(self._log.read_text())}
 
     def is_running(self) -> bool:
@@ -49,7 +49,7 @@ def _started(folder: Path, *arguments: str) -> Iterator[Started]:
         process.wait(START_S)
 
 
-def test_a_plain_bridge_loads_no_library_of_other_doors(tmp_path: Path) -> None:
+def test_a_plain_bridge_loads_no_library_for_optional_features(tmp_path: Path) -> None:
     port = free_port()
     address = f"127.0.0.1:{port}"
     with _started(tmp_path, "zkbridge", "serve", "--data-dir", f"{tmp_path}/d", "--client-addr", address) as bridge:
@@ -64,7 +64,7 @@ def test_a_plain_bridge_loads_no_library_of_other_doors(tmp_path: Path) -> None:
     assert not found & HEAVY
 
 
-def test_etcdcore_loads_them_when_somebody_asks_for_what_they_do(tmp_path: Path) -> None:
+def test_etcdcore_loads_a_library_on_its_first_use(tmp_path: Path) -> None:
     port, peer_port = free_port(), free_port()
     url, peer_url = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{peer_port}"
     flags = ["--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peer_url]
@@ -89,7 +89,7 @@ def test_etcdcore_loads_them_when_somebody_asks_for_what_they_do(tmp_path: Path)
 
 @pytest.mark.parametrize("command", ["zkbridge", "etcdcore"])
 @pytest.mark.parametrize("flag", ["--version", "--help"])
-def test_a_question_about_the_command_loads_no_server(command: str, flag: str) -> None:
+def test_help_and_version_load_no_server(command: str, flag: str) -> None:
     done = subprocess.run(
         [*our_python(), "-X", "importtime", "-m", command, flag], capture_output=True, text=True, timeout=START_S
     )

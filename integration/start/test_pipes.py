@@ -1,4 +1,4 @@
-"""A reader that is gone and an interrupt end a command without a traceback, whatever it was about to say."""
+"""A closed output pipe or an interrupt ends a command without a traceback."""
 
 import os
 import re
@@ -33,7 +33,7 @@ WORDS = (
 
 
 @pytest.mark.parametrize("words", WORDS)
-def test_nobody_reads(words: str, tmp_path: Path) -> None:
+def test_a_command_whose_output_pipe_is_closed_prints_no_traceback(words: str, tmp_path: Path) -> None:
     path = tmp_path / "zoo.cfg"
     path.write_text(f"dataDir={tmp_path}\nclientPort=2181\n")
     command = [*our_python(), "-m", *words.replace("FILE", str(path)).split()]
@@ -47,8 +47,8 @@ def test_nobody_reads(words: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("stream", ["stdout", "stderr"])
-def test_a_server_whose_log_nobody_reads_ends_without_a_traceback(stream: str, tmp_path: Path) -> None:
-    """As etcd, which the first line that cannot be written ends: who reads the log has gone, so has the service."""
+def test_a_server_whose_log_pipe_is_closed_ends_without_a_traceback(stream: str, tmp_path: Path) -> None:
+    """Like etcd, the server exits at the first log line that it cannot write to a closed pipe."""
     url = f"http://127.0.0.1:{free_port()}"
     flags = ["--data-dir", f"{tmp_path}/d", "--listen-client-urls", url, "--advertise-client-urls", url]
     flags += ["--listen-peer-urls", f"http://127.0.0.1:{free_port()}", "--log-outputs", stream]
@@ -66,9 +66,9 @@ def test_a_server_whose_log_nobody_reads_ends_without_a_traceback(stream: str, t
 @pytest.mark.parametrize("delay_s", [0.03, 0.1, 0.3, 1.5])
 @pytest.mark.parametrize("command", ["etcdcore", "zkbridge serve"])
 def test_an_interrupt_at_any_moment_is_no_traceback(command: str, delay_s: float, tmp_path: Path) -> None:
-    """While modules load, while the store opens, and later: which of them it is does not matter.
+    """The interrupt may arrive while modules load, while the store opens, or later.
 
-    Before our first line Python's own start may be hit, or the very call of `main`, which nobody can help.
+    A traceback from Python's own startup, or from the call of `main` itself, cannot be prevented and is tolerated.
     """
     port, other = free_port(), free_port()
     if command == "etcdcore":
@@ -91,8 +91,8 @@ def _is_listening(port: int) -> bool:
 
 
 @pytest.mark.parametrize(("command", "status"), [("etcdcore serve", -signal.SIGTERM), ("zkbridge serve", 0)])
-def test_a_log_without_room_does_not_end_a_server(command: str, status: int, tmp_path: Path) -> None:
-    """As when the log lies on the disk that the data have filled. etcd ends by the signal that ended it."""
+def test_a_log_on_a_full_disk_does_not_end_a_server(command: str, status: int, tmp_path: Path) -> None:
+    """The log may share a disk that the data has filled. Like etcd, etcdcore exits by the signal that stopped it."""
     port, peer_port = free_port(), free_port()
     flags = ["--client-addr", f"127.0.0.1:{port}"]
     if command == "etcdcore serve":
@@ -100,7 +100,7 @@ def test_a_log_without_room_does_not_end_a_server(command: str, status: int, tmp
         flags = ["--listen-client-urls", url, "--advertise-client-urls", url]
         flags += ["--listen-peer-urls", f"http://127.0.0.1:{peer_port}"]
     words = [*our_python(), "-m", *command.split(), "--data-dir", f"{tmp_path}/d", *flags]
-    # Whoever has this set sees nothing of what Python keeps for its end.
+    # This variable would hide the buffered output that Python flushes at exit.
     buffered = {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
     with open("/dev/full", "w") as full:
         process = subprocess.Popen(words, stdout=full, stderr=full, env=buffered)

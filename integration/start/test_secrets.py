@@ -27,7 +27,7 @@ from zkbridge.config.table.zoo_keys import KEYS, find_key
 
 CANARY = "c4n4ry"
 SECRET = f"u:{CANARY}"
-"""It has the form of a super digest."""
+"""The canary in the form of a super digest."""
 SECRET_KEYS = [key.name for key in KEYS if key.is_secret]
 SECRET_FLAGS = [flag for flag in FLAGS if flag.is_secret]
 UNKNOWN_KEYS = ["ldap.bindPassword", "vault.token", "ssl.keyStore.pasword", "ssl.keyStore.passwrod", "s3.secretKey"]
@@ -59,7 +59,7 @@ def get(port, path, body=None):
 
 
 def assert_clean(shown):
-    assert {place: re.findall(f".{{0,80}}{CANARY}", text) for place, text in shown.items() if CANARY in text} == {}
+    assert {source: re.findall(f".{{0,80}}{CANARY}", text) for source, text in shown.items() if CANARY in text} == {}
 
 
 def test_a_flag_and_its_key_are_marked_alike():

@@ -7,7 +7,7 @@ from integration.peers.process import free_port
 from integration.peers.quorum import OurMember, server_line
 from tests.waiting import wait_until
 
-# 1001 and 1257 have the same low byte. That of 255 and of the last one is the mark of TTL nodes.
+# 1001 and 1257 have the same low byte. The low byte of 255 and of the last id is the marker of TTL znodes.
 IDS = (0, 255, 1001, 1257, 2**63 - 1)
 EPHEMERAL = 1
 

@@ -1,4 +1,4 @@
-"""SIGTERM to members of ours whose peers stop too, are dead, or go on."""
+"""Tests SIGTERM to an etcdcore member whose peers are also stopping, are dead, or keep running."""
 
 import os
 import signal

@@ -1,4 +1,5 @@
-"""The subcommands of `zkbridge`, one module each; `zkbridge.cli` imports the one that is asked for.
+"""The subcommands of `zkbridge`, one module each, and the container image's entry point (`image`). Start with `serve`.
 
-May import `config`, `zoo_cfg`, `logs`, and `server` late, so that `--help` and a wrong flag don't wait for it.
+`zkbridge.cli` imports only the subcommand that runs. These modules import `config` freely, but `server` and the store
+only inside functions, so that `--help` and usage errors are fast.
 """

@@ -1,4 +1,4 @@
-"""`zkbridge completion bash | zsh | fish`: the script that click has for the shell."""
+"""`zkbridge completion bash | zsh | fish`: prints click's completion script for a shell."""
 
 from typing import Final
 

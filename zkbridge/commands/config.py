@@ -1,4 +1,4 @@
-"""`zkbridge config check FILE`: what each line of a zoo.cfg becomes, without starting anything."""
+"""`zkbridge config check FILE`: reports the effect of each line of a zoo.cfg without starting a server."""
 
 import os
 import sys
@@ -15,11 +15,11 @@ from zkbridge.config.check import check_config
 from zkbridge.config.load import ConfigError
 from zkbridge.config.table.flags import FLAG_BY_ZOO_KEY, FLAG_MASKER, FLAGS
 
-_CHECK_HELP: Final = """Say what becomes of each line of a zoo.cfg: it works, has no effect, or is refused.
+_CHECK_HELP: Final = """Report whether each line of a zoo.cfg works, has no effect or is refused.
 
-Takes the flags and the environment of `zkbridge serve`, which win over the file. Also lists the settings in JVM flags
-and where each comes from; for that, bash runs the java.env and zookeeper-env.sh beside the file, as at a start. Ends
-with status 0 if a server would start with it, else with 1. No server is started.
+Accepts the flags and variables of `zkbridge serve`, which override the file. Also lists the settings in JVM flags and
+their origins. To find those, it runs java.env and zookeeper-env.sh from the file's directory with bash, as a server
+does. Exits with status 0 if a server would start, and 1 otherwise. It does not start a server.
 """
 
 
@@ -57,6 +57,6 @@ COMMAND.add_command(
             *(option_of(flag) for flag in FLAGS if flag.name != "config"),
         ],
         help=_CHECK_HELP,
-        short_help="Say what becomes of each line of a zoo.cfg.",
+        short_help=cli.SUBCOMMANDS["config"][1],
     )
 )

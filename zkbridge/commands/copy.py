@@ -1,4 +1,4 @@
-"""`zkbridge copy --from … --to …`: a tree moves between a data directory and an etcd cluster, both ways."""
+"""`zkbridge copy`: copies a tree between a data directory and an etcd cluster, in either direction."""
 
 import asyncio
 from pathlib import Path
@@ -15,16 +15,17 @@ if TYPE_CHECKING:
 
 _HELP: Final = f"""{cli.SUBCOMMANDS["copy"][1]}
 
-A side is a data directory of `zkbridge serve`, or the endpoints of an etcd cluster. No server may run on the tree.
-Znodes keep their data, ACL, times and versions; sessions end, and ephemerals with them. zxids are the new store's own.
+The source and the target are each a data directory of `zkbridge serve` or the endpoints of an etcd cluster. Stop all
+servers of the tree first. Znodes keep their data, ACLs, times and versions, and get new zxids. Sessions and ephemeral
+znodes are not copied.
 """
 
 
 @click.command("copy", help=_HELP)
-@click.option("--from", "source", required=True, metavar="DIR|HOST:PORT,...", help="Where the tree is.")
-@click.option("--to", "target", required=True, metavar="DIR|HOST:PORT,...", help="Where it shall be.")
-@click.option("--from-prefix", default=PREFIX.default, show_default=True, help="Prefix of the tree's keys there.")
-@click.option("--to-prefix", default=PREFIX.default, show_default=True, help="Prefix of the new keys.")
+@click.option("--from", "source", required=True, metavar="DIR|HOST:PORT,...", help="Source of the tree.")
+@click.option("--to", "target", required=True, metavar="DIR|HOST:PORT,...", help="Target of the copy.")
+@click.option("--from-prefix", default=PREFIX.default, show_default=True, help="Key prefix in the source.")
+@click.option("--to-prefix", default=PREFIX.default, show_default=True, help="Key prefix in the target.")
 @click.option("--etcd-user", default="", metavar="NAME", envvar="ZKBRIDGE_ETCD_USER", help=ETCD_USER.help)
 @click.option("--etcd-password", default="", metavar="TEXT", envvar="ZKBRIDGE_ETCD_PASSWORD", help=ETCD_PASSWORD.help)
 @click.option("--etcd-cacert", default="", metavar="FILE", help=ETCD_CACERT.help)
@@ -41,7 +42,7 @@ def COMMAND(
     etcd_cert: str,
     etcd_key: str,
 ) -> None:
-    # Late, so that --help doesn't wait for the store.
+    # Imported here, so that --help does not load the store.
     from zkbridge.backend.external.copying import Place, copy_tree
     from zkbridge.backend.interface import BackendError
     from zkbridge.commands.serve import refusal_of_data
@@ -49,7 +50,7 @@ def COMMAND(
     from zkbridge.keyspace.records import KeyspaceError, encode_format
     from zkbridge.keyspace.transfer import carried_value
 
-    def place(text: str, prefix: str) -> "Place":
+    def location(text: str, prefix: str) -> "Place":
         login = (etcd_user, etcd_password)
         endpoints = endpoints_of(text)
         if not endpoints:
@@ -59,7 +60,7 @@ def COMMAND(
 
     if not endpoints_of(target) and (refusal := refusal_of_data(Path(target), "--to")):
         raise click.ClickException(f"nothing was copied: {refusal}")
-    sides = place(source, from_prefix), place(target, to_prefix)
+    sides = location(source, from_prefix), location(target, to_prefix)
     try:
         asyncio.run(copy_tree(*sides, carried_value, encode_format(FORMAT_VERSION), click.echo))
     except (BackendError, KeyspaceError, OSError) as error:

@@ -1,4 +1,4 @@
-"""`zkbridge etcd-setup`: a user of an etcd cluster who may do what a bridge has to, and nothing else."""
+"""`zkbridge etcd-setup`: creates an etcd user with only the permissions that a zkbridge server needs."""
 
 import asyncio
 
@@ -10,15 +10,21 @@ from zkbridge.config.table.settings import ETCD_CACERT, ETCD_CERT, ETCD_KEY, PRE
 
 
 @click.command("etcd-setup", help=cli.SUBCOMMANDS["etcd-setup"][1])
-@click.option("--etcd-endpoints", required=True, metavar="LIST", envvar="ZKBRIDGE_ETCD_ENDPOINTS", help="HOST:PORT,...")
-@click.option("--etcd-user", default="", metavar="NAME", help="Who may make users, root as a rule.")
-@click.option("--etcd-password", default="", metavar="TEXT", help="The password of that user.")
+@click.option(
+    "--etcd-endpoints",
+    required=True,
+    metavar="LIST",
+    envvar="ZKBRIDGE_ETCD_ENDPOINTS",
+    help="Endpoints of the etcd cluster, as HOST:PORT,...",
+)
+@click.option("--etcd-user", default="", metavar="NAME", help="etcd user who may create users, usually root.")
+@click.option("--etcd-password", default="", metavar="TEXT", help="Password of --etcd-user.")
 @click.option("--etcd-cacert", default="", metavar="FILE", help=ETCD_CACERT.help)
 @click.option("--etcd-cert", default="", metavar="FILE", help=ETCD_CERT.help)
 @click.option("--etcd-key", default="", metavar="FILE", help=ETCD_KEY.help)
 @click.option("--prefix", default=PREFIX.default, show_default=True, help="Prefix of the tree's keys.")
-@click.option("--bridge-user", default="zkbridge", show_default=True, help="The user, and role, to be made.")
-@click.option("--bridge-password", required=True, envvar="ZKBRIDGE_ETCD_PASSWORD", help="The password of the new user.")
+@click.option("--bridge-user", default="zkbridge", show_default=True, help="Name of the new user and role.")
+@click.option("--bridge-password", required=True, envvar="ZKBRIDGE_ETCD_PASSWORD", help="Password of the new user.")
 def COMMAND(
     etcd_endpoints: str,
     etcd_user: str,
@@ -32,7 +38,7 @@ def COMMAND(
 ) -> None:
     endpoints = tuple(endpoint.strip() for endpoint in etcd_endpoints.split(","))
     settings = ExternalEtcd(endpoints, etcd_user, etcd_password, etcd_cacert, etcd_cert, etcd_key)
-    # Late, so that --help doesn't wait for the library.
+    # Imported here, so that --help does not load the etcd client.
     from zkbridge.backend.external.permissions import set_up_user
     from zkbridge.backend.interface import BackendError
 

@@ -1,12 +1,12 @@
-"""What the container image runs: the environment of ZooKeeper's and etcd's official images becomes a start of ours.
+"""The container image's entry point. It accepts the commands and variables of the official ZooKeeper and etcd images.
 
-    nothing, zkServer.sh start-foreground, -flags    zkbridge serve, on /conf/zoo.cfg or on what ZOO_… says
-    etcd …, /usr/local/bin/etcd …, etcdcore …        etcdcore with the same words; ETCD_… is etcdcore's own environment
-    health, zkServer.sh status                       whether the server of this container answers; no shell is needed
-    anything else                                    is run as it is
+    nothing, zkServer.sh start-foreground, -flags    runs zkbridge serve on /conf/zoo.cfg or on the ZOO_ variables
+    etcd …, /usr/local/bin/etcd …, etcdcore …        runs etcdcore with the same arguments and its ETCD_ variables
+    health, zkServer.sh status                       checks that the container's server answers; needs no shell
+    anything else                                    runs unchanged
 
-`plan` decides and touches nothing; `main` does. A configuration that the environment makes lies in memory only, so the
-root file system may be read-only. Source: the entrypoint of the official image, whose defaults are in the Dockerfile.
+`plan` decides what to run, and `main` runs it. A generated zoo.cfg stays in memory, so the root file system may be
+read-only. Source: the entrypoint of the official image, whose defaults are in its Dockerfile.
 """
 
 import errno
@@ -36,8 +36,8 @@ HEALTH_TIMEOUT_S: Final = 5.0
 ANSWER_BYTES_MAX: Final = 1 << 16
 ETCD_WORDS: Final = frozenset({"etcd", "etcdcore"})
 USER_ID: Final = 1000
-"""ZooKeeper's image has the same, so that a volume changes hands without a chown."""
-# In the order in which the official image writes them.
+"""The uid of the image's user. ZooKeeper's image uses the same one, so its volumes need no chown."""
+# The variable, key and default of each line, in the order in which the official image writes them.
 _KEYS: Final = (
     ("ZOO_DATA_DIR", "dataDir", DATA_DIR_DEFAULT),
     ("ZOO_DATA_LOG_DIR", "dataLogDir", "/datalog"),
@@ -58,16 +58,17 @@ _WITHOUT_EFFECT: Final = {
 _FOREIGN: Final = re.compile(
     r"ALLOW_ANONYMOUS_LOGIN|ZOOKEEPER_(CLIENT_PORT|TICK_TIME|SERVER_ID|SERVERS|INIT_LIMIT|SYNC_LIMIT)"
 )
-"""Variables of Confluent's and Bitnami's images."""
+"""Matches variables of the Confluent and Bitnami images that have no effect here."""
 _TAKEN_FROM_OTHERS: Final = ("admin.enableServer", "admin.serverAddress", "maxClientCnxns", "maxCnxns")
-"""The restrictions in their variables that take one line. `zkbridge serve` refuses to start over the others."""
+"""The restrictions of those images that map to a single zoo.cfg line. `zkbridge serve` refuses the others."""
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """What is to be run. `config`: the text of a configuration file that `--config` is given, or None.
+    """The command that the container runs, and its preparation.
 
-    `my_id` is written to the data directory unless one is there; `notes` are told first, a line each.
+    `config` is the text of the zoo.cfg for `--config`, or None. `my_id` is written to the data directory unless that
+    has a `myid`. `notes` are printed before the command starts.
     """
 
     command: tuple[str, ...]
@@ -78,7 +79,7 @@ class Start:
 
 
 def plan(words: Sequence[str], environment: Mapping[str, str], mounted: str | None) -> Start:
-    """`words`: the container's command. `mounted`: the text of a configuration file that is mounted, or None."""
+    """Decides what to run for the container's command `words`. `mounted` is the text of a mounted zoo.cfg, or None."""
     first = Path(words[0]).name if words else ""
     if first in ETCD_WORDS:
         return Start(("etcdcore", *words[1:]))
@@ -90,7 +91,7 @@ def plan(words: Sequence[str], environment: Mapping[str, str], mounted: str | No
     notes = [f"{name}: no effect, {why}" for name, why in _WITHOUT_EFFECT.items() if environment.get(name)]
     foreign = sorted(name for name in environment if _FOREIGN.fullmatch(name))
     if foreign:
-        notes.append(f"{', '.join(foreign)}: no effect, another image's; here they are ZOO_PORT, ZOO_TICK_TIME, …")
+        notes.append(f"{', '.join(foreign)}: no effect, another image's variables; use ZOO_PORT, ZOO_TICK_TIME, …")
     data_dir = read_zoo_cfg(config).settings.get("dataDir") or DATA_DIR_DEFAULT
     return Start(("zkbridge", "serve", *flags), config, environment.get("ZOO_MY_ID") or "1", data_dir, tuple(notes))
 
@@ -118,27 +119,27 @@ def _limits_of_other_images(environment: Mapping[str, str]) -> list[str]:
     return [f"{one.key}={one.value}" for one in asked if one.key in _TAKEN_FROM_OTHERS and one.value != "true"]
 
 
-# --- doing it ---
+# --- running the command ---
 
 
 def main() -> int:
-    """Returns only for `health` and `zkServer.sh status`, or with an error; else another program is in our place."""
+    """Replaces this process with the container's command. Returns only for a health check or an error."""
     words, environment = sys.argv[1:], os.environ
     if words == ["health"] or words == ["zkServer.sh", "status"]:
         process, server = _server_process()
-        return health(_become_like(process, environment), process, server)
+        return health(_adopt_server_identity(process, environment), process, server)
     try:
         start = plan(words, environment, _mounted(words, environment))
         if start.config is not None:
             _prepare(start)
     except OSError as error:
-        return _tell(f"{error.filename or 'the configuration'}: {error.strerror or error}; {_cure(error)}")
+        return _report(f"{error.filename or 'the configuration'}: {error.strerror or error}; {_remedy(error)}")
     except ValueError as error:
-        return _tell(f"zoo.cfg: {error}")
+        return _report(f"zoo.cfg: {error}")
     if Path(start.command[0]).name == "zkServer.sh":
-        return _tell("zkServer.sh takes `start-foreground [FILE]` or `status` here")
+        return _report("zkServer.sh takes `start-foreground [FILE]` or `status` here")
     for note in start.notes:
-        _tell(note)
+        _report(note)
     command = list(start.command)
     if start.config is not None:
         command += ["--config", _in_memory(start.config)]
@@ -147,17 +148,17 @@ def main() -> int:
     try:
         os.execvp(command[0], command)
     except OSError as error:
-        _tell(f"{command[0]}: {error.strerror}")
+        _report(f"{command[0]}: {error.strerror}")
         return 127
 
 
-def _tell(text: str) -> int:
+def _report(text: str) -> int:
     print(f"zkbridge image: {mask_text(text)}", file=sys.stderr, flush=True)
     return 1
 
 
 def _mounted(words: Sequence[str], environment: Mapping[str, str]) -> str | None:
-    """The text of the configuration file that the command names, or that is mounted."""
+    """Returns the text of the zoo.cfg that the command names or that is mounted, or None if there is none."""
     named = _named_file(words, environment)
     path = named or Path(_conf_dir(environment), "zoo.cfg")
     return read_text(path) if named or path.exists() else None
@@ -168,7 +169,7 @@ def _conf_dir(environment: Mapping[str, str]) -> str:
 
 
 def _named_file(words: Sequence[str], environment: Mapping[str, str]) -> Path | None:
-    """The file behind `zkServer.sh start-foreground`, or that of --config or its variable."""
+    """Returns the zoo.cfg that `zkServer.sh start-foreground FILE`, --config or its variable names, or None."""
     is_script = bool(words) and Path(words[0]).name == "zkServer.sh"
     if is_script and len(words) > 2:
         return Path(_conf_dir(environment), words[2])
@@ -179,15 +180,15 @@ def _named_file(words: Sequence[str], environment: Mapping[str, str]) -> Path | 
 
 
 def _scripts_folder(words: Sequence[str], environment: Mapping[str, str]) -> str:
-    """The folder of java.env: the image's own, or if that has no scripts, the folder of a named file."""
+    """Returns the directory of the launch scripts: the image's own, or the named zoo.cfg's if the former has none."""
     named, own = _named_file(words, environment), _conf_dir(environment)
     return own if named is None or script_paths(Path(own)) else str(named.parent)
 
 
 def _prepare(start: Start) -> None:
-    """The data directory takes writes and has its `myid`; root, as in ZooKeeper's image, hands it to the image's user.
+    """Creates the data directory and its `myid`, and checks that it is writable. Raises OSError.
 
-    Raises OSError.
+    As in ZooKeeper's image, root then gives the directory to the image's user and switches to that user.
     """
     folder = Path(start.data_dir)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -195,7 +196,7 @@ def _prepare(start: Start) -> None:
         (folder / "myid").touch(mode=0o600)
         (folder / "myid").write_text(f"{start.my_id}\n")
     probe = folder / f".zkbridge-image-{os.getpid()}"
-    probe.write_bytes(b"room")
+    probe.write_bytes(b"test")
     probe.unlink()
     if os.geteuid() == 0:
         for path in (folder, *folder.rglob("*")):
@@ -205,20 +206,20 @@ def _prepare(start: Start) -> None:
         os.setuid(USER_ID)
 
 
-def _cure(error: OSError) -> str:
-    """What somebody has to do about a directory or file that can't be used."""
+def _remedy(error: OSError) -> str:
+    """Returns the advice to print for an error on the data directory or a configuration file."""
     if error.errno in (errno.EACCES, errno.EPERM):
         user = os.geteuid()
         return f"this container runs as uid {user}: give it the path (chown -R {user}), or run it as its owner"
     if error.errno == errno.EROFS:
         return "the volume is mounted read-only: mount it for writing"
     if error.errno in (errno.ENOSPC, errno.EDQUOT):
-        return "the volume is full: make room and start again"
+        return "the volume is full: free some space and start again"
     return "give the container a volume that it can read and write"
 
 
 def _in_memory(text: str) -> str:
-    """A path of the text for the program that takes our place."""
+    """Writes the text to a memfd and returns a path that stays valid after exec."""
     descriptor = os.memfd_create("zoo.cfg", 0)
     os.write(descriptor, text.encode(errors="surrogateescape"))
     os.set_inheritable(descriptor, True)
@@ -229,7 +230,7 @@ def _in_memory(text: str) -> str:
 
 
 def _server_process() -> tuple[str, list[str]]:
-    """Number and command line of the container's server: the first process, or with an init in front the next."""
+    """Returns the pid and command line of the container's server, which may run under an init process."""
     for number in sorted(int(path.name) for path in Path("/proc").iterdir() if path.name.isdigit()):
         try:
             words = Path(f"/proc/{number}/cmdline").read_bytes().decode("utf-8", "replace").split("\0")[:-1]
@@ -240,8 +241,11 @@ def _server_process() -> tuple[str, list[str]]:
     return "self", []
 
 
-def _become_like(process: str, environment: Mapping[str, str]) -> Mapping[str, str]:
-    """Takes the server's user and returns its environment. The check runs java.env, which that user may edit."""
+def _adopt_server_identity(process: str, environment: Mapping[str, str]) -> Mapping[str, str]:
+    """Switches to the server's user and returns the server's environment.
+
+    The health check runs java.env, which that user may edit, so it must not run as root.
+    """
     try:
         status = os.stat(f"/proc/{process}")
         if os.geteuid() == 0 and status.st_uid != 0:
@@ -255,14 +259,14 @@ def _become_like(process: str, environment: Mapping[str, str]) -> Mapping[str, s
 
 
 def health(environment: Mapping[str, str], process: str, server: Sequence[str]) -> int:
-    """0 if the container's server answers. `server`: its command line, which tells etcd from ZooKeeper."""
+    """Returns 0 if the container's server answers, else 1. Its command line `server` selects the protocol."""
     if any(Path(word).name == "etcdcore" for word in server[:3]):
         return _etcd_health(environment, server)
     host, port, is_secure = _client_address(environment, process, server)
     try:
         with socket.create_connection((host, port), timeout=HEALTH_TIMEOUT_S) as connection:
             if is_secure:
-                print("the port is open; more is not asked, since that takes a certificate")
+                print("the TLS port is open; a further check would need a client certificate")
                 return 0
             connection.sendall(b"srvr")
             answer = b""
@@ -276,15 +280,15 @@ def health(environment: Mapping[str, str], process: str, server: Sequence[str]) 
 
 
 def _client_address(environment: Mapping[str, str], process: str, server: Sequence[str]) -> tuple[str, int, bool]:
-    """Where the server listens, as its own configuration says, and whether it speaks nothing but TLS there."""
+    """Returns the server's client host and port from its configuration, and whether that port accepts only TLS."""
     from zkbridge.config.load import ConfigError, load_config
 
     flags: dict[str, str | None] = {}
-    # A restriction in the file or in the JVM flags is valid only with the flags that it needs, so all of them count.
+    # A restriction in the file or the JVM flags may be valid only with certain flags, so all flags are passed on.
     for flag in FLAGS:
         if value := _server_flag(flag, server, environment):
             flags[flag.key] = value
-    # The server's own configuration file, which may lie in its memory alone.
+    # The server's zoo.cfg may exist only as a memfd of its process.
     if config := flags.get("config"):
         flags["config"] = config.replace("/proc/self/", f"/proc/{process}/")
     try:
@@ -299,7 +303,7 @@ def _client_address(environment: Mapping[str, str], process: str, server: Sequen
 
 
 def _server_flag(flag: Flag, server: Sequence[str], environment: Mapping[str, str]) -> str:
-    """The value of a flag or its variable, as `zkbridge serve` has read it. Empty if neither is given."""
+    """Returns the value that the server got for a flag or its variable, or "" if neither is set."""
     variable = environment.get(flag.variable, "")
     if not flag.is_switch:
         return _flag(server, flag.name) or variable
@@ -315,7 +319,7 @@ def _etcd_health(environment: Mapping[str, str], server: Sequence[str]) -> int:
     host = "127.0.0.1" if host in ("", "0.0.0.0", "[::]") else host.strip("[]")
     try:
         if scheme == "https":
-            # Whether our certificate suffices is the clients' matter; that the port is open must do.
+            # The check has no client certificate, so it only tests that the port is open.
             socket.create_connection((host, int(port)), timeout=HEALTH_TIMEOUT_S).close()
             return 0
         with urllib.request.urlopen(f"http://{host}:{port}/health", timeout=HEALTH_TIMEOUT_S) as answer:
@@ -327,10 +331,10 @@ def _etcd_health(environment: Mapping[str, str], server: Sequence[str]) -> int:
 
 
 def _flag(words: Sequence[str], name: str) -> str:
-    """The last value of `--name value` or `--name=value`."""
-    for place, word in reversed(list(enumerate(words))):
-        if word in (f"--{name}", f"-{name}") and place + 1 < len(words):
-            return words[place + 1]
+    """Returns the last value of `--name value` or `--name=value` in a command line, or "" if there is none."""
+    for index, word in reversed(list(enumerate(words))):
+        if word in (f"--{name}", f"-{name}") and index + 1 < len(words):
+            return words[index + 1]
         for prefix in (f"--{name}=", f"-{name}="):
             if word.startswith(prefix):
                 return word.removeprefix(prefix)

@@ -1,4 +1,4 @@
-"""`zkbridge serve`: its options are made from `config.FLAGS`, the one list of settings."""
+"""`zkbridge serve`: loads the configuration and runs a server. Its options derive from `config.table.settings`."""
 
 import os
 import re
@@ -22,26 +22,26 @@ _ZOOKEEPER_DATA: Final = "version-2"
 _ZOOKEEPER_EPOCHS: Final = frozenset(("acceptedEpoch", "currentEpoch"))
 _STATE_VARIABLE: Final = "XDG_STATE_HOME"
 _STATE_DIRECTORY: Final = Path(".local") / "state"
-"""Below the home directory, as the XDG base directory specification has it."""
+"""The default state directory, relative to the home directory (XDG Base Directory Specification)."""
 _NO_HOME_DIRECTORY: Final = "zkbridge-data"
 _EXAMPLES: Final = """Examples:
 
   zkbridge serve
-    Serves on 127.0.0.1:2181; the log's first lines say where the data lies.
+    Serves on 127.0.0.1:2181; the log names the data directory.
 
   zkbridge serve --data-dir /var/lib/zkbridge --client-addr 0.0.0.0:2181 --etcd-addr 127.0.0.1:2379
-    Serves other machines, and the store under the znodes to etcdctl.
+    Accepts clients from other machines, and serves the store to etcdctl on this one.
 
   zkbridge serve --etcd-endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379
-    Keeps nothing itself: any number of these serve the tree in that cluster.
+    Keeps the tree in an external etcd cluster, which any number of servers can share.
 
   zkbridge serve --config zoo.cfg
-    Takes the settings of a ZooKeeper server.
+    Reads the configuration file of a ZooKeeper server.
 """
 
 
 def _meant_flag(word: str) -> str | None:
-    """The flag that was probably meant by a word that belongs to none."""
+    """Suggests the flag that the user probably meant by an unexpected argument."""
     if cli.is_config_file(word):
         return f"--config {word}"
     if os.path.isdir(word):
@@ -79,7 +79,7 @@ class _Serve(click.Command):
 
 
 def option_of(flag: Flag) -> click.Option:
-    """Values stay text: `config` parses them, so that flags, environment and file get the same messages."""
+    """Builds the click option for a flag. `config` parses the value, so that all sources get the same errors."""
     if flag.is_switch:
         return click.Option(
             [f"--{flag.name}/--no-{flag.name}", flag.key],
@@ -91,7 +91,7 @@ def option_of(flag: Flag) -> click.Option:
     is_path = flag.metavar in ("DIR", "FILE")
     return click.Option(
         [f"--{flag.name}", flag.key],
-        # A path for the shell's completion; nothing is checked here.
+        # The Path type only enables shell completion; `config` validates the value.
         type=click.Path() if is_path else str,
         metavar=flag.metavar,
         help=flag.help,
@@ -101,7 +101,11 @@ def option_of(flag: Flag) -> click.Option:
 
 
 def default_data_dir(environment: Mapping[str, str]) -> Path:
-    """Where the data lies if nobody says: the same place from wherever the command is called."""
+    """Returns the data directory of a server without --data-dir and --config.
+
+    It is the user's state directory, so that a restart finds its data from any working directory. Without a home
+    directory it is in the working directory.
+    """
     state = environment.get(_STATE_VARIABLE, "")
     if state.startswith("/"):
         return Path(state) / "zkbridge"
@@ -112,7 +116,7 @@ def default_data_dir(environment: Mapping[str, str]) -> Path:
 
 
 def refusal_of_certificates(config: Config) -> str:
-    """What is wrong with the files of TLS for clients; empty if nothing is, or if there is none."""
+    """Loads the key store and the trust store, if TLS is enabled. Returns the error message, or "" on success."""
     if config.tls is None:
         return ""
     from zkbridge.tls.port_tls import PortTls
@@ -125,7 +129,7 @@ def refusal_of_certificates(config: Config) -> str:
 
 
 def refusal_of_users(config: Config) -> str:
-    """What is wrong with the file of SASL's users; empty if nothing is, or if there is none."""
+    """Loads the JAAS file, if one is configured. Returns the error message, or "" on success."""
     if config.sasl is None:
         return ""
     from zkbridge.config.sasl_users import read_users
@@ -138,7 +142,7 @@ def refusal_of_users(config: Config) -> str:
 
 
 def refusal_of_data(data_dir: Path, flag: str = "--data-dir") -> str:
-    """Why a server can't start in this directory; empty if it can."""
+    """Returns an error message if the directory may hold a ZooKeeper server's data, or else ""."""
     # zkServer-initialize.sh and packages create the folder empty, and a member that never had a quorum leaves only its
     # epochs there. A folder that can't be listed may hold data.
     folder = data_dir / _ZOOKEEPER_DATA
@@ -148,19 +152,19 @@ def refusal_of_data(data_dir: Path, flag: str = "--data-dir") -> str:
     except OSError as error:
         return f"{folder} can't be listed ({error.strerror}); give {flag} a directory of its own"
     return (
-        f"{data_dir} holds the data of a ZooKeeper server ({_ZOOKEEPER_DATA}), which the bridge can't read; "
+        f"{data_dir} holds the data of a ZooKeeper server ({_ZOOKEEPER_DATA}), which zkbridge can't read; "
         f"give {flag} a directory of its own"
     )
 
 
 def flags_of(values: Mapping[str, str | bool | None]) -> dict[str, str | None]:
-    """What click found, as `load_config` wants it."""
+    """Converts click's option values into the strings that `load_config` expects."""
     return {key: str(value).lower() if isinstance(value, bool) else value for key, value in values.items()}
 
 
 def _serve(**values: str | bool | None) -> None:
     flags = flags_of(values)
-    # The store shows the command line at /debug/vars, and it knows only its own flags.
+    # The store publishes the command line at /debug/vars, but it can mask only etcd's own secret flags.
     sys.argv[1:] = FLAG_MASKER.arguments(sys.argv[1:])
     is_chosen = flags["data_dir"] is None and flags["config"] is None
     if is_chosen:
@@ -175,7 +179,7 @@ def _serve(**values: str | bool | None) -> None:
         if refusal := refusal_of_data(config.data_dir):
             raise click.ClickException(refusal)
         _check_directory(config.data_dir)
-    # Late, so that --help and a wrong flag don't wait for the server's imports.
+    # Imported here, so that --help and usage errors do not load the server.
     import structlog
 
     from zkbridge.logs import set_up_logs
@@ -208,7 +212,7 @@ def _check_directory(directory: Path) -> None:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise click.ClickException(
-            f"the data directory {directory} can't be made ({error.strerror}); give --data-dir a writable path"
+            f"the data directory {directory} can't be created ({error.strerror}); give --data-dir a writable path"
         ) from error
 
 

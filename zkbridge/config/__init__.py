@@ -1,4 +1,4 @@
-"""Turns flags, environment variables, a zoo.cfg and JVM flags into one validated `Config`.
+"""Converts flags, environment variables, a zoo.cfg and JVM flags into one validated `Config`.
 
 - `table.settings` declares every setting. Add a new one there.
 - `model` defines `Config`, and `load` builds it. Start reading at `load.load_config`.

@@ -21,7 +21,7 @@ def check_super_digest(sources: Sources) -> None:
     """Adds an error if the super digest is malformed. The error omits the digest, which allows password guessing."""
     digest = sources.text(settings.SUPER_DIGEST)
     if digest and not re.fullmatch(r"[^:]+:[A-Za-z0-9+/]+=*", digest):
-        sources.errors.append("--super-digest (superDigest): expected USER:BASE64 of the hash of user:password")
+        sources.errors.append("--super-digest (superDigest): expected USER:BASE64, the encoded hash of user:password")
 
 
 def available_schemes(has_digest: bool, has_x509: bool, has_sasl: bool) -> frozenset[str]:
@@ -38,7 +38,7 @@ def enforced_schemes(sources: Sources, has_x509: bool, has_sasl: bool) -> frozen
     if sources.boolean(settings.REQUIRE_SASL):
         if not sources.text(settings.JAAS_CONFIG):
             sources.errors.append(
-                f"{sources.path}: sessionRequireClientSASLAuth: nobody says who the users are; give --jaas-config FILE"
+                f"{sources.path}: sessionRequireClientSASLAuth: needs a list of SASL users; give --jaas-config FILE"
             )
         return frozenset({"sasl"})
     if not sources.boolean(settings.ENFORCE_AUTH):
@@ -47,7 +47,8 @@ def enforced_schemes(sources: Sources, has_x509: bool, has_sasl: bool) -> frozen
     schemes = frozenset(scheme.strip() for scheme in sources.text(settings.ENFORCE_AUTH_SCHEMES).split(","))
     for scheme in sorted(schemes - known):
         sources.errors.append(
-            f"{sources.path}: enforce.auth.schemes: {scheme!r} is not a scheme here; use {' or '.join(sorted(known))}"
+            f"{sources.path}: enforce.auth.schemes: {scheme!r} is not an enabled scheme; "
+            f"use {' or '.join(sorted(known))}"
         )
     return schemes
 

@@ -1,4 +1,4 @@
-"""The addresses that the server listens on."""
+"""Reads and validates the addresses on which the server listens."""
 
 import re
 import socket
@@ -13,7 +13,7 @@ __all__ = ["check_etcd_address", "client_address", "every_interface", "flag_addr
 
 
 def flag_address(sources: Sources, setting: Text, example_port: int) -> tuple[str, int] | None:
-    """Host and port of a flag `HOST:PORT`; None if nobody gave it."""
+    """Parses a `HOST:PORT` flag into its host and port. Returns None if the flag is not set."""
     address = sources.text(setting)
     if not address:
         return None
@@ -28,18 +28,22 @@ def flag_address(sources: Sources, setting: Text, example_port: int) -> tuple[st
 
 
 def every_interface(host: str) -> str:
-    """Empty for the two addresses that mean every interface to Java, each for IPv4 and IPv6 together. A socket of ours
-    that is bound to one of them would take that family alone."""
+    """Maps the wildcard addresses 0.0.0.0 and :: to "", and returns any other host unchanged.
+
+    In Java, each wildcard listens on both IPv4 and IPv6. A Python socket bound to one of them would serve only that
+    family.
+    """
     return "" if host in ("0.0.0.0", "::", "[::]") else host
 
 
 def client_address(
     sources: Sources, member: ServerLine | None, my_id: int | None, is_secure: bool = False
 ) -> tuple[str, int | None]:
-    """By the flag, else clientPort, else the server.N line. ZooKeeper opens no client port at all if the file myid is
-    missing and only the line has one; a server that nobody can reach is of no use, so the line counts here.
+    """Returns the host and port for plaintext clients, from --client-addr, else clientPort, else the server.N line.
 
-    `is_secure`: there is a port for TLS, so that this one may be missing; then the port is None.
+    If `is_secure` (a TLS port exists), the plaintext port is optional, and None if absent.
+
+    ZooKeeper differs: without the file myid it ignores the line's client port and opens none.
     """
     address = flag_address(sources, settings.CLIENT_ADDR, settings.CLIENT_PORT_DEFAULT)
     if address is not None:
@@ -50,7 +54,7 @@ def client_address(
     host = sources.text(settings.CLIENT_PORT_ADDRESS)
     port = sources.number(settings.CLIENT_PORT)
     client = None if member is None or my_id not in (None, member.server_id) else member.client
-    # ZooKeeper reads 0 as "not set", which is how some files turn the plain port off.
+    # ZooKeeper treats port 0 as unset, and some files use that to disable the plaintext port.
     if port > 0 or (port == 0 and (host or not is_secure)):
         host = sources.host(settings.CLIENT_PORT_ADDRESS)
         if client is None or my_id is None:
@@ -69,8 +73,8 @@ def client_address(
         return "", None
     elif member is not None and member.client is not None:
         sources.errors.append(
-            f"{sources.path}: server.{member.server_id}: the file myid says {my_id}, so this line's client port is not "
-            "this server's, and no client could connect; make the two agree, or add clientPort"
+            f"{sources.path}: server.{member.server_id}: the file myid says {my_id}, so this line's client port "
+            "belongs to another server and no client could connect; correct myid or the line, or add clientPort"
         )
     elif not sources.errors:
         sources.errors.append(f"{sources.path}: no clientPort, so no client could connect; add it or --client-addr")
@@ -78,12 +82,12 @@ def client_address(
 
 
 def _is_same_host(one: str, other: str) -> bool:
-    """Whether two names or addresses mean one address, as Java compares them: after asking the resolver."""
+    """Returns True if two host names or addresses resolve to the same address, which is how Java compares them."""
     return (resolve(one) or one) == (resolve(other) or other)
 
 
 def resolve(host: str) -> str:
-    """The address that Java takes for a name: the first of IPv4, if it has any. "" if there is none."""
+    """Resolves a host name as Java does, preferring IPv4. Returns "" if the name does not resolve."""
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except OSError:
@@ -92,7 +96,7 @@ def resolve(host: str) -> str:
 
 
 def check_etcd_address(sources: Sources) -> None:
-    """HOST:PORT; "" if nobody gave it. As in etcd, whose clients are told of it, HOST is no name but localhost."""
+    """Adds an error unless --etcd-addr is unset or HOST:PORT. As in etcd, HOST is an IP address or localhost."""
     address = sources.text(settings.ETCD_ADDR)
     if address:
         match = re.fullmatch(r"(?:\[([^\]]+)\]|([^:\[\]]*)):(\d{1,5})", address)
@@ -100,7 +104,7 @@ def check_etcd_address(sources: Sources) -> None:
             sources.errors.append(f"--etcd-addr {address}: expected HOST:PORT, as in 127.0.0.1:2379 or [::1]:2379")
         elif not _can_be_bound(match[1] or match[2]):
             sources.errors.append(
-                f"--etcd-addr {address}: expected an IP address or localhost to listen on; 0.0.0.0 is every interface"
+                f"--etcd-addr {address}: expected an IP address or localhost to listen on; 0.0.0.0 means all interfaces"
             )
 
 

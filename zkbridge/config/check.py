@@ -1,4 +1,4 @@
-"""What each line of a zoo.cfg becomes, for a person who reads it: the report of `zkbridge config check`."""
+"""Builds the report of `zkbridge config check`, which shows the effect of each zoo.cfg line and JVM flag."""
 
 import os
 from collections.abc import Mapping, Sequence
@@ -16,12 +16,12 @@ from zkbridge.config.zoo_cfg_files import read_my_id
 __all__ = ["Report", "check_config", "report_of"]
 
 _WIDTH_MAX = 44
-"""The column with the file's lines is no wider: one long line does not push all the answers off the screen."""
+"""The maximum width of the report's column of input lines, so that one long line does not widen every row."""
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A line of the file, or a JVM flag from `origin`: what stands there, and what becomes of it."""
+    """One row of the report: a zoo.cfg line, or a JVM flag from `origin`, with its outcome and the reason."""
 
     number: int
     text: str
@@ -32,7 +32,10 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """`config`: what a server would start with; None if it would not start. `further`: what no line is to blame for."""
+    """The result of checking a zoo.cfg.
+
+    `config` is None if the server would not start. `further` holds the messages that belong to no single line.
+    """
 
     path: str
     lines: tuple[Line, ...]
@@ -40,7 +43,7 @@ class Report:
     config: Config | None
 
     def text(self, refusal: str = "") -> str:
-        """The whole report. `refusal`: what the disk says against a start, if anything."""
+        """Formats the report. `refusal` is a startup error that the caller found in other files, if there is one."""
         width = min(max((len(line.text) for line in self.lines), default=0), _WIDTH_MAX)
         rows = [self.path]
         origin = ""
@@ -58,7 +61,7 @@ class Report:
 
 
 def check_config(path: str, flags: Mapping[str, str | None], environment: Mapping[str, str] = os.environ) -> Report:
-    """Judges a file as a start with these flags would. Raises ConfigError if a file can't be read."""
+    """Checks a zoo.cfg as `zkbridge serve` would with these flags. Raises ConfigError if a file cannot be read."""
     zoo_cfg, asked = read_settings(path, environment)
     return report_of(zoo_cfg, path, flags, read_my_id(flags.get("data_dir"), zoo_cfg), asked)
 
@@ -70,7 +73,7 @@ def report_of(
     my_id: int | None,
     asked: Sequence[AskedRestriction] = (),
 ) -> Report:
-    """`check_config` without the reading."""
+    """Builds the report for a zoo.cfg that is already parsed."""
     config: Config | None = None
     errors: list[str] = []
     try:
@@ -87,7 +90,7 @@ def report_of(
 
 
 def _by_key(messages: Sequence[str], zoo_cfg: ZooCfg, path: str) -> tuple[dict[str, str], list[str]]:
-    """The first message about each key, without its origin and the key; and all other messages."""
+    """Splits messages into the first reason for each key, without its origin and key, and a list of all others."""
     origins = {path, *(entry.origin for entry in zoo_cfg.entries)}
     names = {name for entry in zoo_cfg.entries for name in (entry.shown_key, entry.name)}
     reasons: dict[str, str] = {}
@@ -124,23 +127,23 @@ def _outcome(
     if entry.key is None:
         return Outcome.NO_EFFECT, entry.warning
     if winner.origin != entry.origin:
-        return Outcome.NO_EFFECT, f"{winner.origin or f'line {winner.line} of the file'} wins over it"
+        return Outcome.NO_EFFECT, f"{winner.origin or f'line {winner.line} of the file'} overrides it"
     if replace(winner, refusal=entry.refusal) != entry:
-        return Outcome.NO_EFFECT, "a later flag says it again" if entry.origin else f"line {winner.line} says it again"
+        return Outcome.NO_EFFECT, "a later flag overrides it" if entry.origin else f"line {winner.line} overrides it"
     if reason is not None:
         return Outcome.REFUSED, reason
     if entry.name in overridden:
-        return Outcome.NO_EFFECT, f"{overridden[entry.name]} wins over it"
+        return Outcome.NO_EFFECT, f"{overridden[entry.name]} overrides it"
     warning = entry.warning or warnings.get(entry.name) or warnings.get(entry.shown_key, "")
     if HAS_NO_EFFECT in warning:
         return Outcome.IGNORED, warning
-    if entry.key.outcome in (Outcome.REFUSED, Outcome.IGNORED):  # with a value that says what is done anyway
-        return Outcome.WORKS, "It says what is so anyway."
+    if entry.key.outcome in (Outcome.REFUSED, Outcome.IGNORED):  # The value requests nothing that is missing.
+        return Outcome.WORKS, "The server already behaves this way."
     return entry.key.outcome, warning or entry.key.text
 
 
 def _overridden(flags: Mapping[str, str | None]) -> dict[str, str]:
-    """Keys of the file that a flag or its variable wins over."""
+    """Maps each zoo.cfg key that a given flag or variable overrides to that flag's description."""
     return {
         zoo_key: f"--{flag.name} (or {flag.variable})"
         for zoo_key, flag in FLAG_BY_ZOO_KEY.items()
@@ -149,7 +152,7 @@ def _overridden(flags: Mapping[str, str | None]) -> dict[str, str]:
 
 
 def _start(config: Config) -> str:
-    """What a server would be that starts with it."""
+    """Returns the report's last line, which gives the ports, mode and data directory of the server."""
     ensemble = config.ensemble
     others = 0 if ensemble is None else len({part.partition("=")[0] for part in ensemble.initial_cluster.split(",")})
     mode = "standalone" if ensemble is None else "leader" if others == 1 else f"one of {others} members"

@@ -12,7 +12,7 @@ def ensemble_settings(sources: Sources) -> EnsembleSettings | None:
     if not cluster and not listened:
         return None
     if sources.text(settings.ETCD_ENDPOINTS):
-        sources.errors.append("--initial-cluster and --etcd-endpoints: the tree is either in an ensemble or in an etcd")
+        sources.errors.append("--initial-cluster and --etcd-endpoints: the modes exclude each other; give one of them")
     advertised = sources.text(settings.ADVERTISE_PEER_URLS)
     name = sources.text(settings.NAME)
     own = ",".join(part.partition("=")[2] for part in cluster.split(",") if part.partition("=")[0] == name)

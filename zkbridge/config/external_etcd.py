@@ -59,9 +59,9 @@ def external_etcd(sources: Sources) -> ExternalEtcd | None:
         if not Path(path).is_file():
             sources.errors.append(f"--{name} {path}: there is no such file")
     if bool(etcd.cert_file) != bool(etcd.key_file):
-        sources.errors.append("--etcd-cert and --etcd-key: one is of no use without the other")
+        sources.errors.append("--etcd-cert and --etcd-key: give both or neither")
     if bool(etcd.user) != bool(etcd.password):
-        sources.errors.append("--etcd-user and --etcd-password: one is of no use without the other")
+        sources.errors.append("--etcd-user and --etcd-password: give both or neither")
     if sources.text(settings.ETCD_ADDR):
-        sources.errors.append("--etcd-addr: with --etcd-endpoints the store has its own ports; leave one out")
+        sources.errors.append("--etcd-addr: there is no embedded store to serve with --etcd-endpoints; remove one")
     return etcd

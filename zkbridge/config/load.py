@@ -97,7 +97,7 @@ def build_config(
         client_url = f"zookeeper://{bracketed(reachable[0] or '0.0.0.0')}:{reachable[1]}"
         ensemble = replace(ensemble, client_url=client_url)
     elif sources.boolean(settings.FORCE_NEW_CLUSTER):
-        sources.errors.append("--force-new-cluster is for a member of an ensemble: start it as before with it")
+        sources.errors.append("--force-new-cluster is for a member of an ensemble; add it to that member's usual flags")
     if ensemble is None or sources.flag(settings.SERVER_ID) is not None:
         server_id = sources.number(settings.SERVER_ID)
     else:
@@ -141,7 +141,7 @@ def _with_session_timeouts(config: Config, sources: Sources) -> Config:
     timeout_max = SESSION_TIMEOUT_MAX_TICKS * config.tick_time_ms if timeout_max in (-1, 0) else timeout_max
     if timeout_min > timeout_max:
         sources.errors.append(
-            f"least session timeout {timeout_min} ms is more than the greatest, {timeout_max} ms; "
+            f"the minimum session timeout of {timeout_min} ms exceeds the maximum, {timeout_max} ms; "
             "change --min-session-timeout or --max-session-timeout (minSessionTimeout, maxSessionTimeout)"
         )
     return replace(config, min_session_timeout_ms=timeout_min, max_session_timeout_ms=timeout_max)
@@ -150,18 +150,18 @@ def _with_session_timeouts(config: Config, sources: Sources) -> Config:
 def _check_store(config: Config, sources: Sources) -> None:
     """Adds an error for each invalid setting of the store or its data directory."""
     if not config.prefix.endswith("/"):
-        sources.errors.append(f"--prefix {config.prefix!r}: expected a slash at its end, as in /zk/")
+        sources.errors.append(f"--prefix {config.prefix!r}: expected a trailing slash, as in {settings.PREFIX.default}")
     if sources.flag(settings.MAX_RESPONSE_BYTES) is not None and not config.etcd_addr:
         sources.errors.append("--max-response-bytes: it limits the responses on --etcd-addr; give both or neither")
     if not sources.text(settings.DATA_DIR):
         return
     path = sources.path
     if not sources.boolean(settings.DATADIR_AUTOCREATE) and not config.data_dir.is_dir():
-        sources.errors.append(f"{path}: datadir.autocreate: false, and {config.data_dir} is not there; make it first")
+        sources.errors.append(f"{path}: datadir.autocreate: false, and {config.data_dir} does not exist; create it")
     if not sources.boolean(settings.DB_AUTOCREATE) and not _has_data(config.data_dir):
         sources.errors.append(
-            f"{path}: db.autocreate: false, and {config.data_dir} holds no data; if it is new and none was lost, "
-            "put an empty file `initialize` there"
+            f"{path}: db.autocreate: false, and {config.data_dir} holds no data; if this is a new server, "
+            "create an empty file `initialize` there"
         )
 
 

@@ -43,7 +43,7 @@ def admin_settings(sources: Sources) -> AdminSettings | None:
         return None
     if address is None and enabled and is_off(enabled):
         sources.warnings.append(
-            f"{sources.path}: admin.enableServer: {enabled!r} {HAS_NO_EFFECT}, as for ZooKeeper; only `false` closes it"
+            f"{sources.path}: admin.enableServer: {enabled!r} {HAS_NO_EFFECT}; as in ZooKeeper, write `false`"
         )
     admin = AdminSettings(every_interface(sources.host(settings.ADMIN_ADDRESS)), **sources.field_values(AdminSettings))
     return admin if address is None else replace(admin, host=address[0], port=address[1])

@@ -1,10 +1,10 @@
-"""What the `server.N` lines make of a server: one that stands alone, or a member of a quorum.
+"""Derives a standalone server or an ensemble member from the `server.N` lines.
 
-    server.1=zoo1:2888:3888;2181      a member `server.1` of the store's cluster, at http://zoo1:2888
+    server.1=zoo1:2888:3888;2181      the member `server.1` of the store's cluster, at http://zoo1:2888
     server.4=zoo4:2888:3888:observer  a learner
 
-The members call each other on the quorum port; who leads is decided there as well, so the election port is not opened.
-As in ZooKeeper, one participant is a standalone server, unless `standaloneEnabled=false` makes it a quorum of one.
+Members replicate and elect on the quorum port, so the election port is not opened. As in ZooKeeper, a single
+participant is a standalone server, unless `standaloneEnabled=false` makes it an ensemble of one.
 
 Source: ZooKeeper QuorumPeerConfig.parseDynamicConfig, setupMyId, checkValidity; QuorumPeer.start.
 """
@@ -38,23 +38,26 @@ _RESOLVE_PAUSE_S: Final = 0.5
 
 @dataclass(frozen=True, slots=True)
 class QuorumPeer:
-    """What a member of a quorum shows beside what a standalone server does."""
+    """The zoo.cfg settings of an ensemble member: its own server.N line, the other members and the sync limits."""
 
     line: ServerLine
     init_limit: int
     sync_limit: int
     membership: Membership
-    """The members as the file has them."""
+    """The members that the zoo.cfg lists."""
     voters_min: int
-    """A `reconfig` must leave so many participants."""
+    """The minimum number of participants that must remain after a `reconfig`."""
     unresolved_hosts: tuple[str, ...] = ()
-    """The names to listen on that had no address when the file was read. See `wait_own_addresses`."""
+    """This server's host names that did not resolve when the file was read. See `wait_own_addresses`."""
 
 
 def quorum_of(
     sources: Sources, members: Mapping[str, str], my_id: int | None
 ) -> tuple[ServerLine | None, QuorumPeer | None, EnsembleSettings | None]:
-    """This server's line, and what it is among others if it has any. What is wrong is added to the sources' errors."""
+    """Returns this server's server.N line, its quorum settings and the store's cluster settings.
+
+    The last two are None for a standalone server. Adds any problems to `sources.errors`.
+    """
     is_standalone = sources.boolean(settings.STANDALONE_ENABLED)
     limits = [sources.number(settings.INIT_LIMIT), sources.number(settings.SYNC_LIMIT)]
     try:
@@ -73,7 +76,7 @@ def quorum_of(
         return line, peer, _ensemble(sources, membership, line, addresses)
     except MembershipError as error:
         sources.errors.append(f"{sources.path}: {error}")
-        # The lines are told once; what they say of the client's address is of no use any more.
+        # Return no line, so that its client address causes no follow-up error.
         return None, None, None
 
 
@@ -92,22 +95,22 @@ def check_quorum_auth(sources: Sources) -> None:
 
 
 def member_name(server_id: int) -> str:
-    """What the store's cluster calls this server."""
+    """Returns the member name that a server.N has in the store's cluster."""
     return f"server.{server_id}"
 
 
 def peer_url(host: str, port: int, scheme: str = "http") -> str:
-    """Where others reach a member: what tells it from them in the store's cluster."""
+    """Builds a member's peer URL, which also identifies the member in the store's cluster."""
     return f"{scheme}://{bracketed(host)}:{port}"
 
 
 def _has_quorum(membership: Membership, is_standalone: bool) -> bool:
-    """Whether the lines are those of a quorum. Raises MembershipError for what ZooKeeper refuses."""
+    """Returns True if the server.N lines describe an ensemble. Raises MembershipError if ZooKeeper rejects them."""
     voters = [line for line in membership.lines if not line.is_observer]
     if not voters:
         if membership.lines:
             first = membership.lines[0].server_id
-            raise MembershipError(f"server.{first}: observers without a participant are nothing to run")
+            raise MembershipError(f"server.{first}: observers without a participant cannot form an ensemble")
         return False
     if len(voters) == 1 and is_standalone:
         if len(membership.lines) > 1:
@@ -120,7 +123,7 @@ def _has_quorum(membership: Membership, is_standalone: bool) -> bool:
 
 
 def _own_line(membership: Membership, my_id: int | None, limits: list[int]) -> ServerLine:
-    """Raises MembershipError for what ZooKeeper misses in a quorum."""
+    """Returns the server.N line that `my_id` selects. Raises MembershipError if the line or a limit is missing."""
     count = len(membership.lines)
     why = "standaloneEnabled=false" if count == 1 else f"an ensemble of {count}"
     for key, limit in zip(("initLimit", "syncLimit"), limits, strict=True):
@@ -133,29 +136,31 @@ def _own_line(membership: Membership, my_id: int | None, limits: list[int]) -> S
         raise MembershipError(f"{first}: {why} needs the file myid in the data directory; write {which} into it")
     own = next((line for line in membership.lines if line.server_id == my_id), None)
     if own is None:
-        raise MembershipError(f"{first}: the file myid says {my_id}; make the two agree")
+        raise MembershipError(f"{first}: the file myid says {my_id}, but no server.N line has that id; correct one")
     if not 0 <= my_id <= MY_ID_MAX:
-        raise MembershipError(f"server.{my_id}: expected an id from 0 to {MY_ID_MAX}; take another number")
+        raise MembershipError(f"server.{my_id}: expected an id from 0 to {MY_ID_MAX}; choose another one")
     return own
 
 
 def _ensemble(
     sources: Sources, membership: Membership, own: ServerLine, addresses: Mapping[str, str]
 ) -> EnsembleSettings:
-    """The lines as the store's cluster wants them. Raises MembershipError for what its members can't do.
+    """Converts the server.N lines into the store's cluster settings. Raises MembershipError for unsupported features.
 
-    `addresses`: where to listen for each of this server's names.
+    `addresses` maps each of this server's host names to the address on which to listen.
     """
     if membership.groups and len(membership.lines) > 1:
-        raise MembershipError(f"{membership.groups[0]}: every participant has one vote here; take group and weight out")
+        raise MembershipError(
+            f"{membership.groups[0]}: hierarchical quorums are not supported; remove group and weight"
+        )
     if sources.boolean(settings.QUORUM_SASL):
         raise MembershipError(
-            "quorum.auth.enableSasl: members prove themselves by certificates here; take it out, and give "
+            "quorum.auth.enableSasl: members authenticate by certificates; remove the key, and give "
             "--peer-client-cert-auth with the --peer- files"
         )
     has_tls = bool(sources.text(settings.PEER_CERT_FILE)) or sources.boolean(settings.PEER_AUTO_TLS)
     if sources.boolean(settings.SSL_QUORUM) and not has_tls:
-        raise MembershipError("sslQuorum: true needs --peer-cert-file and --peer-key-file (PEM) here")
+        raise MembershipError("sslQuorum: true needs --peer-cert-file and --peer-key-file (PEM)")
     scheme = "https" if has_tls else "http"
     urls = {
         line.server_id: tuple(peer_url(_dialed(host, line is own), port, scheme) for host, port, _ in line.addresses)
@@ -174,14 +179,14 @@ def _ensemble(
 
 
 def _listen_urls(own: ServerLine, addresses: Mapping[str, str], scheme: str) -> tuple[str, ...]:
-    """A name without an address stays in its URL. The store refuses to listen on such a URL."""
+    """Returns the peer URLs to listen on. An unresolved name stays in its URL, which the store then rejects."""
     return tuple(dict.fromkeys(peer_url(addresses[host] or host, port, scheme) for host, port, _ in own.addresses))
 
 
 def wait_own_addresses(peer: QuorumPeer, ensemble: EnsembleSettings) -> EnsembleSettings:
     """Waits until this server's names resolve, which can take a while after a pod's start. Raises ConfigError.
 
-    Listening on every interface instead would open the quorum port to networks that the file does not name.
+    Listening on all interfaces instead would open the quorum port to networks that the file does not name.
     ZooKeeper retries three times and exits (QuorumCnxManager.Listener).
     """
     deadline = time.monotonic() + RESOLVE_TIMEOUT_S
@@ -194,7 +199,7 @@ def wait_own_addresses(peer: QuorumPeer, ensemble: EnsembleSettings) -> Ensemble
         if time.monotonic() >= deadline:
             raise ConfigError(
                 f"server.{peer.line.server_id}: this server's name {unresolved[0]} has not resolved in "
-                f"{RESOLVE_TIMEOUT_S:g} s; correct it, or set quorumListenOnAllIPs=true to listen on every interface"
+                f"{RESOLVE_TIMEOUT_S:g} s; correct it, or set quorumListenOnAllIPs=true to listen on all interfaces"
             )
         time.sleep(_RESOLVE_PAUSE_S)
 
@@ -207,7 +212,10 @@ def _is_wildcard(host: str) -> bool:
 
 
 def _dialed(host: str, is_own: bool) -> str:
-    """A wildcard means this machine. Its name stands in for this server's address until another server tells that."""
+    """Returns the host at which to reach a member. A wildcard address means this machine.
+
+    For this server's own line, the machine's name is a placeholder until another member reports the real address.
+    """
     if not _is_wildcard(host):
         return host
     if is_own:
@@ -216,7 +224,7 @@ def _dialed(host: str, is_own: bool) -> str:
 
 
 def _address_of(host: str) -> str:
-    """The address that this server's own name has now; empty if it has none."""
+    """Resolves one of this server's own host names. Returns "" if the name has no address yet."""
     with contextlib.suppress(ValueError):
         return str(ip_address(host))
     if host == "localhost":

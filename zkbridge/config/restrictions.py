@@ -1,7 +1,7 @@
-"""Enforces one rule on a finished configuration: a setting that restricts access works, or it stops the start.
+"""Checks that the server enforces every access restriction in its configuration, or else refuses to start.
 
-Most keys work or are refused by the table in `zoo_keys`. This module covers the rest: keys and flags whose effect
-depends on the server's ports, and the variables of other ZooKeeper images.
+The tables in `config.table` decide this for most keys. This module covers the keys and flags whose effect depends on
+the server's ports, and the variables of other ZooKeeper images.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -26,7 +26,7 @@ _QUORUM_KEYS: Final = ("sslQuorum", "quorum.auth.", _QUORUM)
 
 @dataclass(frozen=True, slots=True)
 class Exposure:
-    """What the server would open, and to whom. An empty host is every interface, and None is a closed port."""
+    """The ports that a server would open and the limits on them. A host of "" is all interfaces; None is no port."""
 
     client_host: str | None
     has_tls: bool
@@ -35,7 +35,7 @@ class Exposure:
     words: frozenset[str]
     is_login_required: bool
     connection_limits: Mapping[str, int]
-    """By key; 0 is no limit."""
+    """The values of maxClientCnxns and maxCnxns, by key. 0 means no limit."""
 
 
 def check_restrictions(sources: Sources, asked: Sequence[AskedRestriction], exposure: Exposure) -> None:
@@ -43,14 +43,14 @@ def check_restrictions(sources: Sources, asked: Sequence[AskedRestriction], expo
     settings = sources.key_values
     faults = list(_quorum_faults(settings, exposure.ensemble))
     if exposure.has_tls or (exposure.ensemble is not None and _has_peer_tls(exposure.ensemble)):
-        reason = "TLS is not the JVM's here; take it out, and use ssl.enabledProtocols or ssl.ciphersuites"
+        reason = "the JVM's TLS settings do not apply; remove it, and use ssl.enabledProtocols or ssl.ciphersuites"
         faults += [(key, reason) for key in JVM_TLS_KEYS if not is_off(settings.get(key, ""))]
     for key, reason in faults:
         if not any(error.startswith(f"{sources.path}: {key}: ") for error in sources.errors):
             sources.errors.append(f"{sources.path}: {key}: {reason}")
     sources.errors.extend(_flag_faults(sources, exposure))
     for one in asked:
-        # As in those images, the zoo.cfg's own word on a key wins over the variable.
+        # As in those images, a key in the zoo.cfg overrides the variable.
         is_decided = one.key in settings or sources.has_flag_for(one.key)
         if not is_decided and not _holds(one, exposure):
             sources.errors.append(
@@ -60,9 +60,9 @@ def check_restrictions(sources: Sources, asked: Sequence[AskedRestriction], expo
 
 
 def _flag_faults(sources: Sources, exposure: Exposure) -> Iterator[str]:
-    """Flags that ask for certificates on a port that would never see one."""
+    """Yields an error for each flag that requires certificates on a port that would not request them."""
     if not exposure.has_tls and (sources.flag(CLIENT_AUTH) or "").lower() == "need":
-        yield "--client-auth need: no port speaks TLS; give --secure-client-addr, or take the flag out"
+        yield "--client-auth need: no port uses TLS; give --secure-client-addr, or remove the flag"
     ensemble = exposure.ensemble
     if ensemble is None:
         return
@@ -81,7 +81,7 @@ def _flag_faults(sources: Sources, exposure: Exposure) -> Iterator[str]:
 
 
 def _asks_for_certificates(ensemble: EnsembleSettings) -> bool:
-    """With the certificate of --peer-auto-tls, the port admits every caller."""
+    """Returns True if the peer port requires client certificates. With --peer-auto-tls it accepts any caller."""
     return bool(ensemble.peer_cert_file) and (ensemble.peer_client_cert_auth or bool(ensemble.peer_trusted_ca_file))
 
 
@@ -90,11 +90,14 @@ def _has_peer_tls(ensemble: EnsembleSettings) -> bool:
 
 
 def _quorum_faults(settings: Mapping[str, str], ensemble: EnsembleSettings | None) -> Iterator[tuple[str, str]]:
-    """ZooKeeper's protection of the quorum port, compared with what the --peer- flags provide."""
+    """Yields the key and the reason for each quorum port protection that the --peer- flags do not provide."""
     if ensemble is None:
         return
     if not is_off(settings.get("quorum.auth.enableSasl", "")):
-        yield "quorum.auth.enableSasl", "members authenticate by certificates; take it out, and give the --peer- flags"
+        yield (
+            "quorum.auth.enableSasl",
+            "members authenticate by certificates; remove the key, and give the --peer- flags",
+        )
     if is_off(settings.get("sslQuorum", "")):
         return
     quorum = {key.removeprefix(_QUORUM): value for key, value in settings.items() if key.startswith(_QUORUM)}
@@ -110,15 +113,15 @@ def _quorum_faults(settings: Mapping[str, str], ensemble: EnsembleSettings | Non
         if name == "crl" and not ensemble.peer_crl_file:
             yield _QUORUM + name, "revocation lists are not fetched; give --peer-crl-file"
         elif name in ("hostnameVerification", "clientHostnameVerification") and not is_named:
-            yield _QUORUM + name, "a caller's address is not compared; give --peer-cert-allowed-hostname"
+            yield _QUORUM + name, "a member's address is not verified; give --peer-cert-allowed-hostname"
         elif name in ("enabledProtocols", "protocol") and "TLSv1.2" not in protocols and protocols != "TLS":
-            yield _QUORUM + name, "members always accept TLSv1.2; add it, or take the key out"
+            yield _QUORUM + name, "members always accept TLSv1.2; add it, or remove the key"
         elif name in ("ocsp", "ciphersuites", "context.supplier.class"):
-            yield _QUORUM + name, "is not supported between members; take the key out"
+            yield _QUORUM + name, "is not supported between members; remove the key"
 
 
 def _holds(asked: AskedRestriction, exposure: Exposure) -> bool:
-    """Whether the server is at least as closed as the variable asks for, although no setting has its key."""
+    """Returns True if the server already satisfies an image variable's restriction, although its key is not set."""
     name, value = asked.key, asked.value
     key = find_key(name)
     assert key is not None, name

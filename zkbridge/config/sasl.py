@@ -44,5 +44,5 @@ def sasl_settings(sources: Sources) -> SaslSettings | None:
 def unused_sasl_keys_note(keys: Iterable[str]) -> str:
     """Returns a log message that lists the SASL keys of a server without a JAAS file, or "" if there are none."""
     found = [key for key in keys if key.startswith(_SASL_PREFIXES)]
-    reason = f"no {settings.JAAS_CONFIG.key} names the users of SASL"
+    reason = f"SASL is disabled, because {settings.JAAS_CONFIG.key} is not set"
     return f"{', '.join(found)}: no effect here: {reason}" if found else ""

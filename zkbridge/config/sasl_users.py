@@ -1,4 +1,4 @@
-"""The users of SASL, read from the file that the settings name."""
+"""Reads the SASL users from the configured JAAS file."""
 
 from typing import Final
 
@@ -13,7 +13,7 @@ SUPER: Final = "super"
 
 
 def read_users(settings: SaslSettings) -> dict[str, str]:
-    """Passwords by user. Raises ConfigError, which names the file, the line and the cure."""
+    """Returns the password of each SASL user. Raises ConfigError with the file, the line and the remedy."""
     path = settings.jaas_path
     try:
         # Java decodes the file as UTF-8 and replaces each invalid byte, also in a password.

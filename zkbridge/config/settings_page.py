@@ -150,6 +150,8 @@ def _accepted_values(setting: Setting[Any]) -> str:
         text = f"{text or 'whole number'} ({setting.least} to {setting.most})"
     elif isinstance(setting, Number):
         text = (text or "whole number") + (f" (at least {setting.least})" if setting.least > 0 else "")
+    if isinstance(setting, Number) and setting.is_clamped and setting.least >= 0:
+        text += f"; in a zoo.cfg, less than {setting.least} counts as {setting.least}"
     return text + (", or else ignored" if setting.is_lenient else "")
 
 

@@ -88,7 +88,7 @@ def tls_settings(sources: Sources) -> TlsSettings | None:
     )
     if trust_store is None and tls.client_auth == "need":
         sources.errors.append(
-            f"{origin}: clients must show a certificate, and nobody says who signs it; give --trust-store FILE "
+            f"{origin}: client certificates are required, but no CA is trusted; give --trust-store FILE "
             "(ssl.trustStore.location), or --client-auth none (ssl.clientAuth)"
         )
     return tls
@@ -99,7 +99,7 @@ def unused_tls_keys_note(keys: Iterable[str]) -> str:
     found = [key for key in keys if key.startswith(_TLS_PREFIXES) and not key.startswith(_NEVER_USED_PREFIXES)]
     if not found:
         return ""
-    return f"{', '.join(found)}: no effect here: neither secureClientPort nor client.portUnification asks for TLS"
+    return f"{', '.join(found)}: no effect here: neither secureClientPort nor client.portUnification enables TLS"
 
 
 def _secure_address(sources: Sources) -> tuple[str, int | None]:
@@ -130,7 +130,7 @@ def _protocols(sources: Sources) -> tuple[str, ...]:
     unknown = [name for name in names if name not in TLS_PROTOCOLS]
     if unknown:
         sources.errors.append(
-            f"{sources.path}: {setting.key}: {unknown[0]!r} is not offered here; use {' or '.join(TLS_PROTOCOLS)}"
+            f"{sources.path}: {setting.key}: {unknown[0]!r} is not supported; use {' or '.join(TLS_PROTOCOLS)}"
         )
     return tuple(name for name in TLS_PROTOCOLS if name in names)
 
@@ -144,7 +144,7 @@ def _cipher_suites(sources: Sources, protocols: tuple[str, ...]) -> tuple[str, .
     unlisted = sorted(SUITES_OF_TLS_13.difference(suites))
     if "TLSv1.3" in protocols and 0 < len(unlisted) < len(SUITES_OF_TLS_13):
         sources.warnings.append(
-            f"{sources.path}: ssl.ciphersuites: the suites of TLS 1.3 can't be narrowed, so clients can also use "
+            f"{sources.path}: ssl.ciphersuites: the TLS 1.3 suites can't be restricted, so clients can also use "
             f"{' and '.join(unlisted)}; list none of the three to turn TLS 1.3 off"
         )
     return suites

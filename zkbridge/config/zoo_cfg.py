@@ -1,7 +1,7 @@
-"""A zoo.cfg, sorted by what becomes of each of its lines; `zoo_keys` is the list of keys.
+"""Parses a zoo.cfg and classifies each line as accepted, ignored or refused, using the keys in `config.table`.
 
-ZooKeeper turns keys that it doesn't know into system properties `zookeeper.<key>`. Those stand in its guide, and in
-people's JVMFLAGS, with that prefix; so both forms of a key are taken here.
+ZooKeeper sets a key that it does not know as the system property `zookeeper.<key>`. Its guide and JVM flags spell
+those keys with the prefix, so both spellings are accepted here.
 
 Source: ZooKeeper QuorumPeerConfig.parseProperties.
 """
@@ -36,20 +36,23 @@ __all__ = [
 PREFIX: Final = "zookeeper."
 _INT64_MAX: Final = 2**63 - 1
 HAS_NO_EFFECT: Final = "has no effect"
-"""Stands in each warning about a line that is ignored."""
-_UNKNOWN: Final = "the bridge doesn't know this key and ignores it"
+"""The phrase by which `config check` recognizes a warning about an ignored line."""
+_UNKNOWN: Final = "this key is unknown and is ignored"
 _SUGGESTION_LINES_MAX: Final = 500
-"""A suggestion takes milliseconds, and a longer file of unknown keys is probably no zoo.cfg."""
+"""The number of lines that get spelling suggestions. Each takes milliseconds, and a longer file is rarely a zoo.cfg."""
 _EMPTY_IS_UNSET: Final = ("ssl.", "authProvider", "admin.")
-"""Beginnings of the keys that ZooKeeper reads as absent if they are empty. Elsewhere an empty value has a meaning."""
+"""Prefixes of the keys whose empty value ZooKeeper treats as absent. For other keys an empty value has a meaning."""
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One line or system property. `name`: the key without `zookeeper.`; `key`: None if it is unknown or unusable.
+    """One zoo.cfg line or JVM system property, with the result of validating it.
 
-    `refusal` and `warning`: what is wrong with it, without the key; empty if nothing is. `shown_key`: the key as it is
-    written, unless it may be a password. `origin`: the variable and script of a system property; empty for a line.
+    - `written` is the key as spelled, and `name` is the key without the prefix `zookeeper.`.
+    - `key` is None if the key is unknown or the entry is ignored.
+    - `refusal` and `warning` describe a problem without naming the key. They are empty if there is none.
+    - `shown_key` is `written`, or a mask if that may be a password.
+    - `origin` names the variable and script of a system property. It is empty for a line.
     """
 
     line: int
@@ -64,14 +67,14 @@ class Entry:
 
     @property
     def shown_value(self) -> str:
-        """The value, unless it is or contains a secret."""
+        """The value for display, with any secret masked."""
         if self.value and self.shown_key != self.written:
             return MASK
         return KEY_MASKER.value(self.name, self.value)
 
     @property
     def is_zookeepers_form(self) -> bool:
-        """Whether ZooKeeper reads the key in this spelling from this source. The bridge reads every spelling."""
+        """True if ZooKeeper reads the key in this spelling from this source. zkbridge reads every spelling."""
         is_bare = self.key is not None and self.key.is_bare
         has_prefix = self.written.startswith(PREFIX)
         return has_prefix != is_bare if self.origin else not has_prefix and not is_bare
@@ -79,30 +82,31 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class ZooCfg:
-    """A configuration file, sorted. `settings`: known keys that are not refused, and their text.
+    """A parsed and validated zoo.cfg, possibly merged with JVM system properties.
 
-    `refusals` and `warnings`: whole sentences that name the key. `notes`: which keys have no effect, one line a reason.
+    `settings` maps each known, accepted key to its unparsed value. `refusals` and `warnings` are messages that start
+    with the key. `notes` lists the keys without an effect, one message for each reason.
     """
 
     settings: dict[str, str] = field(repr=False)
     refusals: tuple[str, ...]
     warnings: tuple[str, ...]
     members: dict[str, str] = field(default_factory=dict)
-    """Lines about members, without blanks at their ends: `server.N`, `group.N`, `weight.N`, `version`."""
+    """The trimmed values of the membership keys: `server.N`, `group.N`, `weight.N` and `version`."""
     notes: tuple[str, ...] = ()
     entries: tuple[Entry, ...] = ()
     """The system properties in the JVM's order, then all lines in the file's order."""
     winners: dict[str, Entry] = field(default_factory=dict)
-    """For each key, the entry that counts."""
+    """The entry that takes effect for each key."""
     shown_text: str | None = ""
-    """The file with its secrets masked. None: there is no file, only system properties."""
+    """The file's text with its secrets masked; None if there are only system properties and no file."""
     launch_refusals: tuple[str, ...] = ()
-    """Whole sentences about scripts and JVM flags, like the next two."""
+    """Errors about launch scripts and JVM flags. The next two attributes hold their warnings and notes."""
     launch_warnings: tuple[str, ...] = ()
     launch_notes: tuple[str, ...] = ()
 
     def locate(self, message: str, path: str) -> str:
-        """Masks a message, and replaces the file's path in it if the key that it is about is a system property."""
+        """Masks the secrets in a message. For a key from a JVM flag, replaces `path` with the flag's origin."""
         entry = self.winners.get(message.removeprefix(f"{path}: ").partition(": ")[0].removeprefix(PREFIX))
         if entry is not None and entry.shown_value not in (entry.value, MASK):
             message = message.replace(repr(entry.value.strip()), repr(entry.shown_value))
@@ -112,31 +116,34 @@ class ZooCfg:
 
 
 def read_zoo_cfg(text: str) -> ZooCfg:
-    """Sorts every key of a configuration file. Raises ValueError if it is no file of properties."""
+    """Parses and validates the text of a zoo.cfg. Raises ValueError if it is not in Java's properties syntax."""
     entries: list[Entry] = []
     for one in parse_properties(text):
         # A password that has slipped onto a line of its own reads as an unknown key.
         follows_secret = bool(entries) and not entries[-1].value and KEY_MASKER.is_secret(entries[-1].name)
         entries.append(entry_of(one, is_key_shown=bool(one.value.strip("= ")) and not follows_secret))
     members = {one.name: one.value.strip() for one in entries if is_about_members(one.name)}
-    return replace(_sorted(entries), members=members, shown_text=_shown_text(text, entries))
+    return replace(_merged(entries), members=members, shown_text=_shown_text(text, entries))
 
 
 def with_properties(zoo_cfg: ZooCfg | None, properties: Sequence[Entry]) -> ZooCfg:
-    """The file's settings on top of the JVM's system properties."""
+    """Merges JVM system properties into a zoo.cfg. The file's lines take precedence."""
     if zoo_cfg is None:
-        return replace(_sorted(properties), shown_text=None)
-    merged = _sorted([*properties, *zoo_cfg.entries])
-    # Those about the dynamic configuration file belong to no entry.
-    of_entries = set(_sorted(zoo_cfg.entries).refusals)
+        return replace(_merged(properties), shown_text=None)
+    merged = _merged([*properties, *zoo_cfg.entries])
+    # Errors about the dynamic configuration file belong to no entry, so the merge has dropped them.
+    of_entries = set(_merged(zoo_cfg.entries).refusals)
     further = [text for text in zoo_cfg.refusals if text not in of_entries]
     return replace(
         merged, members=zoo_cfg.members, refusals=(*merged.refusals, *further), shown_text=zoo_cfg.shown_text
     )
 
 
-def _sorted(entries: Sequence[Entry]) -> ZooCfg:
-    """The last entry of a key counts. Only a form that ZooKeeper does not read loses to a property that it does."""
+def _merged(entries: Sequence[Entry]) -> ZooCfg:
+    """Builds a ZooCfg in which the last entry of each key takes effect.
+
+    The exception is a spelling that ZooKeeper ignores: it does not override a system property that ZooKeeper reads.
+    """
     winners: dict[str, Entry] = {}
     for entry in entries:
         earlier = winners.get(entry.name)
@@ -161,14 +168,14 @@ def _sorted(entries: Sequence[Entry]) -> ZooCfg:
 
 
 def _contradicts(earlier: Entry, later: Entry) -> bool:
-    """Whether a line that ZooKeeper ignores would undo a line about access that it reads."""
+    """Returns True if a line that ZooKeeper ignores would change an access setting that ZooKeeper reads."""
     is_about_access = later.key is not None and (later.key.restricts or later.key.grants)
     is_other_value = earlier.value.strip() != later.value.strip()
     return is_about_access and is_other_value and earlier.is_zookeepers_form and not later.is_zookeepers_form
 
 
 def _is_unset(entry: Entry) -> bool:
-    """Whether the value is empty, and that is the same as leaving the key out."""
+    """Returns True if the entry's value is empty and its key treats an empty value as absent."""
     key = entry.key
     if key is None or entry.value.strip() or not entry.name.startswith(_EMPTY_IS_UNSET):
         return False
@@ -176,33 +183,36 @@ def _is_unset(entry: Entry) -> bool:
 
 
 def _shown_text(text: str, entries: Sequence[Entry]) -> str:
-    """The file without its secrets, and without the comments that may hold one."""
+    """Returns the file's text with its secrets masked, including comments that may contain one."""
     lines = re.findall(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+", text)
     shown = [f"# {MASK}\n" if looks_secret(line) or mask_text(line) != line else line for line in lines]
     for entry in entries:
         end = entry.line
         while end < len(lines) and (line := lines[end - 1].rstrip("\r\n")) and (len(line) - len(line.rstrip("\\"))) % 2:
             end += 1
-        place = slice(entry.line - 1, end)
+        span = slice(entry.line - 1, end)
         if (entry.shown_key, entry.shown_value) == (entry.written, entry.value):
-            shown[place] = lines[place]
+            shown[span] = lines[span]
         else:
-            shown[place] = [f"{entry.shown_key}={entry.shown_value}\n"] + [""] * (end - entry.line)
+            shown[span] = [f"{entry.shown_key}={entry.shown_value}\n"] + [""] * (end - entry.line)
     return "".join(shown)
 
 
 def is_about_members(name: str) -> bool:
-    """Whether the key may stand in a dynamic configuration file."""
+    """Returns True for the membership keys, which are the keys allowed in a dynamic configuration file."""
     return (name.startswith(("server.", "group", "weight")) and name != "server.realm") or name == "version"
 
 
 def is_off(value: str) -> bool:
-    """Whether a value is empty or means no, in any spelling."""
+    """Returns True if a value is empty or any spelling of false."""
     return value.strip("'\" ").lower() in ("", "false", "no", "off", "0")
 
 
 def entry_of(one: Property, *, is_key_shown: bool) -> Entry:
-    """Judges a line or a system property. `is_key_shown`: False if a key that resembles none may be a password."""
+    """Validates one zoo.cfg line or system property.
+
+    If `is_key_shown` is false, an unknown key that resembles no known key is masked, because it may be a password.
+    """
     written = one.key.strip()
     name = written.removeprefix(PREFIX)
     entry = Entry(one.line, written, name, one.value, find_key(name))
@@ -212,18 +222,18 @@ def entry_of(one: Property, *, is_key_shown: bool) -> Entry:
         if meant is None and not is_key_shown and shown_key == written:
             return replace(entry, shown_key=MASK, warning=f"line {one.line} is not a known key with a value")
         return replace(entry, shown_key=shown_key, warning=_UNKNOWN + did_you_mean(meant))
-    refusal, warning = ("", "") if _is_unset(entry) else _judge(entry.key, one.value.strip())
+    refusal, warning = ("", "") if _is_unset(entry) else _validate(entry.key, one.value.strip())
     return replace(entry, shown_key=shown_key, refusal=refusal, warning=warning)
 
 
 def _meant_key(name: str) -> str | None:
-    """A key that resembles the name, or the key or flag that a flag's name stands for."""
+    """Suggests a key for an unknown name. A name that resembles a flag yields that flag's key, or else the flag."""
     aliases = {flag.name: flag.zoo_key or f"the flag --{flag.name}" for flag in FLAGS}
     return closest(name, (key.name for key in KEYS), aliases)
 
 
-def _judge(key: ZooKey, value: str) -> tuple[str, str]:
-    """(refusal, warning) of a value; each empty if there is none."""
+def _validate(key: ZooKey, value: str) -> tuple[str, str]:
+    """Validates a key's value. Returns the error and the warning, each empty if there is none."""
     if value in key.unless or value.lower() in key.unless:
         return "", ""
     if key.outcome is Outcome.REFUSED:
@@ -239,14 +249,14 @@ def _judge(key: ZooKey, value: str) -> tuple[str, str]:
 
 
 def _fault(key: ZooKey, value: str) -> str:
-    """Says why a value is not of the key's kind, for the kinds that ZooKeeper checks. Empty if it is."""
+    """Returns the reason why a value does not have the key's syntax, or "" if the value is acceptable."""
     match key.kind:
         case Kind.INT | Kind.LONG if read_number(key.kind, value) is None:
             return f"{value!r}, expected a whole number"
         case Kind.BOOL if read_boolean(key.kind, value) is None:
             return f"{value!r}, expected true or false"
         case Kind.CHOICE | Kind.WORD if (value.lower() if key.kind is Kind.WORD else value) not in key.choices:
-            return f"{value!r} is not known here; use {' or '.join(key.choices)}"
+            return f"{value!r} is not a known value; use {' or '.join(key.choices)}"
         case Kind.TRUE if key.restricts and value.lower() != "true" and not is_off(value):
             return f"{value!r} would count as false and leave the server open; write true or false, without quotes"
         case _:
@@ -254,20 +264,20 @@ def _fault(key: ZooKey, value: str) -> str:
 
 
 def _fallback(key: ZooKey, value: str) -> str:
-    """Says what applies instead of a value that ZooKeeper would silently pass over. Empty for any other value."""
+    """Returns a warning for a malformed value that ZooKeeper silently replaces, or "" for any other value."""
     match key.kind:
         case Kind.PROPERTY_INT if key.outcome is Outcome.WORKS and read_number(key.kind, value) is None:
-            return f"{value!r} is not a whole number, so the default counts, as for ZooKeeper"
+            return f"{value!r} is not a whole number, so the default applies, as in ZooKeeper"
         case Kind.TRUE | Kind.TRUE_OR_YES if not read_boolean(key.kind, value) and value.lower() not in ("false", "no"):
-            return f"{value!r} is not `true`, so it counts as false, as for ZooKeeper"
+            return f"{value!r} is not `true`, so it counts as false, as in ZooKeeper"
         case Kind.YES if value not in ("yes", "no"):
-            return f"{value!r} is not `yes`, so it counts as no, as for ZooKeeper"
+            return f"{value!r} is not `yes`, so it counts as no, as in ZooKeeper"
         case _:
             return ""
 
 
 def read_boolean(kind: Kind, text: str) -> bool | None:
-    """The value of a boolean key; None if the text is not of this kind."""
+    """Parses a boolean in the syntax of `kind`. Returns None if the text is malformed."""
     match kind:
         case Kind.YES:
             return text == "yes"
@@ -281,7 +291,7 @@ def read_boolean(kind: Kind, text: str) -> bool | None:
 
 
 def read_number(kind: Kind, text: str) -> int | None:
-    """The value of a numeric key; None if the text is not of this kind."""
+    """Parses an integer in the syntax of `kind`. Returns None if the text is malformed or out of range."""
     assert kind in (Kind.INT, Kind.LONG, Kind.PROPERTY_INT), kind
     if kind is Kind.PROPERTY_INT:
         return java_int(text)
@@ -293,7 +303,7 @@ def read_number(kind: Kind, text: str) -> int | None:
 
 
 def java_int(text: str) -> int | None:
-    """As Java's Integer.decode reads it: decimal, 0x or # for hexadecimal, a leading 0 for octal."""
+    """Parses an integer like Java's Integer.decode: decimal, hexadecimal after 0x or #, or octal after 0."""
     match = re.fullmatch(r"([+-]?)(?:(0[xX]|#)([0-9a-fA-F]+)|0([0-7]+)|(0|[1-9][0-9]*))", text)
     if match is None:
         return None
@@ -304,7 +314,7 @@ def java_int(text: str) -> int | None:
 
 
 def _notes(entries: Collection[Entry]) -> Iterator[str]:
-    """Keys without an effect, those of one reason in one line."""
+    """Yields log messages that list the keys without an effect, one message for each reason."""
     keys_of: dict[str, list[str]] = {}
     for entry in entries:
         if entry.key is not None and entry.key.outcome is Outcome.NO_EFFECT and not entry.refusal:

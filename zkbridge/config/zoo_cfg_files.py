@@ -1,4 +1,4 @@
-"""The files of a ZooKeeper server's configuration: its zoo.cfg, the dynamic file that this may name, and `myid`."""
+"""Reads a ZooKeeper server's configuration files: the zoo.cfg, its dynamic configuration file and `myid`."""
 
 import re
 from collections.abc import Callable
@@ -11,12 +11,14 @@ from zkbridge.config.sources import ConfigError
 from zkbridge.config.zoo_cfg import ZooCfg, is_about_members, read_zoo_cfg
 from zkbridge.protocol.properties import parse_properties
 
-__all__ = ["read_my_id", "read_text", "read_zoo_cfg_file"]
+__all__ = ["read_my_id", "read_zoo_cfg_file"]
 
 
 def read_zoo_cfg_file(path: str) -> ZooCfg:
-    """The file, and the dynamic configuration file that it may name, which is read as ZooKeeper reads it, but never
-    written: ZooKeeper moves lines from one into the other. Raises ConfigError."""
+    """Reads a zoo.cfg and the dynamic configuration file that it names, if any. Raises ConfigError.
+
+    Unlike ZooKeeper, which moves lines from one file to the other, this server never writes to either.
+    """
     zoo_cfg = _read_file(path, read_zoo_cfg)
     dynamic_path = zoo_cfg.settings.get("dynamicConfigFile", "")
     if not dynamic_path:
@@ -25,28 +27,23 @@ def read_zoo_cfg_file(path: str) -> ZooCfg:
     refusals = list(zoo_cfg.refusals)
     for key in zoo_cfg.members:
         if key != "version":
-            refusals.append(f"{key}: belongs into {dynamic_path}, which dynamicConfigFile names")
+            refusals.append(f"{key}: belongs in {dynamic_path}, which dynamicConfigFile names")
     for key in dynamic:
         if key == "version":
-            refusals.append(f"dynamicConfigFile: {dynamic_path} has a version inside; its name's ending is the version")
+            refusals.append(f"dynamicConfigFile: {dynamic_path} must not set version; the file name's suffix does")
         elif not is_about_members(key):
-            refusals.append(f"dynamicConfigFile: {dynamic_path} has {key}, which belongs into {path}")
+            refusals.append(f"dynamicConfigFile: {dynamic_path} has {key}, which belongs in {path}")
     ending = dynamic_path.rpartition(".")[2]
     if "." in dynamic_path and re.fullmatch("[0-9a-fA-F]+", ending):
         dynamic["version"] = ending
     return replace(zoo_cfg, members=dynamic, refusals=tuple(refusals))
 
 
-def read_text(path: str) -> str:
-    """A file as it stands. Raises ConfigError."""
-    return _read_file(path, str)
-
-
 _Content = TypeVar("_Content")
 
 
 def _read_file(path: str, read: Callable[[str], _Content]) -> _Content:
-    """Parses a file with `read`. A file that is not valid UTF-8 is Latin-1, as every properties file is to Java."""
+    """Parses a file's text with `read`. A file that is not valid UTF-8 is decoded as Latin-1, as in Java."""
     try:
         text = text_files.read_text(path)
     except OSError as error:
@@ -58,9 +55,9 @@ def _read_file(path: str, read: Callable[[str], _Content]) -> _Content:
 
 
 def read_my_id(data_dir: str | None, zoo_cfg: ZooCfg) -> int | None:
-    """The file myid of the data directory, or of the one that the zoo.cfg names; None without it, as for ZooKeeper.
+    """Returns the id in the file `myid` in `data_dir`, or else in the zoo.cfg's dataDir.
 
-    The file is not read unless there are server.N lines for it to choose from.
+    Returns None if the file is missing, or if there are no server.N lines for the id to select from.
     """
     if not zoo_cfg.members:
         return None

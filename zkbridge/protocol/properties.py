@@ -1,4 +1,11 @@
-"""The syntax of java.util.Properties, in which a zoo.cfg is written. Source: java.util.Properties.load."""
+"""Parses the syntax of java.util.Properties, which a zoo.cfg and /zookeeper/config use.
+
+The library `javaproperties` is not used, because a client's `reconfig` request is parsed here, on the event loop. Its
+version 0.8.2 needs quadratic time for continued lines (seconds for 30 KB, and a request may have 1 MB). It also reports
+no line numbers, and it returns lone surrogates, which cannot be encoded as UTF-8.
+
+Source: java.util.Properties.load.
+"""
 
 import re
 from dataclasses import dataclass
@@ -19,7 +26,7 @@ _BLANKS: Final = " \t\f"
 
 
 def parse_properties(text: str) -> list[Property]:
-    """In the file's order; of a repeated key the last one counts. Raises ValueError on a broken unicode escape."""
+    """Returns all properties in file order, including repeated keys. Raises ValueError on a malformed escape."""
     properties: list[Property] = []
     for number, line in _logical_lines(text):
         end = _end_of_key(line)
@@ -31,26 +38,28 @@ def parse_properties(text: str) -> list[Property]:
 
 
 def _logical_lines(text: str) -> list[tuple[int, str]]:
-    """Lines with their numbers, without comments and blank ones; one that ends in an odd number of backslashes goes on
-    in the next."""
+    """Returns the logical lines with their first line numbers, omitting comments and blank lines.
+
+    A line that ends in an odd number of backslashes continues on the next line.
+    """
     lines: list[tuple[int, str]] = []
-    begun: str | None = None
+    pending: str | None = None
     first = 0
     for number, raw in enumerate(re.split(r"\r\n|\r|\n", text), 1):
         line = raw.lstrip(_BLANKS)
-        if begun is None:
+        if pending is None:
             if not line or line[0] in "#!":
                 continue
-            begun = ""
+            pending = ""
             first = number
         trailing = len(line) - len(line.rstrip("\\"))
         if trailing % 2:
-            begun += line[:-1]
+            pending += line[:-1]
         else:
-            lines.append((first, begun + line))
-            begun = None
-    if begun is not None:
-        lines.append((first, begun))
+            lines.append((first, pending + line))
+            pending = None
+    if pending is not None:
+        lines.append((first, pending))
     return lines
 
 
@@ -84,7 +93,7 @@ def _unescape(text: str) -> str:
             continue
         digits = text[position : position + 4]
         if not re.fullmatch(r"[0-9a-fA-F]{4}", digits):
-            raise ValueError(f"broken escape \\u{digits}, expected four hexadecimal digits")
+            raise ValueError(f"malformed escape \\u{digits}, expected four hexadecimal digits")
         parts.append(chr(int(digits, 16)))
         position += 4
     # Java writes a character beyond U+FFFF as two escapes, a surrogate pair.

@@ -1,6 +1,7 @@
-"""The `server.N` lines of a zoo.cfg or of /zookeeper/config: who is a member, and where it is found.
+"""Parses and formats the `server.N` lines of a zoo.cfg or /zookeeper/config, which list the members and their
+addresses.
 
-`quorum` says what they make of a server.
+`config.quorum` derives a server's settings from them.
 
 Source: ZooKeeper QuorumPeerConfig.parseDynamicConfig; QuorumPeer.QuorumServer; QuorumMaj, QuorumHierarchical.
 """
@@ -19,12 +20,12 @@ _EVERY_HOST: Final = "0.0.0.0"
 
 
 class MembershipError(ValueError):
-    """What is wrong with the lines about members: one line, which starts with the key."""
+    """A membership line is invalid. The message is one line that starts with the key."""
 
 
 @dataclass(frozen=True, slots=True)
 class ServerLine:
-    """One member. `addresses`: host, quorum port and election port, more than one with `|` between them."""
+    """One member's `server.N` line. Each of `addresses` is a host, a quorum port and an election port."""
 
     server_id: int
     addresses: tuple[tuple[str, int, int], ...]
@@ -32,7 +33,7 @@ class ServerLine:
     client: tuple[str, int] | None
 
     def text(self) -> str:
-        """The value as ZooKeeper writes it into /zookeeper/config."""
+        """Formats the line's value as ZooKeeper writes it to /zookeeper/config."""
         addresses = "|".join(
             f"{bracketed(host)}:{quorum}:{election}" for host, quorum, election in sorted(self.addresses)
         )
@@ -43,23 +44,23 @@ class ServerLine:
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """The members of a file: lines by id, groups and weights as they stand, and the version of the configuration."""
+    """An ensemble's configuration: its server.N lines in id order, its group and weight lines, and its version."""
 
     lines: tuple[ServerLine, ...] = ()
     groups: tuple[str, ...] = ()
     version: int = 0
 
     def config_text(self) -> str:
-        """The data of /zookeeper/config."""
+        """Formats the membership as the data of /zookeeper/config."""
         servers = [f"server.{line.server_id}={line.text()}\n" for line in self.lines]
         return "".join([*servers, *(f"{group}\n" for group in self.groups), f"version={self.version:x}"])
 
 
 def members_of(properties: Mapping[str, str], is_multi_address: bool, version: int = 0) -> Membership:
-    """Sorts the keys about members out of a file's. Raises MembershipError.
+    """Builds the membership from the membership keys among `properties`. Raises MembershipError.
 
-    As in ZooKeeper, an ensemble's `version` line in the file counts, and everything that starts with `group` or
-    `weight` makes the quorum hierarchical.
+    As in ZooKeeper, a `version` key overrides the argument, and any key that starts with `group` or `weight` makes the
+    quorum hierarchical.
     """
     lines: dict[int, ServerLine] = {}
     group_of: dict[int, int] = {}
@@ -94,7 +95,7 @@ def members_of(properties: Mapping[str, str], is_multi_address: bool, version: i
 
 
 def parse_server_line(key: str, value: str, is_multi_address: bool = False) -> ServerLine:
-    """`server.N`: `host:port:port[:role][|…][;[host:]port]`. Raises MembershipError."""
+    """Parses a `server.N` value, `host:port:port[:role][|…][;[host:]port]`. Raises MembershipError."""
     server_id = _id_of(key)
     parts = value.rstrip(";").split(";")
     addresses: list[tuple[str, int, int]] = []
@@ -110,7 +111,7 @@ def parse_server_line(key: str, value: str, is_multi_address: bool = False) -> S
             raise MembershipError(f"{key}: {value!r}, {_FORM}")
         quorum, election = _port(key, fields[1]), _port(key, fields[2])
         if quorum == election:
-            raise MembershipError(f"{key}: quorum port and election port are both {quorum}; give two")
+            raise MembershipError(f"{key}: quorum port and election port are both {quorum}; they must differ")
         addresses.append((fields[0], quorum, election))
         if len(fields) == 4:
             role = fields[3].strip().lower()
@@ -129,7 +130,7 @@ def parse_server_line(key: str, value: str, is_multi_address: bool = False) -> S
 
 
 def _host_and_ports(key: str, text: str) -> list[str]:
-    """ZooKeeper's ConfigUtils.getHostAndPort."""
+    """Splits an address at its colons, keeping a bracketed IPv6 host intact. Source: ConfigUtils.getHostAndPort."""
     if not text.startswith("["):
         return text.rstrip(":").split(":")
     match = re.fullmatch(r"\[([^\]]*)\](?::(.*))?", text)
@@ -150,7 +151,7 @@ def _id_of(key: str) -> int:
 
 
 def _number(key: str, text: str, base: int = 10) -> int:
-    """As Java's parseLong reads it: no blanks, no underscores."""
+    """Parses an integer like Java's Long.parseLong, which allows no spaces or underscores."""
     digits = "[0-9a-fA-F]" if base == 16 else "[0-9]"
     if re.fullmatch(rf"[+-]?{digits}{{1,64}}", text) is None:
         raise MembershipError(f"{key}: {text!r}, expected a whole number")

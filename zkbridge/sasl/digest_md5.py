@@ -1,7 +1,9 @@
-"""The server's side of DIGEST-MD5, for one connection: a challenge, then the verdict on the client's answer.
+"""The server side of SASL DIGEST-MD5: sends a challenge and verifies the client's response.
 
-Only what ZooKeeper uses of it: first authentication, quality of protection `auth`. Java's server is the model where the
-RFC leaves room. Source: RFC 2831; the JDK's DigestMD5Server; ZooKeeper SaslServerCallbackHandler.
+It implements only what ZooKeeper uses: initial authentication with the quality of protection `auth`. Where the RFC
+allows a choice, it follows Java's server. No maintained Python library has a server for this mechanism.
+
+Source: RFC 2831; the JDK's DigestMD5Server; ZooKeeper SaslServerCallbackHandler.
 """
 
 import re
@@ -16,10 +18,10 @@ __all__ = ["REALM", "SERVICE", "TOKEN_BYTES_MAX", "DigestMd5Exchange", "Verdict"
 
 SERVICE: Final = "zookeeper"
 REALM: Final = "zk-sasl-md5"
-"""ZooKeeper's clients take it for the server's name as well, wherever the server is."""
+"""The realm. ZooKeeper's clients also use it as the server's name in digest-uri, whatever the host is."""
 
 TOKEN_BYTES_MAX: Final = 4096
-"""The RFC allows a client's token no more."""
+"""The maximum size of a client's token (RFC 2831)."""
 
 _SEPARATORS: Final = re.compile(rb"[,\s]*")
 _DIRECTIVE: Final = re.compile(rb'([^=,\s"]+)\s*=\s*(?:"((?:[^"\\]++|\\.)*+)"|([^",\s]+))(?=[,\s]|\Z)', re.DOTALL)
@@ -29,9 +31,10 @@ _KNOWN: Final = frozenset((*_NEEDED, "qop", "charset", "authzid"))
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What becomes of a client's token. `token`: the answer; None if the client is refused, for `reason`.
+    """The result of processing one client token.
 
-    `user`: who has proven to be it with this token; None while nobody has.
+    `token` is the reply, or None if authentication failed for `reason`. `user` is set once authentication has
+    succeeded.
     """
 
     token: bytes | None
@@ -40,7 +43,7 @@ class Verdict:
 
 
 class _Step(Enum):
-    """Each leads to the next; nothing leads back, so a nonce is good for one answer."""
+    """The state of an exchange. It only advances, so a nonce is valid for one response."""
 
     BEGINNING = "beginning"
     CHALLENGED = "challenged"
@@ -49,7 +52,10 @@ class _Step(Enum):
 
 @final
 class DigestMd5Exchange:
-    """`nonce`: never used before, of letters that need no quoting. `passwords`: by user."""
+    """One connection's DIGEST-MD5 exchange.
+
+    `passwords` maps users to passwords. `nonce` must be fresh and contain no character that needs escaping.
+    """
 
     def __init__(self, passwords: Mapping[str, str], nonce: str, service: str = SERVICE, realm: str = REALM) -> None:
         self._passwords: Final = passwords
@@ -59,7 +65,7 @@ class DigestMd5Exchange:
         self._step = _Step.BEGINNING
 
     def receive(self, token: bytes) -> Verdict:
-        """The client's next token. A first one that is not empty is passed over, as by Java 17."""
+        """Processes the client's next token. The content of the first token is ignored, as in Java 17."""
         if len(token) > TOKEN_BYTES_MAX:
             return Verdict(None, reason=f"a token of {len(token)} bytes, expected at most {TOKEN_BYTES_MAX}")
         if self._step is _Step.BEGINNING:
@@ -68,25 +74,25 @@ class DigestMd5Exchange:
                 b'realm="%s",nonce="%s",charset=utf-8,algorithm=md5-sess' % (self._realm.encode(), self._nonce)
             )
         if self._step is _Step.OVER:
-            return Verdict(None, reason="a token after the last one; who authenticates anew needs a new connection")
+            return Verdict(None, reason="the exchange has ended; reconnect to authenticate again")
         self._step = _Step.OVER
         directives = _read_directives(token)
-        return Verdict(None, reason=directives) if isinstance(directives, str) else self._judge(directives)
+        return Verdict(None, reason=directives) if isinstance(directives, str) else self._verify(directives)
 
-    def _judge(self, directives: Mapping[str, bytes]) -> Verdict:
+    def _verify(self, directives: Mapping[str, bytes]) -> Verdict:
         for name in _NEEDED:
             if name not in directives:
-                return Verdict(None, reason=f"no {name} in the client's answer")
+                return Verdict(None, reason=f"no {name} in the client's response")
         for name, wanted in (("realm", self._realm.encode()), ("nonce", self._nonce), ("qop", b"auth")):
             if directives.get(name, wanted) != wanted:
-                return Verdict(None, reason=f"another {name} than the server's")
+                return Verdict(None, reason=f"the {name} differs from the server's")
         if directives.get("charset", b"utf-8") != b"utf-8":
-            return Verdict(None, reason="another charset than utf-8")
+            return Verdict(None, reason="the charset is not utf-8")
         if directives["digest-uri"].lower() != self._uri.lower().encode():
-            return Verdict(None, reason=f"another digest-uri than {self._uri}")
+            return Verdict(None, reason=f"the digest-uri is not {self._uri}")
         user = directives["username"].decode("utf-8", "replace")
         password = self._passwords.get(user)
-        # An unknown user costs as much time as a known one.
+        # Hash for an unknown user too, so that timing does not reveal which users exist.
         words = b":".join([_octets(text) for text in (user, self._realm, password or "")])
         secret = md5(words, usedforsecurity=False).digest()
         is_right = compare_digest(self._proof(secret, directives, b"AUTHENTICATE"), directives["response"])
@@ -95,7 +101,7 @@ class DigestMd5Exchange:
         return Verdict(b"rspauth=" + self._proof(secret, directives, b""), user)
 
     def _proof(self, secret: bytes, directives: Mapping[str, bytes], method: bytes) -> bytes:
-        """`response-value`, with the nonce count of a first authentication, whatever the client says of it."""
+        """Computes the RFC's `response-value`. The nonce count is always 1, whatever the client sent."""
         cnonce = directives["cnonce"]
         first = [secret, self._nonce, cnonce]
         if "authzid" in directives:
@@ -106,7 +112,7 @@ class DigestMd5Exchange:
 
 
 def _octets(text: str) -> bytes:
-    """Latin-1 where that has all the letters, else UTF-8."""
+    """Encodes text as Latin-1 if possible, and as UTF-8 otherwise (RFC 2831, 2.1.2.1)."""
     try:
         return text.encode("latin-1")
     except UnicodeEncodeError:
@@ -118,22 +124,22 @@ def _hex(text: bytes) -> bytes:
 
 
 def _read_directives(token: bytes) -> dict[str, bytes] | str:
-    """By their names in lower case, or what is wrong with them. Unknown ones are passed over."""
+    """Parses a token into its known directives by lower-case name. Returns an error message if it is malformed."""
     directives: dict[str, bytes] = {}
-    place = _end_of(_SEPARATORS, token, 0)
-    while place < len(token):
-        match = _DIRECTIVE.match(token, place)
+    offset = _end_of(_SEPARATORS, token, 0)
+    while offset < len(token):
+        match = _DIRECTIVE.match(token, offset)
         if match is None:
-            return f"no directive at byte {place} of the client's answer"
+            return f"no directive at byte {offset} of the client's response"
         name = match[1].decode("latin-1").lower()
         if name in _KNOWN:
             if name in directives:
-                return f"{name} comes twice in the client's answer"
+                return f"{name} appears twice in the client's response"
             directives[name] = match[3] if match[2] is None else re.sub(rb"\\(.)", rb"\1", match[2], flags=re.DOTALL)
-        place = _end_of(_SEPARATORS, token, match.end())
+        offset = _end_of(_SEPARATORS, token, match.end())
     return directives
 
 
-def _end_of(pattern: re.Pattern[bytes], text: bytes, place: int) -> int:
-    match = pattern.match(text, place)
-    return place if match is None else match.end()
+def _end_of(pattern: re.Pattern[bytes], text: bytes, offset: int) -> int:
+    match = pattern.match(text, offset)
+    return offset if match is None else match.end()

@@ -1,7 +1,9 @@
-"""A JAAS configuration file, in which Java's programs have their login modules, and the users of one of its sections.
+"""Parses a JAAS configuration file, which lists Java login modules, and extracts the SASL users from it.
 
-`Section { module.Class required option="value" ...; ... };` Source: the JDK's sun.security.provider.ConfigFile.
-Stricter than there in what is surely a slip: a string that ends with its line, and a single slash.
+The syntax is `Section { module.Class required option="value" ...; ... };`. Unlike the JDK, this parser rejects two
+likely typos: a string that is not closed on its line, and a single slash.
+
+Source: the JDK's sun.security.provider.ConfigFile.
 """
 
 import re
@@ -28,12 +30,12 @@ _LETTERS: Final = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "
 
 
 class JaasError(ValueError):
-    """What is wrong with the file, and in which line. Never has a value of the file in it."""
+    """A JAAS file is invalid. The message gives the line and never quotes a value, which could be a password."""
 
 
 @dataclass(frozen=True, slots=True)
 class LoginModule:
-    """One module of a section, and the line on which it begins."""
+    """One login module in a JAAS section, with the number of the line on which it starts."""
 
     line: int
     name: str
@@ -42,7 +44,7 @@ class LoginModule:
 
 @dataclass(frozen=True, slots=True)
 class _Token:
-    """`sign`: one of `{}=;`, or empty for a word or string, or for the file's end if `text` is None."""
+    """A token of a JAAS file: a `sign` out of `{}=;`, or the `text` of a word or string. The end token has neither."""
 
     line: int
     sign: str
@@ -50,14 +52,14 @@ class _Token:
 
 
 def users_of(text: str, section: str) -> dict[str, str]:
-    """Passwords by user, of a section's `user_NAME="password"` lines. Raises JaasError.
+    """Returns the password of each user in a section's `user_NAME="password"` options. Raises JaasError.
 
     ZooKeeper collects these options from every module of the section, whatever its class and its flag
-    (SaslServerCallbackHandler). A Kerberos module makes it speak GSSAPI instead, so that one is refused.
+    (SaslServerCallbackHandler). A Kerberos module would switch ZooKeeper to GSSAPI, so it is rejected.
     """
     modules = parse_jaas(text).get(section)
     if modules is None:
-        raise JaasError(f"no section {section}; add it, or name another one by sasl.serverconfig")
+        raise JaasError(f"no section {section}; add it, or select another one with sasl.serverconfig")
     users: dict[str, str] = {}
     for module in modules:
         if _KERBEROS.search(module.name):
@@ -67,7 +69,9 @@ def users_of(text: str, section: str) -> dict[str, str]:
         for option, password in module.options.items():
             if option.startswith(USER_PREFIX):
                 if "${" in password:
-                    raise JaasError(f"line {module.line}: {option}: Java's properties are not known here; write it out")
+                    raise JaasError(
+                        f"line {module.line}: {option}: ${{...}} is not expanded; write the password itself"
+                    )
                 users[option.removeprefix(USER_PREFIX)] = password
     if not users:
         raise JaasError(f'section {section} has no users; add lines user_NAME="password"')
@@ -75,14 +79,14 @@ def users_of(text: str, section: str) -> dict[str, str]:
 
 
 def parse_jaas(text: str) -> dict[str, list[LoginModule]]:
-    """The modules of each section. Raises JaasError."""
+    """Parses a JAAS file into the login modules of each section. Raises JaasError."""
     tokens = _tokens(text)
     sections: dict[str, list[LoginModule]] = {}
     token = next(tokens)
     while token.sign or token.text is not None:
         name = _text(token, "the name of a section")
         if name in sections:
-            raise JaasError(f"line {token.line}: section {name} is there already")
+            raise JaasError(f"line {token.line}: section {name} appears twice")
         _sign(next(tokens), "{")
         sections[name] = modules = []
         while (token := next(tokens)).sign != "}":
@@ -93,7 +97,7 @@ def parse_jaas(text: str) -> dict[str, list[LoginModule]]:
 
 
 def _module(first: _Token, tokens: Iterator[_Token]) -> LoginModule:
-    # No message quotes a word: after a slip in the quotes, any word may be part of a password.
+    # No message quotes a word: after a misplaced quote, any word may be part of a password.
     name = _text(first, "a login module or }")
     flag = next(tokens)
     if _text(flag, " or ".join(FLAGS)).lower() not in FLAGS:
@@ -102,7 +106,7 @@ def _module(first: _Token, tokens: Iterator[_Token]) -> LoginModule:
     while (token := next(tokens)).sign != ";":
         option = _text(token, "an option or ;")
         _sign(next(tokens), "=")
-        options[option] = _text(next(tokens), "a value, in quotes if it is no plain word")
+        options[option] = _text(next(tokens), "a value, in quotes unless it is a plain word")
     return LoginModule(first.line, name, options)
 
 
@@ -119,10 +123,10 @@ def _sign(token: _Token, expected: str) -> None:
 
 
 def _tokens(text: str) -> Iterator[_Token]:
-    """All of them, then the end again and again."""
-    place, line = 0, 1
-    while place < len(text):
-        match = _TOKEN.match(text, place)
+    """Yields the tokens of a JAAS file, and then the end token forever."""
+    offset, line = 0, 1
+    while offset < len(text):
+        match = _TOKEN.match(text, offset)
         if match is None:
             raise JaasError(f"line {line}: expected a word, a string in double quotes on one line, or one of {{}}=;")
         if match["sign"]:
@@ -130,7 +134,7 @@ def _tokens(text: str) -> Iterator[_Token]:
         elif match["blank"] is None:
             yield _Token(line, "", match["word"] or _ESCAPE.sub(_unescape, match["string"] or ""))
         line += match[0].count("\n")
-        place = match.end()
+        offset = match.end()
     while True:
         yield _Token(line, "")
 

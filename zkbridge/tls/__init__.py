@@ -1,4 +1,5 @@
-"""TLS for clients: certificates out of ZooKeeper's stores, and who a certificate makes its client.
+"""TLS for ZooKeeper clients: loads key stores and trust stores, and identifies a client by its certificate.
 
-Knows nothing of sockets: `server.secure_door` has those. Imported only where a port is to speak TLS.
+Start with `port_tls`. This package imports `config` and opens no sockets; `server.frontend.tls_listener` does that. The
+server imports it only if a port uses TLS.
 """

@@ -1,7 +1,7 @@
-"""Java's names of cipher suites as OpenSSL has them.
+"""Translates Java's cipher suite names into OpenSSL's.
 
-Those of TLS 1.3 are always all on: Python can't choose among them. A list that has none of them, or nothing else, says
-which version of TLS is spoken, as in Java.
+Python cannot choose among the TLS 1.3 suites, so they are enabled or disabled together. As in Java, a TLS version is
+disabled if the list has none of its suites.
 """
 
 import re
@@ -21,9 +21,10 @@ _FORM: Final = re.compile(r"(?:TLS|SSL)_(?:RSA|([A-Z]+_[A-Z]+))_WITH_([A-Z0-9_]+
 
 @dataclass(frozen=True, slots=True)
 class CipherChoice:
-    """`names`: what `set_ciphers` takes for TLS 1.2, empty if there is none. `versions`: what is left to speak.
+    """The OpenSSL settings for a list of Java cipher suites.
 
-    `unknown`: suites that OpenSSL doesn't have, which are passed over.
+    `names` is the `set_ciphers` string for TLS 1.2, or empty. `versions` are the TLS versions that still have a suite.
+    `unknown` are the suites that OpenSSL lacks, which are ignored.
     """
 
     names: str
@@ -32,7 +33,7 @@ class CipherChoice:
 
 
 def choose_ciphers(suites: Sequence[str], versions: Sequence[ssl.TLSVersion]) -> CipherChoice:
-    """Raises ConfigError if no version of TLS is left."""
+    """Translates Java cipher suites for the allowed TLS versions. Raises ConfigError if no version has a suite."""
     has_newer = not SUITES_OF_TLS_13.isdisjoint(suites)
     older = {suite: _name(suite) for suite in suites if suite not in SUITES_OF_TLS_13}
     names = ":".join(name for name in older.values() if name)
@@ -45,9 +46,10 @@ def choose_ciphers(suites: Sequence[str], versions: Sequence[ssl.TLSVersion]) ->
 
 
 def _name(suite: str) -> str:
-    """TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256 is ECDHE-RSA-AES128-SHA256, and a key exchange by RSA has no name.
+    """Returns OpenSSL's name for a TLS 1.2 suite, or "" if OpenSSL lacks the suite.
 
-    Empty for one that OpenSSL doesn't have.
+    For example, TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256 becomes ECDHE-RSA-AES128-SHA256. OpenSSL's names omit an RSA key
+    exchange.
     """
     found = _FORM.fullmatch(suite)
     if found is not None:

@@ -1,10 +1,10 @@
-"""The TLS of the ports for clients: a context out of the stores, and who a client's certificate makes it.
+"""Builds the TLS context of the client ports from the stores, and extracts a client's identity from its certificate.
 
-With `client.certReload` the stores are looked at in each handshake and read again if they changed; what can't be read,
-say in the middle of a rotation, leaves the last good ones in use. ZooKeeper watches the files instead.
+With `client.certReload`, each handshake checks the store files and reloads them if they have changed. If they cannot be
+loaded, for example during a rotation, the last good ones stay in use. ZooKeeper watches the files instead.
 
-Who signs is checked by OpenSSL, as a Java server does it: a certificate of the trust store is trusted itself, also if
-it is nobody's authority. Differs: one that has expired is not, even then.
+OpenSSL verifies clients. As in Java, every certificate in the trust store is a trust anchor, even if it is not a CA.
+Unlike in Java, such a certificate is rejected once it has expired.
 
 Source: ZooKeeper ClientX509Util.createNettySslContextForServer, X509AuthenticationProvider.handleAuthentication.
 """
@@ -37,10 +37,10 @@ _VERIFY_MODES: Final = {"need": ssl.CERT_REQUIRED, "want": ssl.CERT_OPTIONAL, "n
 
 @final
 class PortTls:
-    """`context` is for the listener and stays the same while certificates change."""
+    """The TLS state of the client ports. The listener uses `context`, which stays the same object across reloads."""
 
     def __init__(self, settings: TlsSettings) -> None:
-        """Raises ConfigError, which names the file and the cure."""
+        """Loads the stores. Raises ConfigError with the file and the remedy."""
         self._settings: Final = settings
         versions = tuple(_VERSIONS[name] for name in settings.protocols)
         suites = settings.cipher_suites
@@ -53,27 +53,27 @@ class PortTls:
 
     @property
     def unknown_suites(self) -> tuple[str, ...]:
-        """Cipher suites that were asked for and don't exist here."""
+        """The configured cipher suites that OpenSSL does not have."""
         return self._ciphers.unknown
 
     def subject_of(self, ssl_object: ssl.SSLObject) -> str | None:
-        """The subject of the certificate that the client showed, as Java prints it; None if it showed none."""
+        """Returns the subject of the client's certificate in Java's format, or None if the client sent none."""
         encoded = ssl_object.getpeercert(binary_form=True)
         if encoded is None:
             return None
         return name_of_subject(x509.load_der_x509_certificate(encoded).subject.public_bytes())
 
     def _choose_certificate(self, ssl_object: ssl.SSLObject, name: str | None, context: ssl.SSLContext) -> None:
-        """Called in each handshake: hands it what the files hold now."""
+        """Reloads the stores if they have changed, and gives the handshake the current context (the SNI callback)."""
         stamp = self._files_stamp()
         if stamp != self._stamp:
-            # Once for each change: files that stay broken are told once.
+            # Record the change first, so that a broken file is logged only once.
             self._stamp = stamp
             try:
                 self._current = self._make_context()
                 _log.info("certificates_read_again", key_store=self._settings.key_store.path)
             except ConfigError as error:
-                _log.warning("certificates_not_readable", reason=str(error), cure="the last ones are used on")
+                _log.warning("certificates_not_readable", reason=str(error), cure="the previous ones stay in use")
         ssl_object.context = self._current
 
     def _stores(self) -> Iterable[StoreFile]:
@@ -81,7 +81,7 @@ class PortTls:
         return (settings.key_store,) if settings.trust_store is None else (settings.key_store, settings.trust_store)
 
     def _files_stamp(self) -> tuple[tuple[int, int, int], ...]:
-        """Changes when a file does. Zeros for one that is missing."""
+        """Returns the mtime, inode and size of each store and password file, or zeros for a missing file."""
         found = []
         for store in self._stores():
             for path in (store.path, store.password_path):

@@ -1,15 +1,15 @@
-"""Key stores and trust stores as a ZooKeeper server reads them: PEM, and PKCS12.
+"""Loads key stores and trust stores in PEM or PKCS12 format, as a ZooKeeper server does.
 
-What a file holds counts, not its name: since Java 9 keytool writes PKCS12 into a `.jks`, and Java reads it so. Real JKS
-is refused with the command that converts it.
+The format is detected from the content, because keytool has written PKCS12 into `.jks` files since Java 9. A real JKS
+file is rejected with the command that converts it.
 
-    key store    the server's key, its certificate, and those that lead to who signed it
-    trust store  certificates of those whose signature counts, or of single clients
+    key store    the server's private key, its certificate and the chain to its CA
+    trust store  the certificates of trusted CAs or of individual clients
 
-In PKCS12 a trusted certificate and one of a key's chain look alike. A chain is kept whole, though, so what is there
-beside it is trusted, and a certificate that is both is there twice.
+In PKCS12, a trusted certificate is indistinguishable from one in the key's chain. The chain is stored completely, so
+every certificate beyond it counts as trusted. A certificate that is both appears twice.
 
-A `TRUSTED CERTIFICATE` block counts as its certificate; its trust settings are ignored, as by ZooKeeper.
+A `TRUSTED CERTIFICATE` block counts as its certificate. Its trust settings are ignored, as in ZooKeeper.
 
 Source: ZooKeeper X509Util.loadKeyStore, PemReader; java.security.KeyStore.
 """
@@ -41,20 +41,20 @@ _Opened = TypeVar("_Opened")
 
 @dataclass(frozen=True, slots=True)
 class KeyEntry:
-    """What a server shows. All in PEM; the key is not encrypted."""
+    """The server's unencrypted private key and its certificate chain, both in PEM."""
 
     key: bytes
     chain: bytes
 
 
 def read_key_store(store: StoreFile, now: datetime.datetime) -> KeyEntry:
-    """Raises ConfigError, which names the file and the cure; also for a certificate that is not good at that time."""
+    """Loads the server's key and chain. Raises ConfigError, also if the certificate is not valid at `now`."""
     passwords = _passwords(store)
     data, is_pem = _read(store)
     if is_pem:
         found = _KEY_IN_PEM.search(data)
         if found is None:
-            raise _refusal(store, "has no private key; put it into the same file, before or behind the certificate")
+            raise _refusal(store, "has no private key; put it into the same file, before or after the certificate")
         key = _load_key(store, found[0], passwords)
         chain = _certificates_of_pem(store, data)
     else:
@@ -65,10 +65,10 @@ def read_key_store(store: StoreFile, now: datetime.datetime) -> KeyEntry:
         others = [other.certificate for other in entries.additional_certs]
         chain = [entries.cert.certificate, *_chain(entries.cert.certificate, others)]
     if not chain:
-        raise _refusal(store, "has no certificate; put the server's own first, then those that lead to its authority")
+        raise _refusal(store, "has no certificate; put the server's own first, then the chain to its CA")
     own = chain[0]
     if own.public_key() != key.public_key():
-        raise _refusal(store, "has a key of another certificate than its first; put the two that belong together there")
+        raise _refusal(store, "has a key that does not match its first certificate; use a matching pair")
     _check_time(store, own, now)
     return KeyEntry(
         key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
@@ -77,7 +77,7 @@ def read_key_store(store: StoreFile, now: datetime.datetime) -> KeyEntry:
 
 
 def read_trust_store(store: StoreFile) -> tuple[x509.Certificate, ...]:
-    """Who is trusted. Raises ConfigError, which names the file and the cure."""
+    """Loads the trusted certificates. Raises ConfigError with the file and the remedy."""
     passwords = _passwords(store)
     data, is_pem = _read(store)
     if is_pem:
@@ -96,7 +96,7 @@ def read_trust_store(store: StoreFile) -> tuple[x509.Certificate, ...]:
 
 
 def _passwords(store: StoreFile) -> list[bytes]:
-    """Lists what the configured password can mean. Only the right one opens the store. Raises ConfigError."""
+    """Returns the byte strings that the configured password may mean in different encodings. Raises ConfigError."""
     if not store.password_path:
         written = store.password.encode("utf-8", "surrogateescape")
         # ZooKeeper reads a zoo.cfg as Latin-1, even if it is saved as UTF-8.
@@ -106,7 +106,7 @@ def _passwords(store: StoreFile) -> list[bytes]:
     except OSError as error:
         path_key = store.key.replace(".location", ".passwordPath")
         raise ConfigError(f"{path_key} {store.password_path}: can't be read ({error.strerror})") from error
-    # ZooKeeper takes every byte but for one final line feed.
+    # ZooKeeper uses every byte of the file except one final line feed.
     passwords = [content.removesuffix(b"\n")]
     with contextlib.suppress(OSError):  # Random bytes may begin like UTF-16.
         text = decode_text(content)
@@ -125,14 +125,14 @@ def _read(store: StoreFile) -> tuple[bytes, bool]:
         path = store.path
         raise _refusal(
             store,
-            "is of the old type JKS, which is not read here; convert it and name the new file: keytool "
+            "is in the JKS format, which is not supported; convert it and use the new file: keytool "
             f"-importkeystore -srckeystore {path} -destkeystore {path}.p12 -deststoretype PKCS12",
         )
     return (data, False) if pem is None else (plain_certificates(pem), True)
 
 
 def _open(load: Callable[[bytes], _Opened], passwords: Sequence[bytes]) -> _Opened:
-    """Tries each password. Raises the ValueError of the last one."""
+    """Calls `load` with each password until one works. Raises the ValueError of the last attempt."""
     for password in passwords[:-1]:
         with contextlib.suppress(ValueError):
             return load(password)
@@ -146,7 +146,7 @@ def _load_pkcs12(store: StoreFile, data: bytes, passwords: Sequence[bytes]) -> p
         return _open(lambda password: pkcs12.load_pkcs12(data, password), texts)
     except ValueError as error:
         if "assword" in str(error):
-            raise _refusal(store, f"can't be opened with this password; mend {_password_key(store)}") from error
+            raise _refusal(store, f"can't be opened with this password; correct {_password_key(store)}") from error
         raise _refusal(store, "is neither PEM nor PKCS12; convert it with keytool or openssl pkcs12") from error
 
 
@@ -162,7 +162,7 @@ def _load_key(store: StoreFile, pem: bytes, passwords: Sequence[bytes]) -> Priva
     try:
         return _open(lambda password: serialization.load_pem_private_key(pem, password), given)
     except ValueError as error:
-        raise _refusal(store, f"has a key that this password does not open; mend {_password_key(store)}") from error
+        raise _refusal(store, f"has a key that this password does not open; correct {_password_key(store)}") from error
 
 
 def _certificates_of_pem(store: StoreFile, data: bytes) -> list[x509.Certificate]:
@@ -175,7 +175,7 @@ def _certificates_of_pem(store: StoreFile, data: bytes) -> list[x509.Certificate
 
 
 def _chain(own: x509.Certificate, others: Sequence[x509.Certificate]) -> list[x509.Certificate]:
-    """Those who signed for it, nearest first, as far as they are there."""
+    """Returns the issuers of `own` that are among `others`, starting with its direct issuer."""
     chain: list[x509.Certificate] = []
     last = own
     while last.issuer != last.subject:
@@ -192,7 +192,7 @@ def _check_time(store: StoreFile, own: x509.Certificate, now: datetime.datetime)
         raise _refusal(store, f"has a certificate that expired on {own.not_valid_after_utc:%Y-%m-%d}; renew it")
     if now < own.not_valid_before_utc:
         since = f"{own.not_valid_before_utc:%Y-%m-%d %H:%M} UTC"
-        raise _refusal(store, f"has a certificate that is good from {since} on; set the clock, or wait")
+        raise _refusal(store, f"has a certificate that is not valid until {since}; check the clock, or wait")
 
 
 def _password_key(store: StoreFile) -> str:

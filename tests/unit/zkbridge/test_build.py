@@ -1,4 +1,4 @@
-"""Every place that tells which build this is tells the same."""
+"""Tests the detection of the compiled and the plain build."""
 
 import subprocess
 import sys
@@ -17,7 +17,7 @@ def test_the_build_has_a_name() -> None:
     assert build.build_name() == ("compiled" if build.is_compiled() else "plain Python")
 
 
-def test_asking_loads_nothing_that_may_be_compiled() -> None:
-    """`zkbridge --version` does not wait for it."""
+def test_detection_loads_no_compiled_module() -> None:
+    """This keeps `zkbridge --version` fast."""
     done = subprocess.run([sys.executable, "-c", ASK], capture_output=True, text=True, check=True)
     assert done.stdout == "False\n"

@@ -20,7 +20,7 @@ def test_the_version_is_the_packages_and_says_which_build_this_is() -> None:
     assert run("--version").output == f"zkbridge, version {zkbridge.__version__} ({build} build)\n"
 
 
-def test_help_lists_each_subcommand_with_what_it_says_of_itself_and_ends_with_examples() -> None:
+def test_help_lists_each_subcommand_with_its_description_and_ends_with_examples() -> None:
     output = run("--help").output
     for name, (_, what) in SUBCOMMANDS.items():
         assert f"{name} " in output
@@ -33,7 +33,7 @@ def test_an_unknown_subcommand_is_refused() -> None:
 
 
 @pytest.mark.parametrize(("word", "expected"), [("se", "plain,serve"), ("serve --data", "plain,--data-dir")])
-def test_a_shell_is_told_what_a_word_may_become(word: str, expected: str) -> None:
+def test_a_shell_gets_completions(word: str, expected: str) -> None:
     words = f"zkbridge {word}"
     environment = {"_ZKBRIDGE_COMPLETE": "bash_complete", "COMP_WORDS": words, "COMP_CWORD": str(words.count(" "))}
     assert expected in run(**environment).output.splitlines()

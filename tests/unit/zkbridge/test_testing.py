@@ -1,4 +1,4 @@
-"""The fixture that other projects use. It is a shell around a real server, so these tests start one."""
+"""Tests the fixture that other projects use. It wraps a real server, so these tests start one."""
 
 import os
 import subprocess
@@ -20,7 +20,7 @@ def server() -> Iterator[RunningServer]:
         yield running
 
 
-def test_a_server_is_there_for_the_length_of_a_block() -> None:
+def test_a_server_runs_for_the_duration_of_a_block() -> None:
     with running_server() as server:
         port = server.port
         data_dir = server.data_dir
@@ -42,7 +42,7 @@ def test_clients_connect_to_its_hosts_and_flags_reach_it(server: RunningServer) 
     assert "tickTime=500\n" in ask_four_letter_word(server.port, "conf")
 
 
-def test_two_servers_do_not_meet(server: RunningServer) -> None:
+def test_two_servers_are_independent(server: RunningServer) -> None:
     with running_server() as other:
         assert other.port != server.port
         assert urllib.parse.urlsplit(f"//{other.hosts}").port == other.port

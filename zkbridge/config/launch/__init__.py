@@ -1,5 +1,5 @@
-"""The settings that reach a ZooKeeper server past its zoo.cfg, through the scripts and images that launch it.
+"""Reads the settings that launch scripts and container images pass to a ZooKeeper server outside its zoo.cfg.
 
-`scripts` runs java.env and its relatives, `jvm_flags` turns the resulting JVM flags into settings, and
-`image_variables` reads the variables of container images. They import the table of keys, never `config`.
+`scripts` runs java.env and similar scripts, `jvm_flags` turns the resulting JVM flags into settings, and
+`image_variables` reads the variables of container images. Start with `jvm_flags`. No module here imports `load`.
 """

@@ -1,4 +1,4 @@
-"""The restrictions of access that the variables of the official, Bitnami's and Confluent's ZooKeeper images ask for.
+"""Finds the access restrictions in the variables of the official, Bitnami and Confluent ZooKeeper images.
 
 Sources: docker-entrypoint.sh of the official image, Bitnami's libzookeeper.sh and zookeeper-env.sh, and Confluent's
 zookeeper.properties.template.
@@ -27,7 +27,7 @@ _VALUES: Final = {
     "ZOOKEEPER_SSL_OCPS": "ssl.ocsp",
     "ZOOKEEPER_SSL_QUORUM_OCPS": "ssl.quorum.ocsp",
 }
-"""Variables whose value is that of a key."""
+"""Maps each variable that sets a zoo.cfg key directly to that key."""
 _SWITCHES: Final = {
     "ZOO_ENABLE_AUTH": (True, _SASL_REQUIRED, "true"),
     "ALLOW_ANONYMOUS_LOGIN": (False, _SASL_REQUIRED, "true"),
@@ -37,10 +37,12 @@ _SWITCHES: Final = {
     "ZOO_TLS_QUORUM_ENABLE": (True, "sslQuorum", "true"),
     "ZOO_ENABLE_ADMIN_SERVER": (False, "admin.enableServer", "false"),
 }
-"""Bitnami's switches: the position that restricts, and the line that does so here. With ZOO_ENABLE_AUTH, Bitnami's
-image gives the root an ACL for the SASL users, which keeps anonymous clients out."""
+"""Maps each Bitnami switch to the boolean that restricts access, and to the equivalent zoo.cfg key and value.
+
+With ZOO_ENABLE_AUTH, Bitnami's image gives the root an ACL for the SASL users, which locks out anonymous clients.
+"""
 _KEY_PREFIXES: Final = ("ZOOKEEPER_", "ZOO_CFG_")
-"""Confluent and Bitnami spell any key after these."""
+"""The prefixes after which the variables of Confluent and Bitnami can spell any zoo.cfg key."""
 _QUORUM_KEYS: Final = "clientAuth crl ocsp enabledProtocols protocol ciphersuites context.supplier.class"
 _BY_FOLDED: Final = {
     fold(name): name
@@ -54,7 +56,7 @@ _FILE_SUFFIX: Final = "_FILE"
 
 @dataclass(frozen=True, slots=True)
 class AskedRestriction:
-    """A variable, and the line of a zoo.cfg that it stands for."""
+    """An image variable that restricts access, with the equivalent zoo.cfg key and value."""
 
     variable: str
     key: str
@@ -62,7 +64,7 @@ class AskedRestriction:
 
 
 def asked_restrictions(environment: Mapping[str, str]) -> list[AskedRestriction]:
-    """Every variable that stands for a key which can restrict access. Raises OSError for a `_FILE` variable's file."""
+    """Returns the access restrictions in the environment. Raises OSError if a `_FILE` variable's file is unreadable."""
     asked = [one for variable in sorted(environment) for one in _lines(variable, environment[variable].strip())]
     return [one for one in asked if (key := find_key(one.key)) is not None and key.restricts]
 

@@ -1,4 +1,4 @@
-"""Turns the JVM flags of a ZooKeeper server into settings, with the precedence and the splitting that they have there.
+"""Turns a ZooKeeper server's JVM flags into settings, with the precedence and word splitting of its launch scripts.
 
 Sources: ZooKeeper's bin/zkServer.sh, Kafka's bin/zookeeper-server-start.sh and kafka-run-class.sh, Debian's
 zookeeper.service, and the manual of the `java` command.
@@ -24,7 +24,7 @@ __all__ = ["VARIABLES", "with_jvm_flags"]
 
 _ZOOKEEPER_VARIABLES: Final = ("SERVER_JVMFLAGS", "JVMFLAGS")
 _JVM_VARIABLES: Final = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS")
-"""The JVM reads these itself and honors quotes. The others are expanded by a shell, which splits them at blanks."""
+"""The variables that the JVM reads itself, honoring quotes. A shell expands the others and splits them at spaces."""
 VARIABLES: Final = (
     *_JVM_VARIABLES[:2],
     "JAVA_OPTS",
@@ -40,13 +40,13 @@ VARIABLES: Final = (
     *_ZOOKEEPER_VARIABLES,
     _JVM_VARIABLES[2],
 )
-"""A later variable wins."""
+"""All variables that may hold JVM flags. A later variable overrides an earlier one."""
 _SCRIPT_VARIABLES: Final = ("JAVA_OPTS", "ZOOKEEPER_SERVER_OPTS", "ZOOMAIN")
-"""The launchers of ZooKeeper and Kafka do not take these from their environment."""
+"""The variables that the launchers of ZooKeeper and Kafka take only from scripts, not from their environment."""
 _MAIN_CLASS: Final = re.compile(r"org\.apache\.zookeeper\.server\.[\w.]+")
 _ADDRESS_KEYS: Final = ("clientPortAddress", "admin.serverAddress")
 _SERVER_PROPERTY: Final = re.compile(r"zookeeper\.(?!ssl\.)[\w.]+")
-"""ZooKeeper's clients read the `ssl.` properties too."""
+"""Matches server-only system properties. It excludes `zookeeper.ssl.`, which ZooKeeper's clients also read."""
 _JVM_FLAGS: Final = ("-D", "-X", "--add-", "-agent", "-javaagent", "-cp", "-server", "-verbose", "-name", "-loggc")
 _OPTIONS_FILE: Final = "-XX:VMOptionsFile="
 _FILES_NESTED_MAX: Final = 2
@@ -88,13 +88,16 @@ def with_jvm_flags(zoo_cfg: ZooCfg | None, config_path: str | None, environment:
 
 
 def _is_for_server(text: str, entries: Sequence[Entry]) -> bool:
-    """Whether a variable that other Java programs use too names a restriction that only a ZooKeeper server has."""
+    """Returns True if a variable's text names an access restriction that only a ZooKeeper server reads."""
     names = _SERVER_PROPERTY.findall(" ".join((text, *(entry.written for entry in entries))))
     return bool(restrictions_in(" ".join(names)))
 
 
 def _tolerated(entry: Entry) -> Entry | None:
-    """A flag that may be another program's. Unless it names ZooKeeper, it can't stop the start."""
+    """Downgrades the errors of a flag that may be meant for another Java program, unless it starts with `zookeeper.`.
+
+    Returns None if the flag should be dropped silently.
+    """
     if entry.key is None or entry.written.startswith(PREFIX):
         return entry
     if not entry.key.is_bare:
@@ -104,7 +107,7 @@ def _tolerated(entry: Entry) -> Entry | None:
 
 
 def _foreign_jaas_fault(path: str) -> str:
-    """Why a JAAS file can't be used, unless it has the section of a ZooKeeper server. Empty for a usable file."""
+    """Returns the reason to ignore a JAAS file, or "" if the file is valid or has a ZooKeeper server's section."""
     try:
         text = read_text(path)
     except OSError as error:
@@ -117,7 +120,7 @@ def _foreign_jaas_fault(path: str) -> str:
 
 
 def _restriction_only(entry: Entry, *, has_file: bool) -> Entry:
-    """Ignores a flag that could open or change a server for which it was probably not meant."""
+    """Marks a flag as ignored unless it restricts access, because it was probably meant for another program."""
     key = entry.key
     if key is None or key.outcome is not Outcome.WORKS or entry.name.startswith("ssl."):
         return entry
@@ -127,11 +130,11 @@ def _restriction_only(entry: Entry, *, has_file: bool) -> Entry:
     )
     if key.restricts and not may_open:
         return entry
-    return _ignored(entry, "only restrictions of access are taken from this variable; use SERVER_JVMFLAGS")
+    return _ignored(entry, "only access restrictions are taken from this variable; use SERVER_JVMFLAGS")
 
 
 def _words(evaluation: Evaluation, variable: str) -> Iterator[tuple[str, str]]:
-    """Each flag of a variable, with the place that it comes from."""
+    """Yields each JVM flag in a variable, with its origin."""
     text = evaluation.stages[-1][1][variable]
     if variable in _JVM_VARIABLES:
         words = _split_with_quotes(evaluation, variable, text)
@@ -151,7 +154,7 @@ def _split_with_quotes(evaluation: Evaluation, origin: str, text: str) -> list[s
 
 
 def _expanded(evaluation: Evaluation, word: str, origin: str, depth: int) -> Iterator[tuple[str, str]]:
-    """The word, or the flags in the file that it names by `@file` or `-XX:VMOptionsFile=file`."""
+    """Yields the word, or the flags in the file that it names as `@file` or `-XX:VMOptionsFile=file`."""
     if not word.startswith(("@", _OPTIONS_FILE)) or word.startswith("@@"):
         yield word, origin
         return
@@ -173,13 +176,13 @@ def _expanded(evaluation: Evaluation, word: str, origin: str, depth: int) -> Ite
 
 
 def _unquoted(found: re.Match[str]) -> str:
-    """A quoted part of an argument file, where a backslash escapes a letter or continues the line."""
+    """Unescapes a quoted part of an argument file, in which a backslash escapes a character or continues the line."""
     text = found[1] or found[2] or ""
     return re.sub(r"\\(?:\n\s*|(.))", lambda escape: _FILE_ESCAPES.get(escape[1], escape[1] or ""), text)
 
 
 def _origin(evaluation: Evaluation, variable: str, word: str) -> str:
-    """The script and line that put a flag into the variable, or only the variable if it was in the environment."""
+    """Names the script and line that added a flag to a variable, or just the variable if no script did."""
     stages = evaluation.stages
     for (script, after), (_, before) in zip(stages[:0:-1], stages[-2::-1], strict=True):
         if script is not None and after[variable] != before[variable] and word not in before[variable]:
@@ -191,7 +194,7 @@ def _origin(evaluation: Evaluation, variable: str, word: str) -> str:
 
 
 def _entries(evaluation: Evaluation, variable: str, words: Sequence[tuple[str, str]]) -> tuple[list[Entry], list[str]]:
-    """The settings among a variable's flags, and the names of the other flags."""
+    """Splits a variable's flags into the server's settings and the names of all other flags."""
     entries: list[Entry] = []
     unused: list[str] = []
     previous: Entry | None = None
@@ -199,8 +202,8 @@ def _entries(evaluation: Evaluation, variable: str, words: Sequence[tuple[str, s
         name, _, value = word.partition("=")
         entry = _setting(name[2:], value, variable, origin) if name.startswith("-D") else None
         for lost in restrictions_in(value if entry is not None else word):
-            cause = "a no-break space is not a blank" if "\xa0" in word else "check the blanks, quotes and -D"
-            evaluation.report(f"{origin}: {lost} is no flag of its own ({cause})", may_restrict=True)
+            cause = "a no-break space does not separate flags" if "\xa0" in word else "check the spaces, quotes and -D"
+            evaluation.report(f"{origin}: {lost} is not a separate flag ({cause})", may_restrict=True)
         if entry is not None:
             entries.append(entry)
         elif word.startswith("-") or previous is None:
@@ -208,14 +211,14 @@ def _entries(evaluation: Evaluation, variable: str, words: Sequence[tuple[str, s
             unused.append(KEY_MASKER.name(name) if name.startswith(_JVM_FLAGS) else MASK)
         else:
             # Java would take the word for the name of its main class.
-            problem = f"{origin}: a blank ends the value of {previous.shown_key}, and the next word is no flag"
+            problem = f"{origin}: a space ends the value of {previous.shown_key}, and the next word is not a flag"
             evaluation.report(problem, previous.key is not None and previous.key.restricts)
         previous = entry
     return entries, unused
 
 
 def _setting(name: str, value: str, variable: str, origin: str) -> Entry | None:
-    """The setting that a system property stands for, or None if the property is not about the server."""
+    """Converts a system property into an entry. Returns None if the property is not a server setting."""
     key = find_key(name.removeprefix(PREFIX))
     if is_about_members(name.removeprefix(PREFIX)):
         return None
@@ -228,7 +231,7 @@ def _setting(name: str, value: str, variable: str, origin: str) -> Entry | None:
     if key is not None and entry.refusal and not key.restricts:
         return _ignored(entry, entry.refusal)
     if re.fullmatch(r"""(['"]).*\1""", value) and not entry.warning:
-        return replace(entry, warning="the quotes are part of the value, as for ZooKeeper")
+        return replace(entry, warning="the quotes are part of the value, as in ZooKeeper")
     return entry
 
 
@@ -237,13 +240,16 @@ def _ignored(entry: Entry, reason: str) -> Entry:
 
 
 def _without_client_jaas(entry: Entry, settings: Mapping[str, str]) -> Entry:
-    """JVM flags are shared with zkCli and Kafka. Like ZooKeeper, the server ignores a JAAS file that is only theirs."""
+    """Marks the JAAS flag as ignored if its file has no server section, as ZooKeeper does.
+
+    zkCli and Kafka share the JVM flags, so the file may be meant for them.
+    """
     if entry.name != JAAS_CONFIG.key or settings.get(JAAS_SECTION.key):
         return entry
     try:
         sections = parse_jaas(read_text(jaas_path(entry.value)))
     except (OSError, JaasError):
-        return entry  # the reader of the users reports it
+        return entry  # `read_users` reports the error.
     section = JAAS_SECTION.default
     return entry if section in sections else _ignored(entry, f"{entry.value} has no section {section}")
 

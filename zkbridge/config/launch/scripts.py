@@ -1,8 +1,10 @@
 """Runs the shell scripts in which operators set a ZooKeeper server's JVM flags, and collects the variables they set.
 
-The scripts use all of the shell: conditionals, functions, command substitution, other files. So bash sources them, as
-in ZooKeeper's bin/zkEnv.sh and Debian's init script. A script or a line that fails stops the start if it could have set
-a restriction of access, and causes a warning otherwise. No message quotes a script, since it may hold passwords.
+The scripts use conditionals, functions, command substitution and other files, so a parser for a subset of the shell
+would miss flags. Instead bash sources them, as in ZooKeeper's bin/zkEnv.sh and Debian's init script.
+
+A failing script or line prevents startup if it could have set an access restriction, and causes a warning otherwise. No
+message quotes a script, because it may contain passwords.
 """
 
 import contextlib
@@ -35,45 +37,46 @@ _MARK: Final = "zkbridge variables"
 _FAILED: Final = "command failed: "
 _TRAP: Final = f'builtin echo "${{BASH_SOURCE-}}: line $LINENO: {_FAILED}${{BASH_COMMAND//[[:cntrl:]]/ }}" >&8'
 _PRELUDE: Final = f"exec 8>&1 >/dev/null\nset -E\ntrap '{_TRAP}' ERR\n"
-"""Reports each failed command, also inside `$(...)`, in the form of bash's own messages."""
+"""Shell code that reports each failed command, even inside `$(...)`, in the format of bash's own messages."""
 _DIAGNOSTIC: Final = re.compile(r"^(/[^\n]*?): (?:[a-z ]+: )?line (\d+): (.*)$", re.MULTILINE)
 _ENDS_THE_SCRIPT: Final = re.compile(r"syntax error|unexpected EOF|unbound variable|here-document")
 _SOURCING: Final = re.compile(r"(?:^|[;&|{(]|\bthen|\belse|\bdo)\s*(?:\.|source|eval)\s", re.MULTILINE)
 _COMPUTED_FLAGS: Final = re.compile(r"(?:FLAGS|OPTS|OPTIONS|ARGS)\+?=(?:.*\s)?\"?(?:\$\(|`)|-D[\w.]*\$")
 _QUOTED_ASSIGNMENT: Final = re.compile(r'\s*(?:export\s+)?\w+\+?="[^"]*"\s*')
 _LITERAL_FLAG: Final = re.compile(r'-D[^\s$`"]++(?![$`])')
-_NOBODY: Final = 65534
+_UNPRIVILEGED_GID: Final = 65534
 
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """A script's path and decoded text. `is_plain`: the file has no byte-order mark, CRLF or other encoding."""
+    """A launch script's path and decoded text. `is_plain` is true for UTF-8 without a byte-order mark or CRLF."""
 
     path: Path
     text: str = field(repr=False)
     is_plain: bool
     owner: int
-    """The user who can change it: the owner of the file, the link or the folder. 0 if all three are root's."""
+    """The uid that can change the script: the owner of the file, its link or its directory. 0 if root owns all three.
+    """
 
     def code(self) -> list[tuple[int, str]]:
-        """The numbered lines that are not comments."""
+        """Returns the lines that are not comments, with their line numbers."""
         lines = enumerate(self.text.split("\n"), 1)
         return [(number, line) for number, line in lines if not line.lstrip().startswith("#")]
 
 
 @dataclass(slots=True)
 class Evaluation:
-    """`stages`: the variables at the start, without a script, and then after each script."""
+    """The result of running the launch scripts. `stages` holds the variables initially and after each script."""
 
     stages: list[tuple[Script | None, Mapping[str, str]]] = field(repr=False)
     problems: list[tuple[str, bool]] = field(default_factory=list)
-    """Each fault, and whether a restriction of access may have been lost with it."""
+    """Each problem, paired with True if it may have dropped an access restriction."""
 
     def report(self, problem: str, may_restrict: bool) -> None:
         self.problems.append((problem, may_restrict))
 
     def tolerate(self) -> None:
-        """Turns the faults so far into warnings."""
+        """Downgrades all problems so far to warnings."""
         self.problems = [(problem, False) for problem, _ in self.problems]
 
     def is_set_by_script(self, variable: str) -> bool:
@@ -110,7 +113,10 @@ def evaluate_scripts(config_path: str | None, environment: Mapping[str, str], na
 
 
 def script_paths(folder: Path) -> list[Path]:
-    """In the order in which they are sourced. `environment` is a common name, so its content must be Debian's."""
+    """Returns the launch scripts in a directory, in the order in which they are sourced.
+
+    `environment` is a common file name, so it counts only in Debian's directory or with Debian's variables.
+    """
     paths = [folder / name for name in _ZOOKEEPER_SCRIPTS]
     debian = folder / _DEBIAN_SCRIPT
     is_packaged = folder.parts[-2:] == ("zookeeper", "conf")
@@ -190,7 +196,7 @@ def _run(
 
 
 def _clean_copy(script: Script, stack: contextlib.ExitStack) -> int:
-    """A descriptor of the decoded text. It is in memory, because a container's file system may be read-only."""
+    """Copies a script's decoded text into a memfd and returns the descriptor. The file system may be read-only."""
     with open(os.memfd_create(script.path.name), "wb") as copy:
         copy.write(script.text.encode())
         # Scripts use the descriptors below 10, and so does the prelude.
@@ -200,18 +206,18 @@ def _clean_copy(script: Script, stack: contextlib.ExitStack) -> int:
 
 
 def _groups_of(user: int) -> list[int]:
-    """The primary group first."""
+    """Returns the ids of a user's groups, with the primary group first."""
     try:
         account = pwd.getpwuid(user)
     except KeyError:
-        return [_NOBODY]
+        return [_UNPRIVILEGED_GID]
     return [account.pw_gid, *os.getgrouplist(account.pw_name, account.pw_gid)]
 
 
 def _run_bash(
     program: str, variables: Mapping[str, str], descriptors: Sequence[int], user: int | None
 ) -> tuple[str, str]:
-    """Returns what bash wrote, and the reason in case it has ended early. `user`: None for the caller."""
+    """Runs a bash program as `user`, or as the caller if that is None. Returns its output and how it ended."""
     groups = None if user is None else _groups_of(user)
     name = "bash" if user is None else f"bash, as the script's owner (uid {user}),"
     bash = shutil.which("bash") or shutil.which("bash", path=os.defpath) or "bash"
@@ -274,6 +280,6 @@ def _report_failed_lines(evaluation: Evaluation, messages: str, sourced: Mapping
 
 
 def _may_restrict(text: str) -> bool:
-    """Whether shell code names a restriction of access, or takes JVM flags from a place that can't be seen here."""
+    """Returns True if shell code names an access restriction, or takes JVM flags from another file or command."""
     code = re.sub(r"(?m)^\s*#.*$", "", text)
     return bool(restrictions_in(code) or _SOURCING.search(code) or _COMPUTED_FLAGS.search(code))

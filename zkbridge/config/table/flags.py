@@ -68,5 +68,5 @@ def unknown_variables(environment: Mapping[str, str]) -> list[str]:
         is_address = environment[variable].startswith("tcp://") or "_SERVICE_" in name or "_PORT_" in name
         if variable.upper().startswith(ENVIRONMENT_PREFIX) and not name.startswith(_NOT_FLAGS) and not is_address:
             hint = did_you_mean(closest(name, (flag.key.upper() for flag in FLAGS), aliases), ENVIRONMENT_PREFIX)
-            warnings.append(f"{variable}: the bridge doesn't know this variable and ignores it{hint}")
+            warnings.append(f"{variable}: this variable is unknown and is ignored{hint}")
     return warnings

@@ -30,28 +30,28 @@ def _refused(reason: str, *names: str, unless: tuple[str, ...] = ()) -> Iterator
             yield ZooKey(name, Outcome.REFUSED, reason, unless=unless, restricts=True)
 
 
-_STORE: Final = "the store under the znodes has its own log, checkpoints and compaction"
-_NO_SNAPSHOTS: Final = "the AdminServer refuses snapshot and restore in any case, and names what to do instead"
-_SYNCED: Final = "every write is on the disk before it is acknowledged, always"
-_GROUPS: Final = "writes that arrive together are synced together, without a delay that could be tuned"
-_RAFT: Final = "members elect and keep up as etcd's do; --heartbeat-interval and --election-timeout say how fast"
-_ELECTION_PORT: Final = "members elect on the quorum port"
-_PEERS: Final = "members prove themselves by certificates: see the --peer- flags"
-_NO_JVM: Final = "there is no JVM and no pool of threads to tune"
-_NO_CACHE: Final = "answers are made from memory as fast as a cache would give them"
-_WATCHES: Final = "there is one table of watches, which needs no cleaner"
-_BOUNDED: Final = "requests in process are bounded by globalOutstandingLimit, and a socket is not read beyond that"
-_CONNECTIONS: Final = "connections are bounded by maxCnxns and maxClientCnxns only"
-_NO_TRACE: Final = "there is no such trace; the log and the metrics say what is done"
-_NO_PROPERTY: Final = "ZooKeeper reads this name from no file either; it is the guide's name of a system property"
-_NO_KERBEROS: Final = "there is no Kerberos here; the users of SASL are those of the JAAS file"
-_OPENSSL: Final = "TLS is OpenSSL's"
-_CUSTOM_TLS: Final = "Java classes are not supported; give certificates by ssl.keyStore and ssl.trustStore"
-_WITHOUT_CLIENT_HOSTS: Final = "comparing clients' names with their addresses is not supported; take the key out"
-_WITHOUT_REVOCATION: Final = (
-    "looking up revoked certificates is not supported yet; take the key out, and let certificates last days"
+_STORE: Final = "the embedded store has its own log, checkpoints and compaction"
+_NO_SNAPSHOTS: Final = "the AdminServer always rejects snapshot and restore, and names the alternative"
+_SYNCED: Final = "every write is synced to disk before it is acknowledged"
+_GROUPS: Final = "concurrent writes share one sync, and there is no delay to tune"
+_RAFT: Final = "members elect and replicate with Raft; tune it with --heartbeat-interval and --election-timeout"
+_ELECTION_PORT: Final = "elections use the quorum port"
+_PEERS: Final = "members authenticate by certificates; see the --peer- flags"
+_NO_JVM: Final = "there is no JVM and no thread pool to tune"
+_NO_CACHE: Final = "responses are built from memory and need no cache"
+_WATCHES: Final = "there is one watch table, and it needs no cleaner thread"
+_BOUNDED: Final = "only globalOutstandingLimit throttles requests; at that limit the server stops reading"
+_CONNECTIONS: Final = "only maxCnxns and maxClientCnxns limit connections"
+_NO_TRACE: Final = "this tracing is not implemented; use the log and the metrics"
+_NO_PROPERTY: Final = (
+    "ZooKeeper ignores it too; its guide uses this name for a system property that is spelled differently"
 )
-_WITHOUT_HTTPS: Final = "TLS for the AdminServer and metrics is not supported yet; take the key out"
+_NO_KERBEROS: Final = "Kerberos is not supported; SASL users come from the JAAS file"
+_OPENSSL: Final = "TLS always uses OpenSSL"
+_CUSTOM_TLS: Final = "Java classes are not supported; configure certificates with ssl.keyStore and ssl.trustStore"
+_WITHOUT_CLIENT_HOSTS: Final = "verifying the host names of clients is not supported; remove the key"
+_WITHOUT_REVOCATION: Final = "revocation checks are not supported; remove the key, and use short-lived certificates"
+_WITHOUT_HTTPS: Final = "TLS for the AdminServer and metrics is not supported; remove the key"
 _FACTORIES: Final = tuple(f"org.apache.zookeeper.server.{name}ServerCnxnFactory" for name in ("NIO", "Netty"))
 _WATCH_MANAGERS: Final = tuple(f"org.apache.zookeeper.server.watch.WatchManager{name}" for name in ("", "Optimized"))
 _AUTH: Final = "org.apache.zookeeper.server.auth."
@@ -77,7 +77,9 @@ _ENSEMBLE_KEYS: Final = (
     *_without_effect(_RAFT, "syncEnabled multiAddress.reachabilityCheckEnabled portUnification", kind=Kind.BOOL),
     ZooKey("electionAlg", Outcome.NO_EFFECT, _ELECTION_PORT, Kind.CHOICE, choices=("3",)),
     *_without_effect(_ELECTION_PORT, "electionPortBindRetry"),
-    ZooKey("peerType", Outcome.NO_EFFECT, "the server.N line says it", Kind.WORD, choices=("participant", "observer")),
+    ZooKey(
+        "peerType", Outcome.NO_EFFECT, "the server.N line sets the role", Kind.WORD, choices=("participant", "observer")
+    ),
     *_without_effect(_PEERS, "sslQuorumReloadCertFiles", kind=Kind.BOOL),
     *_without_effect(
         _PEERS, "quorum.auth.serverRequireSasl quorum.auth.learnerRequireSasl", kind=Kind.BOOL, restricts=True
@@ -88,13 +90,15 @@ _ENSEMBLE_KEYS: Final = (
         "quorum.auth.learner.saslLoginContext quorum.auth.server.saslLoginContext",
     ),
     *_without_effect(
-        "the --peer- flags set TLS between members; with sslQuorum, a restriction that they lack ends the start",
+        "the --peer- flags configure TLS between members; with sslQuorum, they must provide each restriction",
         "ssl.quorum.*",
         restricts=True,
     ),
     ZooKey("ssl.quorum.keyStore.password", Outcome.NO_EFFECT, _PEERS, is_secret=True),
     ZooKey("ssl.quorum.trustStore.password", Outcome.NO_EFFECT, _PEERS, is_secret=True),
-    *_without_effect("one member is a majority; in an ensemble they are refused", "group.N weight.N"),
+    *_without_effect(
+        "a single member is its own quorum; with several members these keys prevent startup", "group.N weight.N"
+    ),
     *_without_effect(
         _RAFT,
         "oraclePath leaderServes cnxTimeout quorumCnxnTimeoutMs tcpKeepAlive",
@@ -107,14 +111,14 @@ _ENSEMBLE_KEYS: Final = (
         "maxConcurrentSnapSyncs maxConcurrentDiffSyncs maxTimeToWaitForEpoch",
     ),
     *_without_effect(
-        "every session is a global one, which survives a restart of the server",
+        "all sessions are global and survive a server restart",
         "localSessionsEnabled localSessionsUpgradingEnabled",
         kind=Kind.BOOL,
     ),
 )
 
 _STORAGE_KEYS: Final = (
-    *_without_effect("the log lies in dataDir, beside everything else", "dataLogDir"),
+    *_without_effect("the write-ahead log is always in dataDir", "dataLogDir"),
     *_without_effect(_STORE, "autopurge.snapRetainCount autopurge.purgeInterval", kind=Kind.INT),
     *_without_effect(
         _STORE,
@@ -122,13 +126,19 @@ _STORAGE_KEYS: Final = (
         "minSnapshotIntervalInSeconds snapshot.compression.method snapshot.trust.empty digest.enabled",
         "serializeLastProcessedZxid.enabled closeSessionTxn.enabled",
     ),
-    *_without_effect("slow syncs are in the metrics, not in the log", "fsync.warningthresholdms"),
+    *_without_effect("sync durations are in the metrics, not in the log", "fsync.warningthresholdms"),
     *_without_effect(_SYNCED, "forceSync"),
     *_without_effect(_GROUPS, "flushDelay maxWriteQueuePollTime maxBatchSize"),
 )
 
 _PROCESS_KEYS: Final = (
-    ZooKey("serverCnxnFactory", Outcome.NO_EFFECT, "there is one kind of listener", Kind.CHOICE, choices=_FACTORIES),
+    ZooKey(
+        "serverCnxnFactory",
+        Outcome.NO_EFFECT,
+        "there is only one connection implementation",
+        Kind.CHOICE,
+        choices=_FACTORIES,
+    ),
     ZooKey("watchManagerName", Outcome.NO_EFFECT, _WATCHES, Kind.CHOICE, choices=_WATCH_MANAGERS),
     *_without_effect(
         _WATCHES,
@@ -142,7 +152,7 @@ _PROCESS_KEYS: Final = (
         "commitProcessor.shutdownTimeout netty.advancedFlowControl.enabled intBufferStartingSizeBytes",
         "jmx.log4j.disable jmx.log4j.mbean",
     ),
-    *_without_effect("what is stored may be as long as a request", "jute.maxbuffer.extrasize"),
+    *_without_effect("stored records have no size limit besides that of a request", "jute.maxbuffer.extrasize"),
     *_without_effect("the AdminServer speaks HTTP/1.1", "admin.httpVersion"),
     *_without_effect(_NO_SNAPSHOTS, "admin.rateLimiterIntervalInMS", kind=Kind.INT),
     *_without_effect(_NO_SNAPSHOTS, "admin.snapshot.enabled admin.restore.enabled", kind=Kind.TRUE),
@@ -151,7 +161,7 @@ _PROCESS_KEYS: Final = (
         _NO_JVM, "jvm.pause.info-threshold.ms jvm.pause.warn-threshold.ms jvm.pause.sleep.time.ms", kind=Kind.LONG
     ),
     *_without_effect(
-        "metrics are made when they are asked for",
+        "metrics are computed when they are scraped",
         "metricsProvider.numWorkerThreads metricsProvider.maxQueueSize metricsProvider.workerShutdownTimeoutMs",
     ),
     *_without_effect(_NO_CACHE, "maxResponseCacheSize maxGetChildrenResponseCacheSize"),
@@ -178,10 +188,12 @@ _PROCESS_KEYS: Final = (
         "throttledOpWaitTime advancedFlowControlEnabled outstandingHandshake.limit",
     ),
     *_without_effect(_NO_TRACE, "messageTracker.BufferSize messageTracker.Enabled pathStats.*"),
-    *_without_effect("data of ZooKeeper 3.5.3 can't be read here", "emulate353TTLNodes"),
-    *_without_effect("ACLs are checked when a request is decided", "enableEagerACLCheck"),
-    *_without_effect("nobody is known by a proxy's header", "IPAuthenticationProvider.usexforwardedfor"),
-    *_without_effect("without an audit log nothing is loaded for it", "audit.impl.class"),
+    *_without_effect("the server cannot read data of ZooKeeper 3.5.3", "emulate353TTLNodes"),
+    *_without_effect("ACLs are checked once, when the server executes a request", "enableEagerACLCheck"),
+    *_without_effect(
+        "the X-Forwarded-For header is never used to identify a client", "IPAuthenticationProvider.usexforwardedfor"
+    ),
+    *_without_effect("there is no audit log", "audit.impl.class"),
     *_without_effect(_NO_KERBEROS, "kerberos.* security.auth_to_local requireKerberosConfig server.realm"),
     *_without_effect(
         "the log goes to standard error; --log-level sets its level",
@@ -192,7 +204,7 @@ _PROCESS_KEYS: Final = (
         "client.secure clientCnxnSocket sasl.client sasl.client.* sasl.clientconfig",
     ),
     *_without_effect(
-        "these restrict the JVM's TLS; they end the start if a port has TLS", *JVM_TLS_KEYS, restricts=True
+        "these keys restrict the JVM's TLS; they prevent startup if a port uses TLS", *JVM_TLS_KEYS, restricts=True
     ),
 )
 
@@ -220,13 +232,13 @@ _REFUSED_KEYS: Final = (
     *_refused(_WITHOUT_CLIENT_HOSTS, "ssl.clientHostnameVerification", unless=("false",)),
     *_refused(_WITHOUT_REVOCATION, "ssl.crl ssl.ocsp", unless=("false",)),
     *_refused(
-        "Java's security policies are not supported; take the key out",
+        "Java's security policies are not supported; remove the key",
         "java.security.manager",
         unless=("allow", "disallow"),
     ),
     *_refused(_WITHOUT_HTTPS, "admin.forceHttps admin.needClientAuth", unless=("false",)),
     *_refused(
-        "this authentication provider is not supported; digest, ip, x509, sasl and ensemble are, take the key out",
+        "this authentication provider is not supported; only digest, ip, x509, sasl and ensemble are; remove the key",
         "authProvider authProvider.N",
         unless=(
             f"{_AUTH}DigestAuthenticationProvider",
@@ -240,7 +252,9 @@ _REFUSED_KEYS: Final = (
 
 _TLS_KEYS: Final = (
     *_without_effect(_OPENSSL, "ssl.sslProvider fips-mode"),
-    *_without_effect("this server calls no other one with these settings", "ssl.hostnameVerification", kind=Kind.TRUE),
+    *_without_effect(
+        "the server makes no outgoing connections with these settings", "ssl.hostnameVerification", kind=Kind.TRUE
+    ),
 )
 
 _BARE_PREFIXES: Final = ("com.sun.", "java.", "jdk.", "jute.")

@@ -1,4 +1,4 @@
-"""`zkbridge config check`: the report, and the status that scripts look at."""
+"""Tests the output and exit status of `zkbridge config check`."""
 
 from pathlib import Path
 
@@ -14,13 +14,13 @@ def check(path: Path, *arguments: str, **environment: str) -> Result:
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
-    """A file that a server starts with."""
+    """The path of a valid zoo.cfg."""
     path = tmp_path / "zoo.cfg"
     path.write_text(f"dataDir={tmp_path / 'data'}\nclientPort=1\ntickTime=5\n")
     return path
 
 
-def test_a_file_that_a_server_starts_with_ends_with_status_0_and_nothing_is_made(path: Path) -> None:
+def test_a_valid_file_exits_with_status_0_and_creates_nothing(path: Path) -> None:
     result = check(path)
     assert result.exit_code == 0
     assert result.output.splitlines()[-1].startswith("A server would start with it: clients at *:1, ")
@@ -36,8 +36,8 @@ def test_a_refused_line_ends_with_status_1(path: Path) -> None:
 
 
 def test_flags_and_environment_win_as_at_a_start(path: Path) -> None:
-    assert "--tick-time (or ZKBRIDGE_TICK_TIME) wins over it" in check(path, "--tick-time", "7").output
-    assert "--tick-time (or ZKBRIDGE_TICK_TIME) wins over it" in check(path, ZKBRIDGE_TICK_TIME="7").output
+    assert "--tick-time (or ZKBRIDGE_TICK_TIME) overrides it" in check(path, "--tick-time", "7").output
+    assert "--tick-time (or ZKBRIDGE_TICK_TIME) overrides it" in check(path, ZKBRIDGE_TICK_TIME="7").output
     assert check(path, ZKBRIDGE_TICK_TIME="slow").exit_code == 1
 
 
@@ -49,7 +49,7 @@ def test_a_zookeeper_servers_data_is_a_reason_not_to_start(path: Path) -> None:
     assert "holds the data of a ZooKeeper server" in result.output
 
 
-def test_a_file_that_is_not_there_is_an_error(path: Path) -> None:
+def test_a_missing_file_is_an_error(path: Path) -> None:
     result = check(path.with_name("nowhere"))
     assert result.exit_code == 1
     assert "can't be read (No such file or directory)" in result.output

@@ -1,4 +1,4 @@
-"""`zkbridge copy` between directories: what it refuses, what it says, and that it leaves other people's files alone."""
+"""Tests `zkbridge copy` between directories: its errors, and that it never changes files of other programs."""
 
 import asyncio
 import os
@@ -88,8 +88,8 @@ def test_a_read_only_source_is_refused(tmp_path, monkeypatch):
 
 def test_the_directory_of_an_ensembles_member_is_refused_at_once(tmp_path):
     async def found():
-        founders = parse_initial_cluster("a=http://127.0.0.1:1,b=http://127.0.0.1:2")
-        await Member.open(MemberConfig(tmp_path / "source", name="a", founders=founders)).stop()
+        members = parse_initial_cluster("a=http://127.0.0.1:1,b=http://127.0.0.1:2")
+        await Member.open(MemberConfig(tmp_path / "source", name="a", founders=members)).stop()
 
     asyncio.run(found())
     code, output = copy(tmp_path / "source", tmp_path / "target")
@@ -109,7 +109,7 @@ def test_a_target_that_another_server_wrote_is_left_as_it_is(tmp_path, names, fo
     ("pairs", "found"),
     [({}, "has no tree"), (UNFINISHED, "unfinished copy"), ({"/zk/format": encode_format(99)}, "schema version")],
 )
-def test_a_source_without_a_whole_tree_is_refused_before_the_target_is_made(tmp_path, pairs, found):
+def test_a_source_without_a_complete_tree_is_refused_before_the_target_is_created(tmp_path, pairs, found):
     code, output = copy(store_with(tmp_path / "source", pairs), tmp_path / "target")
     assert code == 1 and found in output
     assert not (tmp_path / "target").exists()
@@ -129,7 +129,7 @@ def test_a_directory_is_not_copied_onto_itself(tmp_path):
     assert code == 1 and "nothing was copied" in output
 
 
-def test_a_copy_whose_last_write_was_applied_despite_an_error_is_whole(tmp_path, monkeypatch):
+def test_a_copy_whose_last_write_was_applied_despite_an_error_is_complete(tmp_path, monkeypatch):
     source = store_with(tmp_path / "source", TREE)
     put = Client.put
 

@@ -1,4 +1,4 @@
-"""What the container image makes of a command, an environment and a mounted file."""
+"""Tests how the container image's entry point interprets its command, its environment and a mounted zoo.cfg."""
 
 import errno
 import os
@@ -98,7 +98,7 @@ def _served(environment, mounted=None):
     return load_config({"config": image._in_memory(start.config)}, environment)
 
 
-def test_java_s_flags_name_server_settings_and_what_means_nothing_is_said() -> None:
+def test_jvm_flags_set_server_settings_and_unused_flags_are_logged() -> None:
     flags = "-Xmx512m -Dzookeeper.4lw.commands.whitelist=ruok -Djute.maxbuffer=4194304 -Dsome.thing=1"
     config = _served({"JVMFLAGS": flags, "SERVER_JVMFLAGS": "-Dzookeeper.extendedTypesEnabled=true"})
     assert (config.whitelist, config.jute_maxbuffer, config.extended_types) == ({"ruok", "srvr"}, 4194304, True)
@@ -110,7 +110,7 @@ def test_the_users_of_sasl_are_named_by_java_s_flags() -> None:
     assert config.sasl.jaas_path == "/conf/jaas.conf"
 
 
-def test_a_mounted_file_is_taken_as_it_is_and_counts_more_than_java_s_flags() -> None:
+def test_a_mounted_file_is_used_unchanged_and_overrides_jvm_flags() -> None:
     mounted = "dataDir=/mine\nclientPort=2200\nmaxCnxns=1\n"
     environment = {"ZOO_TICK_TIME": "9", "JVMFLAGS": "-Dzookeeper.maxCnxns=5"}
     start, config = plan(SERVER, environment, mounted), _served(environment, mounted)
@@ -133,7 +133,7 @@ def test_the_health_check_takes_the_environment_of_the_server():
         server.stdin.write(b"started\n")
         server.stdin.flush()
         assert server.stdout.readline() == b"started\n"
-        assert image._become_like(str(server.pid), {}) == {"ZOOCFGDIR": "/a=b"}
+        assert image._adopt_server_identity(str(server.pid), {}) == {"ZOOCFGDIR": "/a=b"}
 
 
 def test_another_verb_of_zkserver_is_refused(monkeypatch, capsys):
@@ -142,7 +142,7 @@ def test_another_verb_of_zkserver_is_refused(monkeypatch, capsys):
     assert "start-foreground" in capsys.readouterr().err
 
 
-def test_a_file_that_config_or_its_variable_names_takes_the_place_of_the_mounted_one(tmp_path):
+def test_a_file_that_config_or_its_variable_names_replaces_the_mounted_one(tmp_path):
     path = tmp_path / "own.cfg"
     path.write_bytes(b"\xef\xbb\xbfclientPortAddress=127.0.0.1\r\n")
     assert image._mounted(("--config", str(path)), {}) == "clientPortAddress=127.0.0.1\n"
@@ -155,8 +155,8 @@ def test_the_variables_of_other_images_turn_the_admin_server_off(variable):
     assert _served({variable: "false"}).admin is None
 
 
-def test_only_the_file_that_zkserver_is_given_has_to_be_there(tmp_path: Path) -> None:
-    """The words of other commands are no files, however many there are."""
+def test_only_the_file_argument_of_zkserver_must_exist(tmp_path: Path) -> None:
+    """The arguments of other commands are not treated as files."""
     environment = {"ZOO_CONF_DIR": str(tmp_path)}
     for words in ((), SERVER, ("--name=zoo1", "--log-level", "debug"), ("etcd", "--name", "n1", "--data-dir", "/d")):
         assert image._mounted(words, environment) is None
@@ -185,18 +185,18 @@ def test_variables_of_other_images_are_named() -> None:
         (("sh", "-c", "true"), ("sh", "-c", "true")),
     ],
 )
-def test_a_command_becomes(words: tuple[str, ...], command: tuple[str, ...]) -> None:
+def test_each_container_command_maps_to_the_expected_program(words: tuple[str, ...], command: tuple[str, ...]) -> None:
     start = plan(words, {}, None)
     assert start.command == command
     assert (start.config is not None) == (command[:2] == ("zkbridge", "serve"))
 
 
 @pytest.mark.parametrize(
-    ("number", "cure"),
-    [(errno.EACCES, "chown"), (errno.EROFS, "read-only"), (errno.ENOSPC, "make room"), (errno.EIO, "volume")],
+    ("number", "remedy"),
+    [(errno.EACCES, "chown"), (errno.EROFS, "read-only"), (errno.ENOSPC, "free some space"), (errno.EIO, "volume")],
 )
-def test_a_directory_that_can_t_be_used_is_told_with_its_cure(number: int, cure: str) -> None:
-    assert cure in image._cure(OSError(number, os.strerror(number)))
+def test_an_unusable_directory_is_reported_with_a_remedy(number: int, remedy: str) -> None:
+    assert remedy in image._remedy(OSError(number, os.strerror(number)))
 
 
 def test_the_data_directory_gets_its_id_once_and_nothing_else(tmp_path: Path) -> None:
@@ -240,7 +240,7 @@ def test_the_health_check_reads_the_flags_that_a_restriction_needs(answering, tm
     assert health({}, "self", server) == 0
 
 
-def test_a_port_that_nobody_answers_is_not_healthy(tmp_path: Path) -> None:
+def test_a_port_without_a_listener_is_not_healthy(tmp_path: Path) -> None:
     config = tmp_path / "zoo.cfg"
     config.write_text(f"dataDir={tmp_path}\nclientPort=1\n")
     assert health({}, "self", ["zkbridge", "serve", f"--config={config}"]) == 1

@@ -17,7 +17,7 @@ def run(*arguments: str, **environment: str) -> Result:
 
 @pytest.fixture
 def empty_file(tmp_path: Path) -> str:
-    """A file that names no data directory, which nothing can start with."""
+    """The path of a zoo.cfg without a data directory, with which no server can start."""
     path = tmp_path / "zoo.cfg"
     path.write_text("clientPort=0\n")
     return str(path)
@@ -31,21 +31,23 @@ def test_help_lists_every_flag_once_with_its_variable_the_common_ones_first() ->
     assert text.index("Common:") < text.index("Sessions and connections:") < text.index("Examples:")
 
 
-def test_without_a_word_the_data_lies_where_the_users_state_does(tmp_path: Path) -> None:
+def test_the_default_data_directory_is_in_the_users_state_directory(tmp_path: Path) -> None:
     home = str(tmp_path)
     assert default_data_dir({"XDG_STATE_HOME": "/state", "HOME": home}) == Path("/state/zkbridge")
     assert default_data_dir({"HOME": home}) == tmp_path / ".local" / "state" / "zkbridge"
     assert default_data_dir({"HOME": home, "XDG_STATE_HOME": "relative"}) == tmp_path / ".local" / "state" / "zkbridge"
 
 
-def test_without_a_home_the_data_lies_in_the_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_home_the_data_directory_is_in_the_working_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     assert default_data_dir({}) == tmp_path / "zkbridge-data"
     assert default_data_dir({"HOME": "/nonexistent"}) == tmp_path / "zkbridge-data"
 
 
-def test_a_file_without_a_data_directory_is_an_error_with_its_cure(empty_file: str) -> None:
-    """As in ZooKeeper: who has a file has chosen."""
+def test_a_file_without_a_data_directory_is_an_error_with_a_remedy(empty_file: str) -> None:
+    """As in ZooKeeper, a zoo.cfg must name the data directory."""
     result = run("--config", empty_file)
     assert result.exit_code == 1
     assert "give --data-dir DIR" in result.output
@@ -76,7 +78,7 @@ def test_a_directory_that_cannot_be_made_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     result = run("--data-dir", str(tmp_path / "file" / "data"))
     assert result.exit_code == 1
-    assert "can't be made (Not a directory); give --data-dir a writable path" in result.output
+    assert "can't be created (Not a directory); give --data-dir a writable path" in result.output
 
 
 def test_an_unknown_flag_is_refused() -> None:

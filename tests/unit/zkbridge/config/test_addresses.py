@@ -1,4 +1,4 @@
-"""How names become addresses."""
+"""Tests the resolution of host names."""
 
 import socket
 
@@ -11,12 +11,12 @@ FOUR = (socket.AF_INET, socket.SOCK_STREAM, 6, "", ("127.0.0.1", 0))
 
 
 @pytest.mark.parametrize(("found", "expected"), [([SIX, FOUR], "127.0.0.1"), ([SIX], "::1"), ([FOUR], "127.0.0.1")])
-def test_a_name_is_its_address_of_ipv4_as_in_java(
+def test_a_name_resolves_to_its_ipv4_address_as_in_java(
     found: list[object], expected: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: found)
     assert resolve("localhost") == expected
 
 
-def test_a_name_without_an_address_is_none() -> None:
+def test_an_unknown_name_resolves_to_an_empty_address() -> None:
     assert resolve("no such host") == ""

@@ -1,4 +1,4 @@
-"""The report of `zkbridge config check`: one line of the file, one line of the report."""
+"""Tests the report of `zkbridge config check`, which has one row for each line of the file."""
 
 from pathlib import Path
 
@@ -16,7 +16,7 @@ def report(text: str, my_id: int | None = None, **flags: str) -> Report:
 
 
 def outcome(text: str, **flags: str) -> str:
-    """The last line's outcome and reason."""
+    """Returns the outcome and the reason of the file's last line."""
     line = report(BASE + text, None, **flags).lines[-1]
     return f"{line.outcome.value}: {line.reason}"
 
@@ -26,14 +26,14 @@ def outcome(text: str, **flags: str) -> str:
     [
         ("tickTime=5", "works: Length of a tick in milliseconds."),
         ("zookeeper.skipACL=yes", "works: Disable all ACL checks."),
-        ("skipACL=true", "works: 'true' is not `yes`, so it counts as no, as for ZooKeeper"),
-        ("snapCount=5", "no effect: the store under the znodes has its own log, checkpoints and compaction"),
-        ("tikTime=5", "no effect: the bridge doesn't know this key and ignores it"),
+        ("skipACL=true", "works: 'true' is not `yes`, so it counts as no, as in ZooKeeper"),
+        ("snapCount=5", "no effect: the embedded store has its own log, checkpoints and compaction"),
+        ("tikTime=5", "no effect: this key is unknown and is ignored"),
         ("autopurge.purgeInterval=1h", "ignored: '1h', expected a whole number; the line has no effect"),
         ("tickTime=0", "refused: '0', expected a whole number from 1 to 2147483647"),
         ("secureClientPort=5", "refused: needs the server's certificate; give --key-store FILE"),
-        ("ssl.crl=false", "works: It says what is so anyway."),
-        ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl", "refused: 'sasl' is not a scheme here"),
+        ("ssl.crl=false", "works: The server already behaves this way."),
+        ("enforce.auth.enabled=true\nenforce.auth.schemes=sasl", "refused: 'sasl' is not an enabled scheme"),
         ("server.1=h:1", "refused: 'h:1', expected HOST:PORT:PORT"),
         ("initLimit=5", "works: Required in an ensemble"),
     ],
@@ -42,14 +42,14 @@ def test_a_line_works_or_has_no_effect_or_is_refused(text: str, expected: str) -
     assert outcome(text).startswith(expected)
 
 
-def test_a_line_that_comes_again_and_one_that_a_flag_wins_over_have_no_effect() -> None:
+def test_a_line_that_a_later_line_or_a_flag_overrides_has_no_effect() -> None:
     again = report(f"{BASE}tickTime=1\nzookeeper.tickTime=2").lines
     assert [(line.number, line.outcome.value) for line in again[2:]] == [(3, "no effect"), (4, "works")]
-    assert again[2].reason == "line 4 says it again"
-    assert outcome("tickTime=5", tick_time="7") == "no effect: --tick-time (or ZKBRIDGE_TICK_TIME) wins over it"
+    assert again[2].reason == "line 4 overrides it"
+    assert outcome("tickTime=5", tick_time="7") == "no effect: --tick-time (or ZKBRIDGE_TICK_TIME) overrides it"
 
 
-def test_the_end_says_what_a_server_would_be() -> None:
+def test_the_last_line_summarizes_the_server() -> None:
     text = report(
         f"{BASE}clientPortAddress=127.0.0.1\nstandaloneEnabled=false\nserver.2=h:1:2\ninitLimit=5\nsyncLimit=2\n"
         "admin.serverPort=8081\netcdAddress=127.0.0.1:2379\n"
@@ -63,8 +63,8 @@ def test_the_end_says_what_a_server_would_be() -> None:
     )
 
 
-def test_what_belongs_to_no_line_is_told_below_them() -> None:
-    """Several lines together, or one that is missing."""
+def test_errors_of_no_single_line_follow_the_rows() -> None:
+    """Such errors concern several lines together, or a missing line."""
     found = report("tickTime=5\nserver.1=h:1:2\nserver.2=h:1:2")
     assert found.config is None
     assert [text.split(";")[0] for text in found.further] == [
@@ -93,7 +93,7 @@ def test_the_files_are_read_as_at_a_start(tmp_path: Path) -> None:
         check_config(str(tmp_path / "nowhere"), {})
 
 
-def test_a_long_line_does_not_push_the_others_answers_away() -> None:
-    lines = report(f"{BASE}server.1=a.very.long.host.name.of.somebody.example:2888:3888;2181").text().splitlines()
+def test_a_long_line_does_not_widen_the_other_rows() -> None:
+    lines = report(f"{BASE}server.1=a.very.long.host.name.of.a.company.example:2888:3888;2181").text().splitlines()
     assert lines[2].index("works") == len("    2  ") + 44 + 2
     assert "2181  works" in lines[3]

@@ -1,4 +1,4 @@
-"""What is taken for the address of an etcd cluster."""
+"""Tests the parsing of etcd endpoints."""
 
 import pytest
 
@@ -17,5 +17,5 @@ from zkbridge.config.external_etcd import endpoints_of
         ("a:2379,/var/lib/zkbridge", ()),
     ],
 )
-def test_endpoints_are_told_from_a_directory(text: str, endpoints: tuple[str, ...]) -> None:
+def test_endpoints_are_distinguished_from_a_directory(text: str, endpoints: tuple[str, ...]) -> None:
     assert endpoints_of(text) == endpoints

@@ -1,4 +1,4 @@
-"""Configuration: precedence, defaults, what is refused and how."""
+"""Tests the loading of a configuration: precedence, defaults and errors."""
 
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from zkbridge.config.zoo_cfg import read_zoo_cfg
 
 
 def config_of(text: str | None = None, **flags: str) -> Config:
-    """With a file's text, and flags by key; a data directory is given unless the file has one."""
+    """Builds a Config from a zoo.cfg's text and flags. Supplies a data directory unless the file has one."""
     if text is None or "dataDir" not in text:
         flags.setdefault("data_dir", "d")
     return build_config(flags, None if text is None else read_zoo_cfg(text))
@@ -32,7 +32,7 @@ def errors_of(text: str | None = None, **flags: str) -> str:
     return str(caught.value)
 
 
-def test_without_a_file_the_defaults_are_friendly() -> None:
+def test_without_a_file_the_defaults_suit_development() -> None:
     config = config_of()
     assert config == Config(data_dir=Path("d"))
     assert (config.client_host, config.client_port) == ("127.0.0.1", 2181)
@@ -42,7 +42,7 @@ def test_without_a_file_the_defaults_are_friendly() -> None:
     assert not config.extended_types
 
 
-def test_a_file_without_a_data_directory_will_do_where_the_store_is_elsewhere() -> None:
+def test_external_mode_needs_no_data_directory() -> None:
     config = build_config({"etcd_endpoints": "h:2379"}, read_zoo_cfg("clientPort=1\ntickTime=1000"))
     assert config.external_etcd is not None and config.tick_time_ms == 1000
 
@@ -67,7 +67,7 @@ def test_zookeepers_keys_keep_their_meaning() -> None:
         "jute.maxbuffer=0x400000\nextendedTypesEnabled=true\nznode.container.checkIntervalMs=8\n"
         "znode.container.maxPerMinute=9\nznode.container.maxNeverUsedIntervalMs=10\nskipACL=yes\n"
         "DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs=\nreconfigEnabled=true\n"
-        "DigestAuthenticationProvider.digestAlg=sha-256\nclientPortListenBacklog=50\nunheardOf=1\n"
+        "DigestAuthenticationProvider.digestAlg=sha-256\nclientPortListenBacklog=50\ninventedKey=1\n"
         "clientTcpKeepAlive=true\nenforce.auth.enabled=true\nenforce.auth.schemes=digest, ip\nsnapCount=5\n"
     )
     assert (config.client_host, config.client_port, config.client_backlog) == ("10.0.0.1", 1234, 50)
@@ -86,7 +86,7 @@ def test_zookeepers_keys_keep_their_meaning() -> None:
     assert config.client_keep_alive
     assert config.enforced_schemes == {"digest", "ip"}
     assert [note.split(": ")[:2] for note in config.notes] == [["zoo.cfg", "snapCount"]]
-    assert config.warnings == ("zoo.cfg: unheardOf: the bridge doesn't know this key and ignores it",)
+    assert config.warnings == ("zoo.cfg: inventedKey: this key is unknown and is ignored",)
 
 
 def test_flags_win_over_the_file() -> None:
@@ -117,7 +117,7 @@ def test_other_addresses_are_refused_with_an_example(address: str) -> None:
     assert f"--client-addr {address}: expected HOST:PORT, as in 127.0.0.1:2181" in errors_of(client_addr=address)
 
 
-def test_the_address_for_etcds_clients_is_no_name() -> None:
+def test_the_etcd_address_must_be_an_ip_address_or_localhost() -> None:
     assert "--etcd-addr core:2379: expected an IP address or localhost" in errors_of(etcd_addr="core:2379")
     for address in ("0.0.0.0:2379", "localhost:2379", "[::1]:2379", ":2379"):
         assert config_of(etcd_addr=address).etcd_addr == address
@@ -131,7 +131,7 @@ def test_the_address_for_etcds_clients_is_no_name() -> None:
         ("max_cnxns", "-1", "--max-cnxns"),
         ("server_id", "255", "from 1 to 254"),
         ("log_level", "loud", "expected one of debug, info, warning, error"),
-        ("prefix", "/zk", "a slash at its end"),
+        ("prefix", "/zk", "a trailing slash"),
         ("skip_acl", "perhaps", "expected true or false"),
         ("super_digest", "joe", "USER:BASE64"),
     ],
@@ -144,7 +144,7 @@ def test_a_wrong_value_in_the_file_is_named_with_file_and_key() -> None:
     assert "zoo.cfg: tickTime: '2s', expected a whole number" in errors_of("clientPort=1\ntickTime=2s")
 
 
-def test_all_causes_are_told_at_once() -> None:
+def test_all_errors_are_reported_at_once() -> None:
     text = errors_of(tick_time="x", max_cnxns="y")
     assert "--tick-time" in text and "--max-cnxns" in text
 
@@ -154,10 +154,8 @@ def test_a_super_digest_is_in_no_message_and_no_repr() -> None:
     assert "xQJ" not in repr(config_of(super_digest="super:xQJ="))
 
 
-def test_a_least_timeout_above_the_greatest_is_refused() -> None:
-    assert "5000 ms is more than the greatest, 4000 ms" in errors_of(
-        min_session_timeout="5000", max_session_timeout="4000"
-    )
+def test_a_minimum_timeout_above_the_maximum_is_refused() -> None:
+    assert "5000 ms exceeds the maximum, 4000 ms" in errors_of(min_session_timeout="5000", max_session_timeout="4000")
 
 
 def test_a_data_directory_is_needed() -> None:
@@ -176,7 +174,7 @@ def test_a_file_is_read_by_its_path(tmp_path: Path) -> None:
     assert load_config({"config": str(path)}).client_port == 4
 
 
-def test_a_refused_key_stops_the_start_with_file_and_cure(tmp_path: Path) -> None:
+def test_a_refused_key_prevents_startup_and_is_named_with_its_file(tmp_path: Path) -> None:
     path = tmp_path / "zoo.cfg"
     path.write_text("dataDir=/z\nclientPort=4\nserver.1=a:1:2\nserver.2=b:1:2\nssl.crl=true\n")
     with pytest.raises(ConfigError) as caught:
@@ -192,13 +190,13 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"nowhere\.cfg: can't be read \(No such file"):
         load_config({"config": str(tmp_path / "nowhere.cfg")})
     (tmp_path / "broken.cfg").write_text("a=\\u1")
-    with pytest.raises(ConfigError, match="broken escape"):
+    with pytest.raises(ConfigError, match="malformed escape"):
         load_config({"config": str(tmp_path / "broken.cfg")})
 
 
 @pytest.mark.parametrize(("encoding", "name"), [("utf-8", "é"), ("latin-1", "é")])
 def test_a_file_may_be_utf_8_or_latin_1(tmp_path: Path, encoding: str, name: str) -> None:
-    """Java's Properties.load takes every byte; a comment in an old encoding ends no start."""
+    """Java's Properties.load accepts every byte, so a comment in a legacy encoding does not prevent startup."""
     path = tmp_path / "zoo.cfg"
     path.write_bytes(f"# {name}\ndataDir=/{name}\nclientPort=4\n".encode(encoding))
     assert load_config({"config": str(path)}).data_dir == Path(f"/{name}")
@@ -231,7 +229,7 @@ ADMIN = AdminSettings()
         ),
     ],
 )
-def test_the_admin_server_is_there_if_the_file_asks_for_it(lines: str, expected: AdminSettings | None) -> None:
+def test_the_file_can_enable_the_admin_server(lines: str, expected: AdminSettings | None) -> None:
     """Source: ZooKeeper AdminServerFactory, JettyAdminServer; only the word `false` turns it off there too."""
     assert config_of(f"clientPort=1\n{lines}").admin == expected
 
@@ -257,7 +255,7 @@ def test_flags_open_the_admin_server_and_the_metrics_port_without_a_file() -> No
         ),
     ],
 )
-def test_the_metrics_port_is_there_with_the_prometheus_provider(lines: str, expected: MetricsSettings | None) -> None:
+def test_the_prometheus_provider_enables_the_metrics_port(lines: str, expected: MetricsSettings | None) -> None:
     assert config_of(f"clientPort=1\n{lines}").metrics == expected
 
 
@@ -283,7 +281,7 @@ def test_srvr_is_allowed_whatever_the_whitelist_says(text: str, expected: set[st
     assert config_of(four_letter_words=text).whitelist == expected
 
 
-def test_numbers_below_what_has_a_meaning_are_taken_as_zookeeper_takes_them() -> None:
+def test_numbers_below_the_minimum_are_clamped_as_in_zookeeper() -> None:
     config = config_of("clientPort=1\nmaxClientCnxns=-1\nmaxCnxns=-5\nglobalOutstandingLimit=0\n")
     assert (config.max_client_cnxns, config.max_cnxns, config.global_outstanding_limit) == (0, 0, 1)
     assert config_of("clientPort=1\nmaxCnxns=many").max_cnxns == 0
@@ -300,25 +298,28 @@ def test_only_yes_skips_acls_and_only_true_is_true_in_a_file() -> None:
 @pytest.mark.parametrize(
     ("lines", "named"),
     [
-        ("enforce.auth.schemes=sasl", "enforce.auth.schemes: 'sasl' is not a scheme here; use digest or ip"),
-        ("", "enforce.auth.schemes: '' is not a scheme here"),
-        ("enforce.auth.schemes=digest\nDigestAuthenticationProvider.enabled=false", "'digest' is not a scheme here"),
+        ("enforce.auth.schemes=sasl", "enforce.auth.schemes: 'sasl' is not an enabled scheme; use digest or ip"),
+        ("", "enforce.auth.schemes: '' is not an enabled scheme"),
+        (
+            "enforce.auth.schemes=digest\nDigestAuthenticationProvider.enabled=false",
+            "'digest' is not an enabled scheme",
+        ),
     ],
 )
-def test_enforced_authentication_needs_schemes_that_are_there(lines: str, named: str) -> None:
+def test_enforced_authentication_needs_enabled_schemes(lines: str, named: str) -> None:
     """Source: ZooKeeper AuthenticationHelper."""
     assert named in errors_of(f"clientPort=1\nenforce.auth.enabled=true\n{lines}")
     assert not config_of("clientPort=1\nenforce.auth.schemes=sasl").enforced_schemes
 
 
-def test_a_data_directory_is_not_made_if_the_file_says_so(tmp_path: Path) -> None:
+def test_datadir_autocreate_false_requires_an_existing_directory(tmp_path: Path) -> None:
     text = f"clientPort=1\ndatadir.autocreate=false\ndataDir={tmp_path}"
     assert config_of(text).data_dir == tmp_path
     assert "datadir.autocreate: false, and" in errors_of(f"{text}/nowhere")
 
 
-def test_an_empty_data_directory_is_not_taken_for_a_lost_one_if_the_file_says_so(tmp_path: Path) -> None:
-    """With db.autocreate=false ZooKeeper starts and lets no client in; here the start says why."""
+def test_db_autocreate_false_requires_a_store_or_the_initialize_file(tmp_path: Path) -> None:
+    """ZooKeeper starts in this case and serves no client. zkbridge refuses to start and gives the reason."""
     text = f"clientPort=1\ndb.autocreate=false\ndataDir={tmp_path}"
     assert "db.autocreate: false, and" in errors_of(text)
     (tmp_path / "initialize").touch()
@@ -332,7 +333,7 @@ def test_isro_is_answered_in_read_only_mode() -> None:
     assert config_of("clientPort=1\nreadonlymode.enabled=true").whitelist == {"srvr", "isro"}
 
 
-# server.N lines: what integration/conformance/test_config_files.py observes on a real server, without starting one.
+# These cases mirror what integration/conformance/test_config_files.py observes on a real ZooKeeper.
 
 ONE = "server.1=localhost:2888:3888;2181"
 THREE = (
@@ -364,9 +365,7 @@ def config_with_id(text: str, my_id: int | None, **flags: str) -> Config:
         ("server.1=h:1:2;localhost:2181\nclientPort=2181\nclientPortAddress=127.0.0.1", 1, ("localhost", 2181)),
     ],
 )
-def test_the_client_address_may_stand_in_the_server_line(
-    text: str, my_id: int | None, expected: tuple[str, int]
-) -> None:
+def test_the_server_line_may_give_the_client_address(text: str, my_id: int | None, expected: tuple[str, int]) -> None:
     config = config_with_id(text, my_id)
     assert (config.client_host, config.client_port) == expected
     assert config.quorum_peer is None and config.ensemble is None
@@ -384,14 +383,18 @@ def test_the_client_address_may_stand_in_the_server_line(
         (f"{ONE}\nserver.2=h:1:2:observer", 1, "one participant is a standalone server, which has no observers"),
         (f"{THREE}", 1, "initLimit: an ensemble of 3 needs it"),
         (f"{THREE}\ninitLimit=5\nsyncLimit=2", None, "write the N of this server's line into it"),
-        (f"{THREE}\ninitLimit=5\nsyncLimit=2", 4, "server.1: the file myid says 4; make the two agree"),
-        (f"{THREE}\ninitLimit=5\nsyncLimit=2\ngroup.1=1:2:3", 1, "every participant has one vote here"),
+        (
+            f"{THREE}\ninitLimit=5\nsyncLimit=2",
+            4,
+            "server.1: the file myid says 4, but no server.N line has that id; correct one",
+        ),
+        (f"{THREE}\ninitLimit=5\nsyncLimit=2\ngroup.1=1:2:3", 1, "hierarchical quorums are not supported"),
         (f"{THREE}\ninitLimit=5\nsyncLimit=2\nsslQuorum=true", 1, "needs --peer-cert-file"),
-        (f"{THREE}\ninitLimit=5\nsyncLimit=2\nquorum.auth.enableSasl=true", 1, "prove themselves by certificates"),
+        (f"{THREE}\ninitLimit=5\nsyncLimit=2\nquorum.auth.enableSasl=true", 1, "authenticate by certificates"),
         ("server.1=h:1:2:observer;9", 1, "observers without a participant"),
         (f"{THREE}\ninitLimit=x\nsyncLimit=2", 1, "initLimit: an ensemble of 3 needs it"),
         (LEADING, None, "needs the file myid in the data directory; write 1 into it"),
-        (LEADING, 2, "server.1: the file myid says 2; make the two agree"),
+        (LEADING, 2, "server.1: the file myid says 2, but no server.N line has that id; correct one"),
         (LEADING.replace("initLimit", "#"), 1, "initLimit: standaloneEnabled=false needs it"),
         (LEADING.replace("syncLimit", "#"), 1, "syncLimit: standaloneEnabled=false needs it"),
         (LEADING.replace("server.1", f"server.{2**63}"), 2**63, "expected an id from 0 to 9223372036854775807"),
@@ -415,8 +418,8 @@ def test_without_standalone_mode_the_only_member_is_a_leader() -> None:
     assert config_with_id(LEADING, 1, server_id="9").server_id == 9
 
 
-def test_the_lines_of_an_ensemble_are_the_founders_of_the_store_s_cluster() -> None:
-    """The election ports are of no use; an observer is a learner; each server finds itself by its myid."""
+def test_the_server_lines_are_the_initial_members_of_the_stores_cluster() -> None:
+    """Election ports are unused, an observer becomes a learner, and myid selects each server's line."""
     text = f"{THREE}\nserver.4=127.0.0.1:2894:3894:observer;2184\ninitLimit=5\nsyncLimit=2"
     config = config_with_id(text, 2)
     ensemble = config.ensemble
@@ -453,7 +456,7 @@ def test_etcd_s_flags_win_over_the_lines() -> None:
     assert ensemble is not None and ensemble.name == "a"
 
 
-def test_a_member_goes_on_alone_only_if_it_was_one_of_several() -> None:
+def test_force_new_cluster_is_only_for_an_ensemble_member() -> None:
     ensemble = config_with_id(f"{THREE}\ninitLimit=5\nsyncLimit=2", 1, force_new_cluster="true").ensemble
     assert ensemble is not None and ensemble.force_new_cluster
     with pytest.raises(ConfigError, match="--force-new-cluster is for a member of an ensemble"):
@@ -470,7 +473,7 @@ def test_the_files_myid_and_the_dynamic_file_are_read(tmp_path: Path) -> None:
     path.write_text(f"dataDir={data}\nstandaloneEnabled=false\ninitLimit=5\nsyncLimit=2\ndynamicConfigFile={dynamic}\n")
     peer = load_config({"config": str(path)}).quorum_peer
     assert peer is not None and peer.membership.config_text().endswith("\nversion=1a")
-    # A data directory elsewhere has no myid: the one of the file's dataDir says who this is.
+    # If --data-dir has no myid, the one in the file's dataDir applies.
     assert load_config({"config": str(path), "data_dir": str(tmp_path)}).quorum_peer == peer
     (data / "myid").write_text("one")
     with pytest.raises(ConfigError, match="'one' is not a number"):
@@ -480,9 +483,9 @@ def test_the_files_myid_and_the_dynamic_file_are_read(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("static", "dynamic", "named"),
     [
-        ("", "version=1\n", "has a version inside"),
-        ("", "tickTime=1\n", "has tickTime, which belongs into"),
-        ("server.1=h:1:2\n", "", "server.1: belongs into"),
+        ("", "version=1\n", "must not set version"),
+        ("", "tickTime=1\n", "has tickTime, which belongs in"),
+        ("server.1=h:1:2\n", "", "server.1: belongs in"),
         ("", None, "can't be read"),
     ],
 )

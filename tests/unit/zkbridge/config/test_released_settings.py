@@ -1,4 +1,4 @@
-"""Lines of a zoo.cfg with which release 7274204 started still start, and mean what they meant."""
+"""Every zoo.cfg line that release 7274204 accepted is still accepted, with the same meaning."""
 
 import pytest
 
@@ -50,7 +50,7 @@ def test_a_boolean_may_be_yes_or_no(key):
         assert (getattr(config, BOOLEANS[key]), config.warnings) == (expected, ())
 
 
-def test_a_greatest_session_timeout_of_zero_means_twenty_ticks():
+def test_a_maximum_session_timeout_of_zero_means_twenty_ticks():
     assert config_of("tickTime=100\nmaxSessionTimeout=0").max_session_timeout_ms == 2000
     assert build_config({"data_dir": "d", "max_session_timeout": "0"}, None).max_session_timeout_ms == 40_000
 
@@ -101,7 +101,7 @@ def test_the_port_of_a_listener_that_stays_closed_is_not_checked():
     assert (config.admin, config.metrics) == (None, None)
 
 
-def test_metrics_that_are_asked_for_over_https_alone_get_no_plain_port():
+def test_https_only_metrics_get_no_plaintext_port():
     lines = f"metricsProvider.className={PROMETHEUS_PROVIDER}\nmetricsProvider.httpsPort=7001"
     assert config_of(lines).metrics is None
     assert config_of(f"{lines}\nmetricsProvider.httpPort=7002").metrics.port == 7002

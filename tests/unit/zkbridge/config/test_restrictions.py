@@ -1,4 +1,4 @@
-"""A setting that restricts access works or stops the start, from whichever source it comes."""
+"""The server enforces each access restriction or refuses to start, whatever the restriction's source."""
 
 import pytest
 
@@ -19,7 +19,7 @@ JAAS = "java.security.auth.login.config=/jaas"
 ENSEMBLE_PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider"
 STOPS = None
 
-# The line, the other lines and flags that it needs, and its effect.
+# Each case has the line, the other lines and flags that it needs, and its effect.
 CASES = [
     ("4lw.commands.whitelist=ruok", "", {}, lambda c: c.whitelist == {"ruok", "srvr"}),
     ("admin.enableServer=false", "admin.serverPort=2", {}, lambda c: c.admin is None),
@@ -112,7 +112,7 @@ def test_a_restriction_works_or_stops_the_start(tmp_path, source, line, others, 
 @pytest.mark.parametrize(
     ("lines", "flags", "cause"),
     [
-        ("", {"client_auth": "need"}, "no port speaks TLS"),
+        ("", {"client_auth": "need"}, "no port uses TLS"),
         (QUORUM, {"peer_client_cert_auth": "true"}, "without TLS"),
         ("", {**BY_FLAGS, **PEER_AUTH}, "without TLS"),
         (QUORUM, {**PEER_TLS, "peer_cert_allowed_cn": "a"}, "without a certificate"),
@@ -131,7 +131,7 @@ def test_every_restricting_key_has_a_case():
 
 def test_a_value_that_leaves_the_admin_server_open_as_on_zookeeper_is_a_warning(tmp_path):
     (warning,) = load(tmp_path, "admin.enableServer=no").warnings
-    assert "only `false` closes it" in warning
+    assert "as in ZooKeeper, write `false`" in warning
 
 
 def test_a_line_that_zookeeper_ignores_cannot_undo_a_restriction(tmp_path):

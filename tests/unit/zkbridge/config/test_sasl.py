@@ -1,4 +1,4 @@
-"""What flags and a zoo.cfg say of SASL for clients."""
+"""Tests the SASL settings for clients, from flags and from a zoo.cfg."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def test_a_file_with_users_is_enough() -> None:
 
 
 @pytest.mark.parametrize("written", ["/jaas.conf", "=/jaas.conf", "file:/jaas.conf", "=file:/jaas.conf"])
-def test_the_file_is_named_as_java_has_it_named(written: str) -> None:
+def test_the_jaas_path_may_use_javas_prefixes(written: str) -> None:
     config = config_of(f"{BASE}java.security.auth.login.config:{written.replace('=', chr(92) + '=')}")
     assert config.sasl == SaslSettings("/jaas.conf")
 
@@ -34,7 +34,7 @@ def test_the_other_keys_have_their_meaning() -> None:
     assert (set(rules.sasl_super_users), rules.any_sasl_user) == ({"a", "b"}, "guests")
 
 
-def test_without_the_file_nobody_authenticates_and_a_line_says_so() -> None:
+def test_without_a_jaas_file_sasl_is_disabled_and_its_keys_are_logged() -> None:
     config = config_of(f"{BASE}{PROVIDER}superUser.1=joe\nletAnySaslUserDoX=x")
     assert config.sasl is None
     assert config.acl_schemes == {"digest", "ip", "sasl"}
@@ -44,11 +44,11 @@ def test_without_the_file_nobody_authenticates_and_a_line_says_so() -> None:
     )
 
 
-def test_sasl_can_be_demanded() -> None:
+def test_sasl_can_be_required() -> None:
     """Source: ZooKeeper AuthenticationHelper."""
     both = "enforce.auth.enabled=true\nenforce.auth.schemes=digest\nsessionRequireClientSASLAuth=true"
     assert config_of(f"{BASE}{FILE}{both}").enforced_schemes == {"sasl"}
     assert config_of(f"{BASE}{FILE}{both.replace('Auth=true', 'Auth=no')}").enforced_schemes == {"digest"}
     schemes = "enforce.auth.enabled=true\nenforce.auth.schemes=sasl, ip"
     assert config_of(f"{BASE}{FILE}{schemes}").enforced_schemes == {"sasl", "ip"}
-    assert "sessionRequireClientSASLAuth: nobody says who the users are; give --jaas-config" in errors_of(BASE + both)
+    assert "sessionRequireClientSASLAuth: needs a list of SASL users; give --jaas-config" in errors_of(BASE + both)

@@ -1,4 +1,4 @@
-"""The file of SASL's users, as a start reads it."""
+"""Tests how the server reads its SASL users at startup."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zkbridge.config.sources import ConfigError
 SERVER = 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_super="a" user_bob="b"; };'
 
 
-def test_a_password_of_the_settings_wins_for_the_super_user(tmp_path: Path) -> None:
+def test_the_super_password_setting_overrides_the_jaas_file(tmp_path: Path) -> None:
     path = tmp_path / "jaas.conf"
     path.write_text(SERVER)
     assert read_users(SaslSettings(str(path))) == {"super": "a", "bob": "b"}
@@ -22,7 +22,7 @@ def test_a_password_of_the_settings_wins_for_the_super_user(tmp_path: Path) -> N
     assert read_users(SaslSettings(str(path), super_password="c")) == {"joe": "a", "bob": "b"}
 
 
-def test_what_is_wrong_names_the_file(tmp_path: Path) -> None:
+def test_each_error_names_the_file(tmp_path: Path) -> None:
     path = tmp_path / "jaas.conf"
     with pytest.raises(ConfigError, match=f"{path}: can't be read .No such file or directory.; give --jaas-config"):
         read_users(SaslSettings(str(path)))

@@ -1,4 +1,4 @@
-"""docs/settings.md is made from the tables, and has all of them."""
+"""docs/settings.md is generated from the tables and lists every flag and key."""
 
 from pathlib import Path
 
@@ -9,8 +9,8 @@ from zkbridge.config.table.zoo_keys import KEYS
 PAGE = Path(__file__).parents[4] / "docs" / "settings.md"
 
 
-def test_the_page_is_what_the_code_says() -> None:
-    """If not: python -m zkbridge.config.settings_page > docs/settings.md"""
+def test_the_page_is_up_to_date() -> None:
+    """On failure, run `python -m zkbridge.config.settings_page > docs/settings.md`."""
     assert PAGE.read_text(encoding="utf-8") == settings_page()
 
 

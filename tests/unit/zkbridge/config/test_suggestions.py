@@ -1,4 +1,4 @@
-"""A mistyped subcommand, flag, key or variable is answered with what was probably meant."""
+"""A mistyped subcommand, flag, key or variable gets a suggestion."""
 
 import pytest
 from click.testing import CliRunner
@@ -32,7 +32,7 @@ from zkbridge.config.zoo_cfg import read_zoo_cfg
         ("copy --form a", "--from"),
     ],
 )
-def test_a_command_line(words, meant):
+def test_a_mistyped_command_line_gets_a_suggestion(words, meant):
     result = CliRunner().invoke(main, words.split(), prog_name="zkbridge")
     assert result.exit_code == 2
     assert result.output.rstrip().endswith(f"; did you mean {meant}?")
@@ -48,7 +48,7 @@ def test_a_command_line(words, meant):
         ("etcd-endpoints", "the flag --etcd-endpoints"),
     ],
 )
-def test_a_key(key, meant):
+def test_a_mistyped_key_gets_a_suggestion(key, meant):
     assert read_zoo_cfg(f"{key}=1").warnings[0].endswith(f"; did you mean {meant}?")
 
 
@@ -57,7 +57,7 @@ def test_a_name_that_resembles_none_gets_no_suggestion():
 
 
 @pytest.mark.parametrize(("variable", "meant"), [("DATADIR", "DATA_DIR"), ("CLIENT_PORT", "CLIENT_ADDR")])
-def test_a_variable_is_a_warning(variable, meant):
+def test_a_mistyped_variable_causes_a_warning(variable, meant):
     (warning,) = load_config({"data_dir": "d"}, {f"ZKBRIDGE_{variable}": "x"}).warnings
     assert warning.startswith(f"ZKBRIDGE_{variable}: ") and warning.endswith(f"did you mean ZKBRIDGE_{meant}?")
 

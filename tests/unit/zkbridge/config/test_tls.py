@@ -1,4 +1,4 @@
-"""What flags and a zoo.cfg say of TLS for clients."""
+"""Tests the TLS settings for clients, from flags and from a zoo.cfg."""
 
 import pytest
 
@@ -15,12 +15,12 @@ def tls_of(text: str, **flags: str) -> TlsSettings:
     return tls
 
 
-def test_without_a_port_for_it_there_is_no_tls_and_a_line_says_that_its_keys_have_no_effect() -> None:
+def test_without_a_tls_port_the_tls_keys_are_logged_as_having_no_effect() -> None:
     config = config_of(BASE + STORES + "ssl.quorum.keyStore.location=/q\n")
     assert config.tls is None
     assert config.notes[-1] == (
         "zoo.cfg: ssl.keyStore.location, ssl.trustStore.location: no effect here: neither secureClientPort nor "
-        "client.portUnification asks for TLS"
+        "client.portUnification enables TLS"
     )
 
 
@@ -32,7 +32,7 @@ def test_a_port_and_two_stores_are_enough() -> None:
     assert (tls.client_auth, tls.protocols, tls.reloads) == ("need", ("TLSv1.2", "TLSv1.3"), False)
 
 
-def test_the_names_of_system_properties_are_taken_too() -> None:
+def test_keys_may_be_spelled_as_system_properties() -> None:
     text = "secureClientPort=1\nzookeeper.ssl.keyStore.location=/k\nzookeeper.ssl.clientAuth=NONE\n"
     tls = tls_of(text + "zookeeper.ssl.keyStore.password=x\nzookeeper.ssl.keyStore.passwordPath=/p")
     assert tls.key_store == StoreFile("ssl.keyStore.location", "/k", "x", "/p")
@@ -40,7 +40,7 @@ def test_the_names_of_system_properties_are_taken_too() -> None:
     assert "password" not in repr(tls).replace("password_path", "")
 
 
-def test_flags_say_the_same_without_a_file() -> None:
+def test_flags_configure_tls_without_a_file() -> None:
     config = config_of(
         secure_client_addr="0.0.0.0:2281", key_store="k", key_store_password="p", trust_store="t", client_auth="want"
     )
@@ -64,12 +64,12 @@ def test_the_port_for_tls_may_be_the_only_one() -> None:
     assert config.client_port is None
 
 
-def test_the_port_of_plain_clients_may_take_others_too() -> None:
+def test_the_plaintext_port_may_also_accept_tls() -> None:
     tls = tls_of(f"client.portUnification=true\n{STORES}")
     assert (tls.is_mixed, tls.port) == (True, None)
 
 
-def test_the_rest_is_read_as_zookeeper_reads_it() -> None:
+def test_the_remaining_keys_are_parsed_as_in_zookeeper() -> None:
     tls = tls_of(
         f"secureClientPort=1\n{STORES}ssl.enabledProtocols=TLSv1.3,TLSv1.2\nssl.ciphersuites=A, B\n"
         "client.certReload=true\n"
@@ -89,17 +89,17 @@ def test_the_rest_is_read_as_zookeeper_reads_it() -> None:
     [
         ("secureClientPort=1", "zoo.cfg: secureClientPort: needs the server's certificate; give --key-store FILE"),
         ("client.portUnification=true", "zoo.cfg: client.portUnification: needs the server's certificate"),
-        ("secureClientPort=1\nssl.keyStore.location=/k", "clients must show a certificate, and nobody says who signs"),
-        (f"secureClientPort=1\n{STORES}ssl.enabledProtocols=TLSv1.1", "'TLSv1.1' is not offered here; use TLSv1.2"),
-        (f"secureClientPort=1\n{STORES}ssl.clientAuth=maybe", "ssl.clientAuth: 'maybe' is not known here"),
-        (f"secureClientPort=1\n{STORES}ssl.keyStore.type=BCFKS", "ssl.keyStore.type: 'BCFKS' is not known here"),
+        ("secureClientPort=1\nssl.keyStore.location=/k", "client certificates are required, but no CA is trusted"),
+        (f"secureClientPort=1\n{STORES}ssl.enabledProtocols=TLSv1.1", "'TLSv1.1' is not supported; use TLSv1.2"),
+        (f"secureClientPort=1\n{STORES}ssl.clientAuth=maybe", "ssl.clientAuth: 'maybe' is not a known value"),
+        (f"secureClientPort=1\n{STORES}ssl.keyStore.type=BCFKS", "ssl.keyStore.type: 'BCFKS' is not a known value"),
     ],
 )
-def test_what_is_wrong_is_told_with_its_cure(text: str, expected: str) -> None:
+def test_each_error_names_its_remedy(text: str, expected: str) -> None:
     assert expected in errors_of(BASE + text)
 
 
-def test_ids_of_certificates_count_where_there_is_tls_or_somebody_asks_for_them() -> None:
+def test_tls_or_the_x509_provider_enables_the_x509_scheme() -> None:
     provider = "authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider\n"
     assert config_of(BASE).acl_schemes == {"ip", "digest"}
     assert config_of(BASE + provider).acl_schemes == {"ip", "digest", "x509"}
@@ -107,7 +107,7 @@ def test_ids_of_certificates_count_where_there_is_tls_or_somebody_asks_for_them(
     config = config_of(f"{BASE}secureClientPort=1\n{STORES}{enforced}DigestAuthenticationProvider.enabled=false\n")
     assert config.acl_schemes == {"ip", "x509"}
     assert config.enforced_schemes == {"x509"}
-    assert "'x509' is not a scheme here" in errors_of(BASE + enforced)
+    assert "'x509' is not an enabled scheme" in errors_of(BASE + enforced)
 
 
 def test_a_list_that_would_narrow_tls_13_names_the_suites_that_stay_enabled():

@@ -1,4 +1,4 @@
-"""zoo.cfg: what becomes of each key."""
+"""Tests how each zoo.cfg key is accepted, ignored or refused."""
 
 import pytest
 from hypothesis import given
@@ -28,17 +28,17 @@ def test_understood_keys_keep_their_text_and_may_be_written_as_system_properties
     assert cfg.refusals == cfg.warnings == ()
 
 
-def test_keys_without_effect_are_told_by_reason_in_one_line_each() -> None:
+def test_keys_without_effect_are_logged_in_one_line_per_reason() -> None:
     text = "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=/tmp/zookeeper\nclientPort=2181\nsnapCount=9\n"
     cfg = read_zoo_cfg(f"{text}autopurge.purgeInterval=1\nzookeeper.preAllocSize=7")
     assert cfg.refusals == cfg.warnings == ()
     assert [note.split(": ")[0] for note in cfg.notes] == [
         "snapCount, autopurge.purgeInterval, zookeeper.preAllocSize",
     ]
-    assert cfg.notes[0].partition(": ")[2].startswith("no effect here: the store under the znodes has its own log")
+    assert cfg.notes[0].partition(": ")[2].startswith("no effect here: the embedded store has its own log")
 
 
-def test_no_key_stands_twice_in_the_table() -> None:
+def test_no_key_is_declared_twice() -> None:
     names = [key.name for key in KEYS]
     assert len(names) == len(set(names))
 
@@ -55,8 +55,8 @@ SAMPLES = {
 
 
 @pytest.mark.parametrize("key", KEYS, ids=lambda key: key.name)
-def test_each_key_of_the_table_becomes_what_the_table_says(key: ZooKey) -> None:
-    """A value that ZooKeeper takes: the key is read, or told to be without effect, or refused; never more than one."""
+def test_each_key_has_its_declared_outcome(key: ZooKey) -> None:
+    """With a value that ZooKeeper accepts, a key has exactly one outcome."""
     name = key.name[:-1] + "1" if key.name.endswith((".N", ".*")) else key.name
     value = key.choices[0] if key.choices else SAMPLES.get(key.kind, "v")
     cfg = read_zoo_cfg(f"{name}={value}")
@@ -78,7 +78,7 @@ def test_each_key_of_the_table_becomes_what_the_table_says(key: ZooKey) -> None:
         "admin.forceHttps=true",
     ],
 )
-def test_what_is_promised_and_not_done_is_refused_by_name(line: str) -> None:
+def test_a_key_that_requests_a_missing_protection_is_refused_by_name(line: str) -> None:
     (refusal,) = read_zoo_cfg(line).refusals
     assert refusal.startswith(line.split("=")[0] + ": ")
     assert "support" in refusal
@@ -96,7 +96,7 @@ def test_what_is_promised_and_not_done_is_refused_by_name(line: str) -> None:
         "authProvider.2=org.apache.zookeeper.server.auth.IPAuthenticationProvider",
     ],
 )
-def test_what_the_bridge_does_anyway_may_be_asked_for(line: str) -> None:
+def test_a_value_that_requests_the_existing_behaviour_is_accepted(line: str) -> None:
     cfg = read_zoo_cfg(line)
     assert cfg.refusals == cfg.warnings == ()
 
@@ -104,7 +104,7 @@ def test_what_the_bridge_does_anyway_may_be_asked_for(line: str) -> None:
 def test_an_unknown_key_is_a_warning_that_names_it() -> None:
     cfg = read_zoo_cfg("tikTime=3")
     assert cfg.refusals == ()
-    assert cfg.warnings == ("tikTime: the bridge doesn't know this key and ignores it; did you mean tickTime?",)
+    assert cfg.warnings == ("tikTime: this key is unknown and is ignored; did you mean tickTime?",)
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_an_unknown_key_is_a_warning_that_names_it() -> None:
         ("tickTime=+7", ""),
         ("reconfigEnabled=1", "reconfigEnabled: '1', expected true or false"),
         ("localSessionsEnabled=TRUE", ""),
-        ("ssl.clientAuth=maybe", "ssl.clientAuth: 'maybe' is not known here; use need or want or none"),
+        ("ssl.clientAuth=maybe", "ssl.clientAuth: 'maybe' is not a known value; use need or want or none"),
     ],
 )
 def test_a_value_is_refused_where_zookeeper_refuses_it(line: str, refusal: str) -> None:
@@ -132,7 +132,7 @@ def test_a_value_is_refused_where_zookeeper_refuses_it(line: str, refusal: str) 
 @pytest.mark.parametrize(
     ("line", "warning"),
     [
-        ("maxCnxns=many", "maxCnxns: 'many' is not a whole number, so the default counts, as for ZooKeeper"),
+        ("maxCnxns=many", "maxCnxns: 'many' is not a whole number, so the default applies, as in ZooKeeper"),
         ("maxCnxns=0x10", ""),
         ("enforceQuota=yes", "enforceQuota: 'yes' is not `true`, so it counts as false"),
         ("extendedTypesEnabled=on", "extendedTypesEnabled: 'on' is not `true`, so it counts as false"),
@@ -140,7 +140,7 @@ def test_a_value_is_refused_where_zookeeper_refuses_it(line: str, refusal: str) 
         ("skipACL=no", ""),
     ],
 )
-def test_a_value_that_zookeeper_passes_over_is_a_warning(line: str, warning: str) -> None:
+def test_a_value_that_zookeeper_ignores_causes_a_warning(line: str, warning: str) -> None:
     cfg = read_zoo_cfg(line)
     assert cfg.refusals == ()
     assert len(cfg.warnings) == (1 if warning else 0)

@@ -1,4 +1,4 @@
-"""A zoo.cfg, its dynamic file, myid, the JAAS file and password files mean the same however they were saved."""
+"""The encoding and line endings of a zoo.cfg, its dynamic file, myid, and the JAAS and password files do not matter."""
 
 import datetime
 from dataclasses import replace

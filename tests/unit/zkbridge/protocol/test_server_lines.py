@@ -51,7 +51,7 @@ def test_addresses_of_one_server_have_one_role() -> None:
         parse_server_line("server.1", "a:1:2:observer|b:1:2:participant", is_multi_address=True)
 
 
-def test_groups_and_weights_stand_in_the_configuration() -> None:
+def test_the_configuration_text_includes_groups_and_weights() -> None:
     """Source: ZooKeeper QuorumHierarchical.toString."""
     membership = members_of({"server.1": "h:1:2", "group.7": "1", "version": "1F"}, False)
     assert membership.config_text() == "server.1=h:1:2:participant\ngroup.7=1\nweight.1=1\nversion=1f"

@@ -1,4 +1,4 @@
-"""DIGEST-MD5 as RFC 2831 has it, and what a server must not take."""
+"""Tests the DIGEST-MD5 exchange against RFC 2831, and the responses that a server must reject."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def begun(nonce: str = "N0nce") -> tuple[DigestMd5Exchange, bytes]:
     return exchange, challenge
 
 
-def test_the_example_of_the_rfc_is_answered_as_there() -> None:
+def test_the_rfcs_example_gets_the_rfcs_reply() -> None:
     """Source: RFC 2831, section 4."""
     exchange = DigestMd5Exchange({"chris": "secret"}, "OA6MG9tEQGm2hh", "imap", "elwood.innosoft.com")
     assert exchange.receive(b"").token == (
@@ -31,7 +31,7 @@ def test_the_example_of_the_rfc_is_answered_as_there() -> None:
     assert (verdict.token, verdict.user) == (b"rspauth=ea40f60335c427b5527b84dbabcdfffd", "chris")
 
 
-def test_a_name_is_hashed_as_latin_1_if_it_has_all_its_letters_there() -> None:
+def test_a_name_is_hashed_as_latin_1_if_possible() -> None:
     """Source: RFC 2831, 2.1.2.1."""
     for user, password in (("jörg", "geheim"), ("Ω", "ω")):
         exchange, challenge = begun()
@@ -54,27 +54,27 @@ def test_a_wrong_password_and_an_unknown_user_are_refused_alike(user: str, passw
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
-        ({"username": None}, "no username in the client's answer"),
-        ({"nonce": "other"}, "another nonce than the server's"),
-        ({"realm": "other"}, "another realm than the server's"),
-        ({"qop": "auth-conf"}, "another qop than the server's"),
-        ({"charset": "latin1"}, "another charset than utf-8"),
-        ({"digest-uri": "kafka/zk-sasl-md5"}, "another digest-uri than zookeeper/zk-sasl-md5"),
+        ({"username": None}, "no username in the client's response"),
+        ({"nonce": "other"}, "the nonce differs from the server's"),
+        ({"realm": "other"}, "the realm differs from the server's"),
+        ({"qop": "auth-conf"}, "the qop differs from the server's"),
+        ({"charset": "latin1"}, "the charset is not utf-8"),
+        ({"digest-uri": "kafka/zk-sasl-md5"}, "the digest-uri is not zookeeper/zk-sasl-md5"),
     ],
 )
-def test_an_answer_to_something_else_is_refused(changes: dict[str, str | None], reason: str) -> None:
+def test_a_response_that_does_not_match_the_challenge_is_refused(changes: dict[str, str | None], reason: str) -> None:
     exchange, challenge = begun()
     verdict = exchange.receive(answer(challenge, "bob", "secret", changes))
     assert (verdict.token, verdict.reason) == (None, reason)
 
 
-def test_a_nonce_is_good_for_one_answer() -> None:
+def test_a_nonce_is_valid_for_one_response() -> None:
     for first in ("secret", "wrong"):
         exchange, challenge = begun()
         exchange.receive(answer(challenge, "bob", first))
         verdict = exchange.receive(answer(challenge, "bob", "secret"))
         assert verdict.token is None
-        assert verdict.reason.startswith("a token after the last one")
+        assert verdict.reason.startswith("the exchange has ended")
 
 
 @pytest.mark.parametrize("token", [b"x", b"=", b'a="', b'a="\\"', b'a="b"c', b"qop=auth,QOP=auth", b"\xff" * 4000])

@@ -1,4 +1,4 @@
-"""JAAS files: what Java reads is read, and what it does not is told with its line."""
+"""The JAAS parser accepts the files that Java accepts, and reports other files with a line number."""
 
 from __future__ import annotations
 
@@ -45,16 +45,16 @@ def test_comments_escapes_words_and_several_modules_are_read() -> None:
             "Server {\n M requred a=b; };",
             "line 2: expected required or requisite or sufficient or optional after the login module",
         ),
-        ("Server {\n M required a\n=\n; };", "line 4: ;, expected a value, in quotes if it is no plain word"),
+        ("Server {\n M required a\n=\n; };", "line 4: ;, expected a value, in quotes unless it is a plain word"),
         ("Server {\n M required a b; };", "line 2: a word, expected ="),
         ('S {\n M required a="hidden\n"; };', "line 2: expected a word, a string in double quotes on one line"),
         ("S {\n M required a=1hidden; };", "line 2: expected a word"),
-        ("S { };\nS { };", "line 2: section S is there already"),
+        ("S { };\nS { };", "line 2: section S appears twice"),
         ("\n;", "line 2: ;, expected the name of a section"),
         ("/* open", "line 1: expected a word"),
     ],
 )
-def test_a_slip_is_told_with_its_line_and_without_the_value(text: str, error: str) -> None:
+def test_a_syntax_error_is_reported_with_its_line_and_without_the_value(text: str, error: str) -> None:
     with pytest.raises(JaasError) as raised:
         parse_jaas(text)
     assert str(raised.value).startswith(error)
@@ -64,16 +64,16 @@ def test_a_slip_is_told_with_its_line_and_without_the_value(text: str, error: st
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("Client { };", "no section Server; add it, or name another one by sasl.serverconfig"),
+        ("Client { };", "no section Server; add it, or select another one with sasl.serverconfig"),
         ("Server { };", 'section Server has no users; add lines user_NAME="password"'),
         (
             "Server {\ncom.sun.security.auth.module.Krb5LoginModule required; };",
             "line 2: com.sun.security.auth.module.Krb5LoginModule is not supported (there is no Kerberos here)",
         ),
-        (f'Server {{ {MODULE} required user_a="${{secret}}"; }};', "line 1: user_a: Java's properties are not known"),
+        (f'Server {{ {MODULE} required user_a="${{secret}}"; }};', "line 1: user_a: ${...} is not expanded"),
     ],
 )
-def test_a_section_that_can_t_be_used_is_told_with_the_cure(text: str, error: str) -> None:
+def test_an_unusable_section_is_reported_with_a_remedy(text: str, error: str) -> None:
     with pytest.raises(JaasError) as raised:
         users_of(text, "Server")
     assert str(raised.value).startswith(error)

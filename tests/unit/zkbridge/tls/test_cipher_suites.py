@@ -1,4 +1,4 @@
-"""Java's names of cipher suites, in OpenSSL's words."""
+"""Tests the translation of Java's cipher suite names into OpenSSL's."""
 
 import ssl
 
@@ -24,7 +24,7 @@ def test_a_suite_of_tls_12_has_openssls_name(java: str, openssl: str) -> None:
     assert choose_ciphers([java], BOTH) == CipherChoice(openssl, (TLS_12,))
 
 
-def test_the_versions_that_are_spoken_are_those_of_the_suites() -> None:
+def test_only_versions_with_a_listed_suite_are_enabled() -> None:
     older, newer = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_AES_128_GCM_SHA256"
     assert choose_ciphers([newer], BOTH) == CipherChoice("", (TLS_13,))
     assert choose_ciphers([older, newer], BOTH).versions == BOTH
@@ -33,7 +33,7 @@ def test_the_versions_that_are_spoken_are_those_of_the_suites() -> None:
 
 
 @pytest.mark.parametrize("name", ["ECDHE-RSA-AES128-GCM-SHA256", "TLS_ECDHE_RSA_WITH_NONSENSE", "x"])
-def test_a_suite_that_openssl_lacks_is_passed_over_beside_others(name: str) -> None:
+def test_a_suite_that_openssl_lacks_is_ignored_if_others_remain(name: str) -> None:
     assert choose_ciphers([name, "TLS_AES_128_GCM_SHA256"], BOTH) == CipherChoice("", (TLS_13,), (name,))
     with pytest.raises(ConfigError, match=f"ssl.ciphersuites {name}: OpenSSL has none"):
         choose_ciphers([name], BOTH)

@@ -1,5 +1,7 @@
-"""Who comes in by a port's TLS, shown by handshakes in memory. What a real ZooKeeper does is in
-integration/conformance/test_tls.py."""
+"""Tests which clients a TLS port accepts, using in-memory handshakes.
+
+integration/conformance/test_tls.py compares the behaviour with a real ZooKeeper.
+"""
 
 import os
 import ssl
@@ -30,14 +32,14 @@ def key_store_of(authority: Authority) -> StoreFile:
 
 def write_key_store(authority: Authority, name: str) -> None:
     pair = authority.issue(name, name)
-    # As a rotation does it: there is always a whole file.
+    # Replace the file atomically, as a rotation does.
     fresh = Path(f"{key_store_of(authority).path}.new")
     fresh.write_bytes(Path(pair.key_file).read_bytes() + Path(pair.cert_file).read_bytes())
     os.replace(fresh, key_store_of(authority).path)
 
 
 def shake_hands(tls: PortTls, client: ssl.SSLContext) -> tuple[ssl.SSLObject, ssl.SSLObject]:
-    """(client's end, server's end). Raises ssl.SSLError where one refuses the other."""
+    """Runs a handshake and returns the client's and the server's SSL objects. Raises ssl.SSLError if it fails."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = (
         client.wrap_bio(to_client, to_server, server_hostname="localhost"),
@@ -65,7 +67,7 @@ def test_a_client_is_known_by_the_subject_of_its_certificate(authority: Authorit
     assert tls.subject_of(server) == "CN=joe\\, the first"
 
 
-def test_who_must_show_a_certificate_may_or_is_not_asked(authority: Authority) -> None:
+def test_client_auth_makes_a_certificate_required_optional_or_unused(authority: Authority) -> None:
     with pytest.raises(ssl.SSLError, match="did not return a certificate"):
         shake_hands(PortTls(settings(authority)), client_context(authority))
     pair = authority.issue("joe", "joe")
@@ -76,7 +78,7 @@ def test_who_must_show_a_certificate_may_or_is_not_asked(authority: Authority) -
 
 
 def test_a_certificate_may_be_trusted_itself(authority: Authority, tmp_path: Path) -> None:
-    """As in Java, whoever has signed it."""
+    """As in Java, a certificate in the trust store is trusted regardless of its issuer."""
     stranger = Authority(tmp_path / "other", "other").issue("joe", "joe")
     with pytest.raises(ssl.SSLCertVerificationError):
         shake_hands(PortTls(settings(authority)), client_context(authority, stranger))
@@ -84,12 +86,12 @@ def test_a_certificate_may_be_trusted_itself(authority: Authority, tmp_path: Pat
     assert tls.subject_of(shake_hands(tls, client_context(authority, stranger))[1]) == "CN=joe"
 
 
-def test_versions_and_ciphers_are_those_that_were_asked_for(authority: Authority) -> None:
-    suites = ("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "TLS_OF_NOBODY")
+def test_only_the_configured_versions_and_ciphers_are_used(authority: Authority) -> None:
+    suites = ("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "TLS_UNKNOWN")
     tls = PortTls(settings(authority, client_auth="none", cipher_suites=suites))
     client, _ = shake_hands(tls, client_context(authority))
     assert (client.version(), client.cipher()) == ("TLSv1.2", ("ECDHE-ECDSA-AES256-GCM-SHA384", "TLSv1.2", 256))
-    assert tls.unknown_suites == ("TLS_OF_NOBODY",)
+    assert tls.unknown_suites == ("TLS_UNKNOWN",)
     newer = PortTls(settings(authority, client_auth="none", protocols=("TLSv1.3",)))
     assert shake_hands(newer, client_context(authority))[0].version() == "TLSv1.3"
 
@@ -100,7 +102,7 @@ def shown_name(tls: PortTls, authority: Authority) -> object:
     return certificate["subject"][0][0][1]
 
 
-def test_stores_that_change_are_read_again_if_that_is_asked_for(authority: Authority) -> None:
+def test_changed_stores_are_reloaded_if_cert_reload_is_set(authority: Authority) -> None:
     fixed = PortTls(settings(authority, client_auth="none"))
     tls = PortTls(settings(authority, client_auth="none", reloads=True))
     write_key_store(authority, "second")
@@ -111,7 +113,7 @@ def test_stores_that_change_are_read_again_if_that_is_asked_for(authority: Autho
     assert shown_name(tls, authority) == "third"
 
 
-def test_who_is_trusted_changes_with_its_store(authority: Authority, tmp_path: Path) -> None:
+def test_a_reloaded_trust_store_changes_which_clients_are_trusted(authority: Authority, tmp_path: Path) -> None:
     other = Authority(tmp_path / "other", "other")
     pair = other.issue("joe", "joe")
     trusted = tmp_path / "trusted.pem"
@@ -123,7 +125,7 @@ def test_who_is_trusted_changes_with_its_store(authority: Authority, tmp_path: P
     assert tls.subject_of(shake_hands(tls, client_context(authority, pair))[1]) == "CN=joe"
 
 
-def test_a_store_that_cannot_be_used_is_no_port(authority: Authority) -> None:
+def test_an_unusable_store_is_a_configuration_error(authority: Authority) -> None:
     wanted = settings(authority)
     Path(key_store_of(authority).path).unlink()
     with pytest.raises(ConfigError, match=r"^ssl\.keyStore\.location .*: can't be read"):

@@ -1,4 +1,4 @@
-"""What the stores of a ZooKeeper server hold, and what is said of those that can't be used."""
+"""Tests the loading of key stores and trust stores, and the errors for unusable ones."""
 
 import datetime
 from pathlib import Path
@@ -74,22 +74,22 @@ def test_a_key_may_be_encrypted_with_the_password_in_a_file(tmp_path: Path, pair
     password_path = write(tmp_path / "password", b"secret\n")
     assert read_key_store(StoreFile(KEY, path, "other", password_path), NOW).key == Path(pair.key_file).read_bytes()
     assert refusal_of(StoreFile(KEY, path)) == "has an encrypted key; give its password in ssl.keyStore.password"
-    assert "does not open; mend ssl.keyStore.password" in refusal_of(StoreFile(KEY, path, "other"))
+    assert "does not open; correct ssl.keyStore.password" in refusal_of(StoreFile(KEY, path, "other"))
     with pytest.raises(ConfigError, match=r"^ssl.keyStore.passwordPath .*/nowhere: can't be read \(No such file"):
         read_key_store(StoreFile(KEY, path, "", str(tmp_path / "nowhere")), NOW)
 
 
-def test_pkcs12_is_known_by_what_it_holds(tmp_path: Path, authority: Authority, pair: Pair) -> None:
-    """keytool of Java 9 and later writes it into a .jks."""
+def test_pkcs12_is_detected_by_its_content(tmp_path: Path, authority: Authority, pair: Pair) -> None:
+    """Since Java 9, keytool writes PKCS12 into .jks files."""
     path = write_pkcs12(tmp_path / "k.jks", pair, ca_of(authority))
     assert subjects(read_key_store(StoreFile(KEY, path, "secret"), NOW)) == ["CN=server", "CN=test authority"]
-    assert "can't be opened with this password; mend ssl.keyStore.password" in refusal_of(StoreFile(KEY, path, "x"))
+    assert "can't be opened with this password; correct ssl.keyStore.password" in refusal_of(StoreFile(KEY, path, "x"))
 
 
-def test_who_signed_the_servers_own_certificate_is_not_trusted_for_that(
+def test_the_issuer_of_the_servers_certificate_is_not_implicitly_trusted(
     tmp_path: Path, authority: Authority, pair: Pair
 ) -> None:
-    """One store for both: what keytool added as trusted is there beside the chain."""
+    """In a combined store, a certificate that keytool added as trusted appears in addition to the chain."""
     ca, other = ca_of(authority), ca_of(Authority(tmp_path / "other", "other"))
     both = StoreFile(TRUST, write_pkcs12(tmp_path / "b.p12", pair, ca, other), "secret")
     assert read_trust_store(both) == (other,)
@@ -106,14 +106,14 @@ def test_old_jks_is_refused_with_the_command_that_converts_it(tmp_path: Path) ->
     assert refusal_of(StoreFile(KEY, path)).endswith(command)
 
 
-def test_a_certificate_out_of_time_is_refused(tmp_path: Path, pair: Pair) -> None:
+def test_a_certificate_outside_its_validity_period_is_refused(tmp_path: Path, pair: Pair) -> None:
     path = write(tmp_path / "k.pem", Path(pair.key_file).read_bytes(), Path(pair.cert_file).read_bytes())
     store = StoreFile(KEY, path)
     assert "has a certificate that expired on" in refusal_of(store, NOW + datetime.timedelta(days=60))
-    assert "has a certificate that is good from" in refusal_of(store, NOW - datetime.timedelta(days=60))
+    assert "has a certificate that is not valid until" in refusal_of(store, NOW - datetime.timedelta(days=60))
 
 
-def test_what_is_missing_or_broken_is_named_with_its_cure(tmp_path: Path, authority: Authority, pair: Pair) -> None:
+def test_a_missing_or_broken_store_is_reported_with_a_remedy(tmp_path: Path, authority: Authority, pair: Pair) -> None:
     key, own = Path(pair.key_file).read_bytes(), Path(pair.cert_file).read_bytes()
     other = Path(authority.issue("other").key_file).read_bytes()
     assert "can't be read (No such file" in refusal_of(StoreFile(KEY, str(tmp_path / "nowhere")))
@@ -122,7 +122,7 @@ def test_what_is_missing_or_broken_is_named_with_its_cure(tmp_path: Path, author
             (b"nonsense", "is neither PEM nor PKCS12; convert it"),
             (own, "has no private key; put it into the same file"),
             (key, "has no certificate; put the server's own first"),
-            (other + own, "has a key of another certificate than its first"),
+            (other + own, "has a key that does not match its first certificate"),
             (key + own.replace(b"M", b"N", 3), "has a certificate that can't be read"),
             (key.replace(b"M", b"?", 3) + own, "has a private key that can't be read"),
         )

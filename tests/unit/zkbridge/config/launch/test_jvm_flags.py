@@ -174,7 +174,7 @@ def test_debians_two_files_are_read_in_its_order(tmp_path):
     assert conf.config().max_cnxns == 2
 
 
-def test_the_properties_of_other_programs_are_no_settings(conf):
+def test_the_properties_of_other_programs_are_ignored(conf):
     config = conf.config(JAVA_OPTS="-Dserver.port=8080 -Dversion=1 -DtickTime=1", JVMFLAGS="-Dgroup.id=a -cp a.jar")
     assert (config.tick_time_ms, config.warnings, config.ensemble) == (3000, (), None)
 
@@ -190,8 +190,8 @@ def test_config_check_shows_where_each_setting_comes_from(conf):
     report = check_config(conf.path, {}, environment)
     origin = f"JVMFLAGS in {conf.folder}/java.env:2"
     assert [(line.origin, line.text, line.reason) for line in report.lines[2:]] == [
-        ("SERVER_JVMFLAGS", "-Dzookeeper.maxCnxns=1", f"{origin} wins over it"),
-        ("JVMFLAGS", "-Dzookeeper.clientPort=5", "line 2 of the file wins over it"),
+        ("SERVER_JVMFLAGS", "-Dzookeeper.maxCnxns=1", f"{origin} overrides it"),
+        ("JVMFLAGS", "-Dzookeeper.clientPort=5", "line 2 of the file overrides it"),
         (origin, "-Dzookeeper.maxCnxns=2", "Maximum number of client connections in total; 0 means no limit."),
     ]
     assert f"\n{origin}\n" in report.text() and "JVMFLAGS: -Xmx1g: no effect" in report.text()
@@ -260,7 +260,7 @@ def test_flags_before_debians_main_class_are_read(conf):
     assert (config.enforced_schemes, config.warnings, config.notes) == ({"digest"}, (), ())
 
 
-def test_a_failed_substitution_does_not_put_the_literal_flags_of_its_line_in_doubt(conf):
+def test_a_failed_substitution_keeps_the_literal_flags_of_its_line(conf):
     config = conf.write("java.env", f'JVMFLAGS="{ENFORCE} -Djava.rmi.server.hostname=$(no-such-program -i)"').config()
     assert (config.enforced_schemes, len(config.warnings)) == ({"digest"}, 1)
     with pytest.raises(ConfigError, match="line 1"):
