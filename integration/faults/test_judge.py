@@ -125,12 +125,12 @@ def test_where_writes_are_merged_unrelated_ones_share_a_zxid_and_no_others(tmp_p
     history = _recorded()
     for change in ({"zxid": 13, "seen_zxid": 13}, {"called_s": 4.0, "returned_s": 4.5}):
         _set(2, **change)(history)  # a create in a queue, beside a multi that sets two nodes
-    with pytest.raises(Broken, match="one zxid"):
+    with pytest.raises(Broken, match="the same zxid"):
         judge_history(history, ("/r0", "/r1"), READS, tmp_path)
     history.shares_zxids = True
     assert judge_history(history, ("/r0", "/r1"), READS, tmp_path) == 5
     related = copy.deepcopy(history.operations[2])
     related.client = "client3"
     history.operations.append(related)
-    with pytest.raises(Broken, match="one zxid"):
+    with pytest.raises(Broken, match="the same zxid"):
         judge_history(history, ("/r0", "/r1"), READS, tmp_path)
