@@ -178,6 +178,7 @@ def proxy_start(
     from etcdcore.logs.logger import get_logger
     from etcdcore.proxy.grpc_proxy import GrpcProxy, ProxyConfig
     from etcdcore.proxy.upstream import Upstream
+    from etcdcore.rpc.calls import MethodTable
     from etcdcore.rpc.limits import RpcLimits
     from etcdcore.rpc.listener import Listener
     from etcdcore.rpc.listening import CertificateVerifier, check_enforceable
@@ -228,19 +229,21 @@ def proxy_start(
         proxy = GrpcProxy(Upstream(channel), config)
         async with asyncio.TaskGroup() as group:
             listener = Listener(group, proxy.table, proxy.pages, limits)
+            metrics_listener = Listener(group, MethodTable(), proxy.pages, limits)
             serving = group.create_task(_serve_proxy(proxy, channel, endpoints_auto_sync_interval), name="grpc_proxy")
             scheme = "https" if context is not None else "http"
             bound = await listener.start(f"{scheme}://{host}:{port}", context, verifier=verifier)
             address = f"[{host}]:{bound}" if ":" in host else f"{host}:{bound}"
             get_logger().info("listening for gRPC proxy client requests", address=address)
             if metrics_addr:
-                await listener.start(metrics_addr, context, verifier=verifier)
+                await metrics_listener.start(metrics_addr, context, verifier=verifier)
             click.echo(f"grpc-proxy: listening on {host}:{bound}", err=True)
             get_logger().info("started gRPC proxy", address=address)
             try:
                 await asyncio.Event().wait()
             finally:
                 serving.cancel()
+                await metrics_listener.stop(0)
                 await listener.stop(_STOP_GRACE_S)
                 await channel.close()
 

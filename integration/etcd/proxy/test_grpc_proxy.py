@@ -19,6 +19,7 @@ from integration.etcd import go_tests
 from integration.etcd.clientv3 import test_clientv3
 from integration.etcd.proxy.process import Front, front, metric
 from integration.peers.etcd import Etcdctl, EtcdServer
+from integration.peers.process import free_port
 from tests.waiting import wait_until
 
 WATCH = "/etcdserverpb.Watch/Watch"
@@ -406,3 +407,14 @@ def test_revisions_of_renewals_never_go_back(proxy: Front) -> None:
             revisions.append(stream.next().header.revision)
         assert revisions == sorted(revisions) and revisions[0] == 2
         stream.close()
+
+
+def test_the_metrics_address_serves_pages_and_no_keys(etcd, tmp_path):
+    port = free_port()
+    with front(tmp_path, "grpc-proxy", [etcd], f"--metrics-addr=http://127.0.0.1:{port}") as proxy:
+        metrics = Front(proxy.child, port)
+        wait_until(lambda: "started gRPC proxy" in proxy.child.log_tail(), 60, "the proxy has opened its ports")
+        assert '"health":"true"' in metrics.page("/health")
+        with metrics.channel() as channel, pytest.raises(grpc.RpcError):
+            put(channel, b"key", b"through the metrics port")
+        assert Etcdctl(proxy.address)("get", "key") == ""
