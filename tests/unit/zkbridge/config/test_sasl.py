@@ -39,8 +39,8 @@ def test_without_a_jaas_file_sasl_is_disabled_and_its_keys_are_logged() -> None:
     assert config.sasl is None
     assert config.acl_schemes == {"digest", "ip", "sasl"}
     assert config.notes[-1] == (
-        "zoo.cfg: superUser.1, letAnySaslUserDoX: no effect here: no java.security.auth.login.config names the users "
-        "of SASL"
+        "zoo.cfg: superUser.1, letAnySaslUserDoX: no effect here: "
+        "SASL is disabled, because java.security.auth.login.config is not set"
     )
 
 
