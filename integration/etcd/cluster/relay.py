@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from threading import Thread
 
 from integration.peers.process import free_port
+from tests.waiting import until
 
 
 class Relay:
@@ -29,8 +30,7 @@ class Relay:
         self._server.close()
         self.cut()
         await self._server.wait_closed()
-        while self._writers:  # noqa: ASYNC110  # each connection ends when both of its sides have
-            await asyncio.sleep(0.01)
+        await until(lambda: not self._writers)
 
     def cut(self) -> None:
         """Every connection ends, with what is on its way."""

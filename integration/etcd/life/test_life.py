@@ -18,7 +18,7 @@ from etcdcore.pb import rpc_pb2
 from integration.peers.build import our_python
 from integration.peers.etcd import TARGETS, Etcdctl, EtcdServer, OurEtcd, target_names
 from integration.peers.process import free_port
-from tests.waiting import wait_until
+from tests.waiting import until, wait_until
 
 WRITERS = 20
 
@@ -56,8 +56,7 @@ def test_a_server_that_ends_under_load_loses_nothing_that_it_acknowledged(
         async with connect(our_etcd.client_url) as client, asyncio.TaskGroup() as group:
             for writer in range(WRITERS):
                 group.create_task(_load(client, acknowledged, writer))
-            while len(acknowledged) < 20 * WRITERS:  # noqa: ASYNC110  # nobody tells of a write
-                await asyncio.sleep(0.01)
+            await until(lambda: len(acknowledged) >= 20 * WRITERS)
             os.kill(our_etcd.child.pid, ending)
 
     asyncio.run(story())

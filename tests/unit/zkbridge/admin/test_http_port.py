@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 
+from tests.waiting import until
 from zkbridge.admin.http_port import CONNECTIONS_MAX, SMALL_BYTES, HttpPort
 from zkbridge.admin.pages import PageAnswer, PageRequest, Pages, page
 
@@ -120,8 +121,7 @@ def test_a_long_response_is_built_only_as_fast_as_it_is_read() -> None:
     async def script(pages: Examples, connect: Open) -> None:
         _, slow = await connect()
         slow.write(b"GET /long HTTP/1.1\r\nHost: h\r\n\r\n")
-        while pages.made * 16 * 1024 <= SMALL_BYTES:  # noqa: ASYNC110  # No event signals a new piece.
-            await asyncio.sleep(0.01)
+        await until(lambda: pages.made * 16 * 1024 > SMALL_BYTES)
         # Other clients are served meanwhile, and the socket buffers hold only a small part of the response.
         for _ in range(20):
             assert (await ask(await connect(), "GET /x HTTP/1.1\r\nHost: h\r\n\r\n")).endswith(b"GET /x")
