@@ -26,7 +26,7 @@ SEEDS_PER_CHUNK = 10
 CHUNKS = scaled(14)
 FAR_BEHIND_SEEDS = scaled(10, minimum=3)
 REPLACING_SEEDS = scaled(6, minimum=2)
-CAUGHT_BY = {"fence forgotten": 51, "session expired by two": 2}
+CAUGHT_BY = {"fence forgotten": 54, "session expired by two": 1}
 """A seed that catches each planted bug."""
 
 

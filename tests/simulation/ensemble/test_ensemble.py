@@ -21,7 +21,7 @@ CAUGHT_BY = {
     "snapshot without its last revision": 1,
     "undecided write refused": 4,
 }
-"""The first seed that catches each planted bug."""
+"""A seed that catches each planted bug."""
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))

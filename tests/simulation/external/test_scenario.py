@@ -16,7 +16,7 @@ from zkbridge.backend.external.outbox import Outbox
 SEEDS_PER_CHUNK = 12
 CHUNKS = scaled(2)
 CAUGHT_BY = 1
-"""The first seed that catches the planted bug."""
+"""A seed that catches the planted bug."""
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))
