@@ -16,9 +16,11 @@ ENSEMBLE = "standaloneEnabled=false\ninitLimit=5\nsyncLimit=2\n"
 @pytest.mark.parametrize(
     ("flags", "lines", "named"),
     [
-        ("--etcd-addr 127.0.0.1:{busy}", "", "give --etcd-addr"),
-        ("--listen-peer-urls http://127.0.0.1:{busy}", "", "give --listen-peer-urls"),
-        ("", ENSEMBLE + "server.1=127.0.0.1:{busy}:{free}\n", "give this server's server.N line"),
+        ("--etcd-addr 127.0.0.1:{busy}", "", "change --etcd-addr"),
+        ("--metrics-addr 127.0.0.1:{busy}", "", "with --metrics-addr"),
+        ("--admin-addr 127.0.0.1:{busy}", "", "with --admin-addr"),
+        ("--listen-peer-urls http://127.0.0.1:{busy}", "", "change --listen-peer-urls"),
+        ("", ENSEMBLE + "server.1=127.0.0.1:{busy}:{free}\n", "change this server's server.N line"),
     ],
 )
 def test_a_busy_port_names_a_setting_of_zkbridge(tmp_path: Path, flags: str, lines: str, named: str) -> None:

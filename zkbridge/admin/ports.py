@@ -13,6 +13,8 @@ from zkbridge.sessions.credentials import AuthRules
 
 METRICS_IDLE_S: Final = 30.0
 """The idle timeout of the metrics port. It is Jetty's default, which ZooKeeper's metrics port uses."""
+_METRICS_SETTINGS: Final = "--metrics-addr (in a zoo.cfg: metricsProvider.httpPort, metricsProvider.httpHost)"
+_ADMIN_SETTINGS: Final = "--admin-addr (in a zoo.cfg: admin.serverPort, admin.serverAddress)"
 
 
 async def open_ports(
@@ -24,13 +26,21 @@ async def open_ports(
         if metrics is not None:
             pages: Pages = MetricsPages(status, metrics.export_jvm_info)
             ports.append(HttpPort("metrics port", ProbePages(status, pages), METRICS_IDLE_S))
-            await ports[-1].open(metrics.host, metrics.port)
+            await _open(ports[-1], metrics.host, metrics.port, _METRICS_SETTINGS)
         if admin is not None:
             pages = AdminPages(status, admin.command_url, auth_rules)
             ports.append(HttpPort("AdminServer", ProbePages(status, pages), admin.idle_timeout_ms / 1000))
-            await ports[-1].open(admin.host, admin.port)
+            await _open(ports[-1], admin.host, admin.port, _ADMIN_SETTINGS)
     except OSError:
         for port in ports:
             await port.close()
         raise
     return ports
+
+
+async def _open(http_port: HttpPort, host: str, port: int, settings: str) -> None:
+    """Opens a port. If that fails, the OSError names the `settings` that select another address."""
+    try:
+        await http_port.open(host, port)
+    except OSError as error:
+        raise OSError(f"{error}; choose another address with {settings}") from error
