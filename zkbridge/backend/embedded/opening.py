@@ -18,9 +18,6 @@ if TYPE_CHECKING:
 
 _log = structlog.get_logger()
 
-SEGMENT_BYTES_DEFAULT: Final = 64 << 20
-"""A segment of the log; the one in use and a spare are reserved, and a third may wait to be dropped."""
-
 LEARNERS_MAX: Final = 1024
 """Observers are many where clients are far away. etcd allows one learner, which is to become a voter soon."""
 
@@ -39,7 +36,7 @@ class StoreSettings:
         data_dir: Path,
         *,
         compaction_retention_s: int,
-        segment_bytes: int = SEGMENT_BYTES_DEFAULT,
+        segment_bytes: int,
         etcd_addr: str = "",
     ) -> None:
         self.data_dir: Final = data_dir

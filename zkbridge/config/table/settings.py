@@ -397,6 +397,7 @@ PREFIX = Text(
 COMPACTION_RETENTION = Number(
     "Seconds for which the store keeps old revisions.",
     flag="--compaction-retention SECONDS", default=3600, least=1)
+# The store reserves the current segment and a spare, and a third may await deletion.
 WAL_SEGMENT_BYTES = Number(
     "Size of a write-ahead log segment. The server reduces it on a small volume.",
     flag="--wal-segment-bytes BYTES", default=64 << 20, least=1 << 20, most=1 << 30)

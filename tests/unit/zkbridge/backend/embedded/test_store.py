@@ -253,7 +253,7 @@ def test_a_directory_in_use_cannot_be_opened_a_second_time(tmp_path: Path) -> No
     first = Member.open(quick_config(tmp_path))
     try:
         with pytest.raises(BackendError, match="in use by process"):
-            open_standalone_store(StoreSettings(tmp_path, compaction_retention_s=3600))
+            open_standalone_store(StoreSettings(tmp_path, compaction_retention_s=3600, segment_bytes=1 << 20))
     finally:
         first._parts.close()
 
