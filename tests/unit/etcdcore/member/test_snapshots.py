@@ -179,7 +179,7 @@ async def test_the_end_of_a_snapshot_that_comes_to_a_member_that_stops_is_refuse
         )
         assert sink is not None
         await three.stop(name)
-        with pytest.raises(SnapshotBroken, match="stops"):
+        with pytest.raises(SnapshotBroken, match="is stopping"):
             await sink.finish()
 
 

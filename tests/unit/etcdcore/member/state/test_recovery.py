@@ -179,5 +179,5 @@ async def test_a_member_that_lost_the_others_goes_on_alone_with_all_that_its_log
 async def test_a_member_that_never_had_a_cluster_cannot_go_on_alone(tmp_path: Path) -> None:
     known = (KnownMember(7, "", ("http://b:2380",)), KnownMember(5, "a", ("http://a:2380",)))
     config = replace(quick_config(tmp_path), joined=JoinedCluster(99, 7, known), force_new_cluster=True)
-    with pytest.raises(DataDirUnusable, match="no state of a cluster"):
+    with pytest.raises(DataDirUnusable, match="holds no cluster configuration"):
         Member.open(config)
