@@ -359,7 +359,7 @@ def pack_numbers(numbers: Sequence[int]) -> bytes:
 
 
 def unpack_numbers(body: bytes) -> list[int]:
-    """Reads what `pack_numbers` wrote."""
+    """Decodes a body of big-endian i64 numbers, as `pack_numbers` writes it."""
     return [NUMBER.unpack_from(body, offset)[0] for offset in range(0, len(body) - NUMBER.size + 1, NUMBER.size)]
 
 

@@ -10,8 +10,6 @@ from abc import ABC, abstractmethod
 from time import perf_counter, thread_time
 from typing import Final, final
 
-from mypy_extensions import trait
-
 from etcdcore.apply.commands import Compaction, LeaseRevoke
 from etcdcore.config.settings import MemberConfig
 from etcdcore.errors import CoreError
@@ -55,7 +53,6 @@ LOW_SPACE_POLL_S: Final = 0.005
 _log = get_logger()
 
 
-@trait
 class TaskOwner(ABC):
     """The operations of a member that its background tasks call."""
 

@@ -1,4 +1,4 @@
-"""What a copy of the whole state is made from, while the member goes on."""
+"""A frozen view of the applied state, from which a snapshot or a backup is copied while the member keeps running."""
 
 from typing import Final, final
 
@@ -9,7 +9,7 @@ from etcdcore.types import LogIndex, Term
 
 @final
 class StateView:
-    """The state as of one log index, which `engine` shows unchanged, and what the engine's tables do not say."""
+    """A read-only view of the engine at one log index, with that entry's term and Raft's configuration there."""
 
     __slots__ = ("conf_state", "engine", "index", "term")
 
