@@ -1,8 +1,8 @@
 """An etcd v3 server in Python: Raft, write-ahead log, MVCC store, leases, watches and etcd's gRPC API.
 
-The package knows nothing of ZooKeeper. `__all__` is its public API (docs/api.md), and `zkbridge` uses nothing else of
-it but the client and a few shared modules, such as the readers of files. Each name is imported on first use, so
-`etcdcore --version` does not load the store, and a member without listeners does not load gRPC, HTTP or TLS.
+Start reading at `server.server`. The package never imports `zkbridge`. `__all__` is its public API (docs/api.md);
+`zkbridge` uses only that, the client and a few shared modules such as `text_files`. Each name is imported on first
+use, so `etcdcore --version` does not load the store, and a member without listeners does not load gRPC, HTTP or TLS.
 """
 
 from importlib import import_module
@@ -35,8 +35,9 @@ if TYPE_CHECKING:
     from etcdcore.bootstrap.differences import roster_differences
     from etcdcore.bootstrap.join import find_place, roster_of
     from etcdcore.bootstrap.static import member_settings, own_settings
+    from etcdcore.config.errors import ConfigError
     from etcdcore.config.initial_cluster import Roster
-    from etcdcore.config.settings import ConfigError, MemberConfig, ServerConfig, TlsConfig
+    from etcdcore.config.settings import MemberConfig, ServerConfig, TlsConfig
     from etcdcore.embed import Etcd, start_etcd
     from etcdcore.errors import (
         CoreError,
@@ -127,7 +128,7 @@ __all__ = [
     "start_etcd",
 ]
 
-_HOMES: Final = {
+_MODULE_OF: Final = {
     "Command": "etcdcore.apply.commands",
     "Compaction": "etcdcore.apply.commands",
     "Compare": "etcdcore.apply.commands",
@@ -153,7 +154,7 @@ _HOMES: Final = {
     "roster_of": "etcdcore.bootstrap.join",
     "roster_differences": "etcdcore.bootstrap.differences",
     "member_settings": "etcdcore.bootstrap.static",
-    "ConfigError": "etcdcore.config.settings",
+    "ConfigError": "etcdcore.config.errors",
     "MemberConfig": "etcdcore.config.settings",
     "ServerConfig": "etcdcore.config.settings",
     "TlsConfig": "etcdcore.config.settings",
@@ -189,12 +190,12 @@ _HOMES: Final = {
     "Term": "etcdcore.types",
     "prefix_end": "etcdcore.types",
 }
-"""Where each name is defined."""
+"""The module that defines each public name."""
 
 
 def __getattr__(name: str) -> object:
-    if name in _HOMES:
-        found = getattr(import_module(_HOMES[name]), name)
+    if name in _MODULE_OF:
+        found = getattr(import_module(_MODULE_OF[name]), name)
     elif name.isidentifier() and not name.startswith("_") and find_spec(f"{__name__}.{name}"):
         # Programs may use `etcdcore.errors.NoSpace` after a plain `import etcdcore`.
         found = import_module(f"{__name__}.{name}")

@@ -1,6 +1,6 @@
-"""The `etcdcore` command as a process, also as `python -m etcdcore`.
+"""The process entry point of the `etcdcore` command and of `python -m etcdcore`.
 
-Everything else is imported inside, so that an interrupt is no traceback while modules load either.
+`main` imports the rest of the package itself, so that Ctrl-C during the imports prints no traceback.
 """
 
 import os
@@ -12,20 +12,20 @@ _EXIT_CLOSED_PIPE = 1
 
 
 def _end_by_interrupt() -> None:
-    """As whoever waits for us expects it: ended by the signal."""
+    """Kills the process with SIGINT, so that its parent sees that a signal ended it."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     os.kill(os.getpid(), signal.SIGINT)
 
 
 def _interrupted(_: int, frame: FrameType | None) -> None:
-    """Python raises the interrupt wherever it is. While a module loads that can be a callback that swallows it."""
+    """Handles SIGINT. During an import it exits at once, because importlib's callbacks can swallow the exception."""
     if frame is not None and frame.f_code.co_filename.startswith("<frozen importlib"):
         _end_by_interrupt()
     raise KeyboardInterrupt
 
 
 def _drop_lost_lines() -> None:
-    """What a full disk or a reader that is gone did not take of the log: at the end Python would fail over it."""
+    """Discards buffered log output that cannot be written (full disk, closed pipe), or Python would fail at exit."""
     try:
         if sys.stderr is not None:
             sys.stderr.flush()
@@ -34,7 +34,7 @@ def _drop_lost_lines() -> None:
 
 
 def main() -> None:
-    """Runs the command. A reader that is gone, as `head` is early, and an interrupt end it without a word."""
+    """Runs the command. Exits without a traceback on Ctrl-C or when the output pipe closes, as with `| head`."""
     try:
         if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
             signal.signal(signal.SIGINT, _interrupted)
@@ -44,7 +44,7 @@ def main() -> None:
             run()
         finally:
             _drop_lost_lines()
-            # Here, not at the interpreter's end, where a failure can only be printed.
+            # Flush here, where a broken pipe can be handled. At interpreter exit it could only be printed.
             if sys.stdout is not None:
                 sys.stdout.flush()
     except BrokenPipeError:

@@ -1,4 +1,4 @@
-"""The click group of both commands. Its errors suggest what was probably meant and never quote a secret."""
+"""The click group of both commands. Its error messages suggest corrections for typos and mask secrets."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -14,17 +14,17 @@ _ARGUMENTS: Final = "etcdcore.arguments"
 
 
 class CommandGroup(click.Group):
-    """Subclasses say which flags are secret, and which other names people use for flags and subcommands."""
+    """A click group whose subclasses define the secret flags and the common aliases of flags and subcommands."""
 
     def masker(self) -> Masker:
         return Masker({})
 
     def flag_aliases(self) -> Mapping[str, str]:
-        """Other names of flags, each with the flag that it stands for."""
+        """Maps the alternative names that users may type to the real flags. Used only for suggestions."""
         return {}
 
     def meant_command(self, ctx: click.Context, word: str) -> str | None:
-        """The words that were probably meant by one that is no subcommand."""
+        """Returns the subcommand to suggest for the unknown subcommand `word`, or None."""
         return closest(word, self.list_commands(ctx))
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -65,7 +65,7 @@ class CommandGroup(click.Group):
             raise click.ClickException(shown) from None
 
     def _meant_flag(self, ctx: click.Context, typed: str) -> str | None:
-        """A flag of the command, or else of one of its subcommands with that subcommand in front."""
+        """Returns the flag to suggest for a mistyped one. A subcommand's flag is prefixed with the subcommand."""
         commands = {"": ctx.command}
         if isinstance(ctx.command, click.Group):
             found = {f"{name} ": ctx.command.get_command(ctx, name) for name in ctx.command.list_commands(ctx)}

@@ -1,11 +1,11 @@
-"""An etcd server inside of any asyncio program.
+"""Runs an etcd server inside any asyncio program.
 
     async with start_etcd(ServerConfig(data_dir="data")) as etcd:
         await etcd.client.put("key", "value")
 
-Any number of them in one process, on any loop (uvloop or asyncio's own). Nothing global is touched: no signal handlers,
-no logging set-up (see `etcdcore.logs.logger`). If the server fails the body is cancelled, and `async with`
-raises what made it fail.
+A process can run any number of servers, on uvloop or on asyncio's own loop. They install no signal handlers and do not
+configure logging (see `etcdcore.logs.logger`). If a server fails, the body is cancelled and `async with` raises the
+server's error.
 """
 
 import asyncio
@@ -17,67 +17,63 @@ from typing import Final, final
 from etcdcore.client.caller import Caller
 from etcdcore.client.client import Client
 from etcdcore.config.settings import ServerConfig
+from etcdcore.exception_groups import unwrap_group
 from etcdcore.logs.logger import SERVER_LOGGER
 from etcdcore.logs.setup import embedded_logger
 from etcdcore.rpc.local import LocalChannel
-from etcdcore.server.server import EtcdServer, ServerLife
+from etcdcore.server.server import EtcdServer, ServerRunner
 
 
 @final
 class Etcd:
-    """A server that is ready, and a client that calls it without a network."""
+    """A running embedded server and an in-process client for it."""
 
-    def __init__(self, life: ServerLife, serving: asyncio.Task[None], server: EtcdServer) -> None:
-        self._life: Final = life
+    def __init__(self, life: ServerRunner, serving: asyncio.Task[None], server: EtcdServer) -> None:
+        self._runner: Final = life
         self._serving: Final = serving
         self.server: Final = server
         self.client: Final = self.new_client()
-        """Calls the services in this process, as nobody in particular; see `new_client` for a user."""
+        """An in-process client without a user. `new_client` creates one that logs in."""
 
     @property
     def config(self) -> ServerConfig:
-        return self._life.config
+        return self._runner.config
 
     @property
     def client_urls(self) -> tuple[str, ...]:
-        """Where other clients can connect, with the ports that were found for port 0."""
+        """The URLs at which network clients can connect. Port 0 is replaced by the port that was bound."""
         return tuple(str(url) for url in self.server.client_urls)
 
     def new_client(self, user: str = "", password: str = "") -> Client:
-        """One more client, in the name of a user if authentication is on."""
+        """Creates another in-process client, which logs in as `user` if authentication is enabled."""
         return Client(Caller(LocalChannel(self.server.services.table), user, password))
 
     async def close(self) -> None:
-        """Stops in order and returns when all is on disk. May be called again, and is by the end of `async with`."""
-        self._life.stop()
+        """Shuts the server down and waits until its data is on disk. Idempotent; leaving `async with` calls it."""
+        self._runner.stop()
         await asyncio.wait((self._serving,))
         await self.client.close()
 
 
 @asynccontextmanager
 async def start_etcd(config: ServerConfig) -> AsyncIterator[Etcd]:
-    """Entered when clients are served. Raises StartError (a taken port, a locked directory) and ConfigError."""
-    life = ServerLife(config)
+    """Starts a server and yields it once it serves clients.
+
+    Raises StartError (a port in use, a locked data directory) and ConfigError.
+    """
+    runner = ServerRunner(config)
     try:
         with embedded_logger(config) as logger:
             context = copy_context()
             context.run(SERVER_LOGGER.set, logger)
             async with asyncio.TaskGroup() as group:
-                serving = group.create_task(life.serve(), name=f"etcd {config.name}", context=context)
-                await life.ready.wait()
-                assert life.server is not None, "ready with a server"
-                etcd = Etcd(life, serving, life.server)
+                serving = group.create_task(runner.serve(), name=f"etcd {config.name}", context=context)
+                await runner.ready.wait()
+                assert runner.server is not None, "ready with a server"
+                etcd = Etcd(runner, serving, runner.server)
                 try:
                     yield etcd
                 finally:
                     await etcd.close()
     except BaseExceptionGroup as group_error:
-        raise _only(group_error) from group_error
-
-
-def _only(error: BaseExceptionGroup[BaseException]) -> BaseException:
-    """What is inside, if it is one."""
-    if len(error.exceptions) > 1:
-        return error
-    inner = error.exceptions[0]
-    return _only(inner) if isinstance(inner, BaseExceptionGroup) else inner
+        raise unwrap_group(group_error) from group_error

@@ -1,6 +1,6 @@
-"""Keeps secrets out of everything that shows a setting: pages, logs, errors and reports. Both packages use it.
+"""Masks secrets wherever a setting is shown: pages, logs, errors and reports. Both packages use this module.
 
-Each table of settings marks its secrets, and a `Masker` is made from the table. A name that is not in the table counts
+Each table of settings marks its secrets, and a `Masker` is built from the table. A name that is not in the table counts
 as secret if it looks like one. Free text is searched for `password=...` and for credentials in URLs.
 """
 
@@ -26,12 +26,12 @@ _ADDRESS_CREDENTIALS: Final = re.compile(
 
 
 def looks_secret(text: str) -> bool:
-    """Whether a name or a comment has a word such as `password` in it."""
+    """Returns whether a name or a comment contains a word such as `password`."""
     return _SECRET_WORD.search(text) is not None
 
 
 def mask_text(text: str) -> str:
-    """The text without the values of password assignments and without the credentials of URLs."""
+    """Masks the values of password assignments and the credentials of URLs in the text."""
     if "@" in text:
         text = _ADDRESS_CREDENTIALS.sub(f"{MASK}@", _URL_CREDENTIALS.sub(f"{MASK}@", text))
     if "=" in text:
@@ -55,7 +55,7 @@ def _mask_field(value: object) -> object:
 
 
 class Masker:
-    """Masks the settings of one table. `marks` says for each name, without dashes in front, whether it is secret."""
+    """Masks the secrets of one table of settings. `marks` maps each name, without dashes, to whether it is secret."""
 
     def __init__(self, marks: Mapping[str, bool]) -> None:
         self._marks: Final = {fold(name): is_secret for name, is_secret in marks.items()}
@@ -63,19 +63,19 @@ class Masker:
         self._secret_patterns: Final = ["(?i)" + re.sub("[._-]", "[._-]?", name) for name in self._secret_names]
 
     def is_secret(self, name: str) -> bool:
-        """Whether the setting is marked as secret, or is unknown and resembles a secret."""
+        """Returns whether the setting is marked as secret, or is unknown and resembles a secret."""
         marked = self._marks.get(fold(name))
         if marked is not None:
             return marked
         if looks_secret(name):
             return _NAMES_A_FILE.search(name) is None
-        # The first test is the cheap one. The second spares a name that is closer to a public setting.
+        # The first test is cheaper. The second exempts a name that is closer to a public setting.
         return closest(name, self._secret_names) is not None and self._marks.get(
             closest(name, self._marks) or "", False
         )
 
     def name(self, name: str) -> str:
-        """The name as it may be shown. If the `=` after a secret's name was forgotten, the rest is the secret."""
+        """Returns a setting's name for display. Masks text after a secret's name, as the `=` may be missing."""
         if fold(name) not in self._marks:
             for pattern in self._secret_patterns:
                 found = re.search(pattern, name)
@@ -84,16 +84,16 @@ class Masker:
         return mask_text(name)
 
     def value(self, name: str, value: str) -> str:
-        """The value as it may be shown."""
+        """Returns a setting's value for display, with secrets masked."""
         if value and self.is_secret(name):
             return MASK
-        # A password that has slipped into another value may contain blanks, so everything after it goes too.
+        # A password inside another value may contain spaces, so everything after it is dropped too.
         masked = mask_text(value)
         start, found, _ = masked.partition(f"={MASK}")
         return start + found if found and masked != value else masked
 
     def arguments(self, arguments: Sequence[str]) -> list[str]:
-        """A command line as it may be shown. Stray words after a secret count as part of it."""
+        """Returns a command line for display, with secrets masked. Stray words after a secret count as part of it."""
         shown: list[str] = []
         is_value_next = is_after_secret = False
         for word in arguments:
@@ -111,7 +111,7 @@ class Masker:
         return shown
 
     def message(self, text: str, arguments: Sequence[str]) -> str:
-        """An error message that may quote words of this command line, as it may be shown."""
+        """Masks the secrets of the command line `arguments` in an error message that may quote them."""
         for word, shown in zip(arguments, self.arguments(arguments), strict=True):
             if word != shown and word.strip("-"):
                 text = shown.join(re.split(rf"(?<![\w-]){re.escape(word)}(?![\w-])", text))

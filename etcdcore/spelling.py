@@ -13,19 +13,19 @@ _NAME_LENGTH_MAX: Final = 200
 
 @functools.lru_cache(maxsize=1024)
 def fold(name: str) -> str:
-    """The name without case and punctuation: `dataDir`, `--data-dir` and `DATA_DIR` all become `datadir`."""
+    """Normalizes case and punctuation: `dataDir`, `--data-dir` and `DATA_DIR` all become `datadir`."""
     return re.sub(r"[^a-z0-9]", "", name.lower())
 
 
 def closest(typed: str, names: Iterable[str], aliases: Mapping[str, str] | None = None) -> str | None:
-    """The name that is most like the typed one, or None if none is close. An alias stands for the name it maps to."""
+    """Returns the name most similar to `typed`, or None if none is close. A match on an alias returns its target."""
     by_folded = {fold(alias): name for alias, name in (aliases or {}).items()} | {fold(name): name for name in names}
     folded = fold(typed[:_NAME_LENGTH_MAX])
     if folded in by_folded:
         return by_folded[folded]
-    # Two swapped letters cost a short name too much of its similarity.
-    for place in range(len(folded) - 1):
-        swapped = folded[:place] + folded[place + 1] + folded[place] + folded[place + 2 :]
+    # In a short name, two swapped letters lower the similarity score too much, so swaps are tried first.
+    for index in range(len(folded) - 1):
+        swapped = folded[:index] + folded[index + 1] + folded[index] + folded[index + 2 :]
         if swapped in by_folded:
             return by_folded[swapped]
     matches = difflib.get_close_matches(folded, by_folded, 1, _SIMILARITY_MIN)
@@ -33,5 +33,5 @@ def closest(typed: str, names: Iterable[str], aliases: Mapping[str, str] | None 
 
 
 def did_you_mean(name: str | None, prefix: str = "") -> str:
-    """The end of a message that suggests the name. Empty for None."""
+    """Returns the "; did you mean ...?" suffix for an error message, or an empty string if `name` is None."""
     return "" if name is None else f"{DID_YOU_MEAN}{prefix}{name}?"

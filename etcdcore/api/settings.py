@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from etcdcore.config.settings import ConfigError
+from etcdcore.config.errors import ConfigError
 from etcdcore.rpc.response_memory import RESPONSE_BYTES_MAX
 
 OVERHEAD_BYTES: Final = 512 * 1024

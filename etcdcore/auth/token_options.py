@@ -6,7 +6,8 @@ Source: etcd server/auth/options.go.
 from dataclasses import dataclass
 from typing import Final
 
-from etcdcore.config.settings import ConfigError, parse_duration
+from etcdcore.config.durations import parse_duration
+from etcdcore.config.errors import ConfigError
 
 SIGN_METHODS: Final = (
     *(family + size for family in ("RS", "PS", "ES", "HS") for size in ("256", "384", "512")),

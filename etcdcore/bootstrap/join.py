@@ -28,14 +28,16 @@ from etcdcore.bootstrap.previous_id import (
     write_previous_member,
 )
 from etcdcore.bootstrap.static import ask_others, has_log
-from etcdcore.config.initial_cluster import SALT_BITS, InitialMember, JoinedCluster, KnownMember, Roster
-from etcdcore.config.settings import (
-    ConfigError,
-    MemberConfig,
-    ServerConfig,
-    check_initial_members,
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.initial_cluster import (
+    SALT_BITS,
+    InitialMember,
+    JoinedCluster,
+    KnownMember,
+    Roster,
     parse_initial_cluster,
 )
+from etcdcore.config.settings import MemberConfig, ServerConfig, check_initial_members
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.listener import Listener

@@ -15,14 +15,9 @@ from pathlib import Path
 from typing import Final
 
 from etcdcore.apply.members import derive_member_id
-from etcdcore.config.initial_cluster import InitialMember, JoinedCluster, KnownMember
-from etcdcore.config.settings import (
-    ConfigError,
-    MemberConfig,
-    ServerConfig,
-    check_initial_members,
-    parse_initial_cluster,
-)
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.initial_cluster import InitialMember, JoinedCluster, KnownMember, parse_initial_cluster
+from etcdcore.config.settings import MemberConfig, ServerConfig, check_initial_members
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.listening import peer_tls_of
 from etcdcore.storage.errors import StorageError

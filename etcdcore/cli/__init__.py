@@ -1,1 +1,1 @@
-"""The `etcdcore` command and its subcommands. Start with `main`."""
+"""The `etcdcore` command and its subcommands. Start with `main`. It may import every other package of etcdcore."""

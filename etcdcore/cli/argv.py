@@ -1,7 +1,7 @@
-"""Subcommands as etcd's command line library takes them: their flags may stand before the word.
+"""Accepts a subcommand's flags before its name, as cobra (etcd's command line library) does.
 
-`gateway --endpoints=a:1 start` is `gateway start --endpoints=a:1`. A flag without an equals sign takes the next word
-along, whatever its kind, since nobody knows it yet. Source: cobra command.go, stripFlags.
+`gateway --endpoints=a:1 start` means `gateway start --endpoints=a:1`. A flag without `=` always consumes the next
+argument, because the flag's type is unknown until the subcommand is found. Source: cobra command.go, stripFlags.
 """
 
 from typing import Final
@@ -11,15 +11,15 @@ import click
 _HELP: Final = ("-h", "--help")
 
 
-class WordFirst(click.Group):
-    """A group that moves its flags behind the subcommand's name."""
+class SubcommandFirstGroup(click.Group):
+    """A click group that accepts flags before the subcommand's name."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        return super().parse_args(ctx, word_first(args))
+        return super().parse_args(ctx, subcommand_first(args))
 
 
-def word_first(arguments: list[str]) -> list[str]:
-    """The same with the first word that is no flag and no flag's value in front; as it was if there is none."""
+def subcommand_first(arguments: list[str]) -> list[str]:
+    """Moves the first argument that is neither a flag nor a flag's value to the front, if there is one."""
     index = 0
     while index < len(arguments):
         argument = arguments[index]

@@ -1,6 +1,6 @@
-"""The `etcdcore` command. Without a subcommand it is `etcd`: the same flags, environment and exit codes.
+"""The `etcdcore` command. Without a subcommand it replaces `etcd`, with the same flags, variables and exit codes.
 
-What a call does not need is not imported: `--version` and `--help` answer before a server could be loaded.
+Modules are imported on demand, so `--version` and `--help` do not load the server.
 """
 
 import os
@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from etcdcore import __version__
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.command_line import (
     COMPLETION_VARIABLE,
     CommandLine,
@@ -18,7 +19,7 @@ from etcdcore.config.flags.command_line import (
     parse_command_line,
 )
 from etcdcore.config.flags.table import MASKER
-from etcdcore.config.settings import ETCD_VERSION, ConfigError
+from etcdcore.config.settings import ETCD_VERSION
 
 if TYPE_CHECKING:
     from etcdcore.config.flags.settings import Settings
@@ -28,7 +29,7 @@ EXIT_USAGE: Final = 2
 
 
 def main() -> None:
-    """The entry point: a subcommand, or etcd's own flags."""
+    """Runs a subcommand, or a server if the arguments are etcd's flags."""
     if sys.flags.optimize:
         print(
             "Python runs with -O (or PYTHONOPTIMIZE), which takes out the checks that keep data safe; run it without",
@@ -47,7 +48,7 @@ def main() -> None:
 
 
 def serve(arguments: Sequence[str]) -> int:
-    """Serves until a signal. Returns the exit status; a signal is raised again instead, as etcd does."""
+    """Runs a server and returns the exit status. A signal that stops it is raised again, as in etcd."""
     try:
         line = parse_command_line(arguments)
         if line.wants_help:
@@ -74,7 +75,7 @@ def serve(arguments: Sequence[str]) -> int:
 
 
 def load_settings(line: CommandLine, environment: Mapping[str, str]) -> "Settings":
-    """From the file if one is named, else from the command line and the environment. Raises ConfigError."""
+    """Loads the configuration file if one is named, otherwise the flags and the environment. Raises ConfigError."""
     from etcdcore.config.flags.settings import build_settings
 
     notes: list[str] = []
@@ -91,7 +92,7 @@ def load_settings(line: CommandLine, environment: Mapping[str, str]) -> "Setting
 
 
 def version_text() -> str:
-    """What `--version` prints."""
+    """Returns the output of `--version`."""
     return (
         f"etcd Version: {ETCD_VERSION}\n"
         f"etcdcore Version: {__version__}\n"
@@ -101,7 +102,7 @@ def version_text() -> str:
 
 
 def is_compiled() -> bool:
-    """Whether what every request passes through is machine code here. Found without loading it."""
+    """Returns whether this is the compiled build, without importing a compiled module."""
     from importlib.util import find_spec
 
     spec = find_spec("etcdcore.mvcc.store")

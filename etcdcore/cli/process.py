@@ -1,7 +1,7 @@
-"""A server as a process: loop, signals, exit status.
+"""Runs a server as a process: sets up the event loop, handles signals and chooses the exit status.
 
-SIGTERM and SIGINT end it once; a second one is ignored meanwhile. Afterwards the signal is raised again with its
-default action, so that whoever started the process sees what ended it (status 143 or 130); process 1 exits with 0.
+The first SIGTERM or SIGINT starts the shutdown, and later ones are ignored. After the shutdown the signal is raised
+again with its default action, so that the parent process sees it (status 143 or 130). PID 1 exits with 0 instead.
 Source: etcd pkg/osutil/interrupt_unix.go.
 """
 
@@ -21,8 +21,8 @@ from etcdcore.config.flags.settings import Settings
 from etcdcore.errors import EngineError
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.listening import StartError
-from etcdcore.server.server import ServerLife
-from etcdcore.server.startup_log import starting_line
+from etcdcore.server.server import ServerRunner
+from etcdcore.server.startup_log import startup_fields
 from etcdcore.storage.errors import StorageError
 
 _log = get_logger()
@@ -31,13 +31,13 @@ EXIT_FAILED: Final = 1
 DEFRAG_FLAG: Final = "bootstrap-defrag-threshold-megabytes"
 NOTIFY_VARIABLE: Final = "NOTIFY_SOCKET"
 SWITCH_INTERVAL_S: Final = 0.0002
-"""How long the loop may keep the interpreter from the log's thread when that comes back from its sync."""
+"""The longest time that the WAL thread waits for the GIL after an fsync."""
 GARBAGE_THRESHOLDS: Final = (50_000, 20, 1000)
-"""Indexes are many objects without cycles: the default thresholds would have the collector walk them all day."""
+"""The indexes hold many objects without cycles, which the default thresholds would make the collector scan often."""
 
 
 def run(settings: Settings) -> int:
-    """Serves until a signal. Returns the exit status."""
+    """Runs the server until a signal stops it. Returns the exit status."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     gc.set_threshold(*GARBAGE_THRESHOLDS)
     for note in settings.notes:
@@ -57,7 +57,7 @@ def run(settings: Settings) -> int:
 
 
 def _causes(error: Exception) -> list[Exception]:
-    """What is inside of groups. Anything but the environment's failures is a bug, and goes on."""
+    """Flattens exception groups. Re-raises bugs, which are all errors but those of startup, storage and the OS."""
     if not isinstance(error, ExceptionGroup):
         return [error]
     expected, bugs = error.split((StartError, StorageError, EngineError, OSError))
@@ -70,29 +70,29 @@ def _causes(error: Exception) -> list[Exception]:
 async def _serve(settings: Settings, received: list[signal.Signals]) -> None:
     is_initialized = has_log(settings.config)
     processors = os.cpu_count() or 1
-    line = starting_line(settings, platform.python_version(), platform.machine(), processors, is_initialized)
+    line = startup_fields(settings, platform.python_version(), platform.machine(), processors, is_initialized)
     threshold_mb = settings.values.get(DEFRAG_FLAG, 0)
     assert isinstance(threshold_mb, int), f"--{DEFRAG_FLAG} is a number"
-    life = ServerLife(settings.config, line, threshold_mb << 20)
+    runner = ServerRunner(settings.config, line, threshold_mb << 20)
 
     def end(number: signal.Signals) -> None:
         if not received:
             received.append(number)
-            life.stop()  # first: if nobody reads the log any more, the line raises
+            runner.stop()  # Stop first: logging raises if the log's pipe is closed.
             _log.info("received signal; stopping", signal=number.name)
 
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, end, number)
     async with asyncio.TaskGroup() as group:
-        notice = group.create_task(_tell_ready(life), name="tell ready")
-        await life.serve()
+        notice = group.create_task(_notify_ready(runner), name="notify ready")
+        await runner.serve()
         notice.cancel()
 
 
-async def _tell_ready(life: ServerLife) -> None:
-    """Tells systemd, or who else started us with a socket to tell, as etcd does (sd_notify)."""
-    await life.ready.wait()
+async def _notify_ready(runner: ServerRunner) -> None:
+    """Sends READY=1 to `NOTIFY_SOCKET` (systemd's sd_notify) once the server is ready, as etcd does."""
+    await runner.ready.wait()
     address = os.environ.get(NOTIFY_VARIABLE, "")
     if not address:
         return

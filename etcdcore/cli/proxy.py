@@ -1,6 +1,6 @@
-"""`etcdcore gateway start` and `etcdcore grpc-proxy start`, with etcd's flags.
+"""The subcommands `etcdcore gateway start` and `etcdcore grpc-proxy start`, with etcd's flags.
 
-What serves is imported late, so that no other command waits for it.
+The proxies are imported on demand, so that other subcommands start quickly.
 """
 
 import asyncio
@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 from click.core import ParameterSource
 
-from etcdcore.cli.argv import WordFirst
-from etcdcore.config.settings import ConfigError, ServerConfig, parse_duration
+from etcdcore.cli.argv import SubcommandFirstGroup
+from etcdcore.config.durations import parse_duration
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import ServerConfig
 
 if TYPE_CHECKING:
     from etcdcore.client.remote import RemoteChannel
@@ -40,14 +42,14 @@ class _Duration(click.ParamType):  # type: ignore[type-arg]  # Before click 8.4 
 _DURATION: Final = _Duration()
 
 
-@click.group("gateway", cls=WordFirst)
+@click.group("gateway", cls=SubcommandFirstGroup)
 def gateway() -> None:
-    """A static TCP address in front of servers that change."""
+    """A TCP proxy that gives a changing set of servers one stable address."""
 
 
-@click.group("grpc-proxy", cls=WordFirst)
+@click.group("grpc-proxy", cls=SubcommandFirstGroup)
 def grpc_proxy() -> None:
-    """A proxy that merges watches and renewals, caches reads, and hides a prefix."""
+    """A gRPC proxy that merges watches and lease renewals, caches reads, and can prefix all keys."""
 
 
 def _discovery(command: Callable[..., None]) -> Callable[..., None]:
@@ -63,7 +65,7 @@ def _discovery(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _without_effect(command: Callable[..., None]) -> Callable[..., None]:
-    """Flags of etcd's proxy that change nothing that a client of ours could see."""
+    """Adds the flags of etcd's gRPC proxy that are accepted but have no effect."""
     for option in (
         click.option("--dial-keepalive-time", default="0s", help="No effect: servers are not pinged."),
         click.option("--dial-keepalive-timeout", default="20s", help="No effect: servers are not pinged."),
@@ -98,7 +100,9 @@ def gateway_start(
         raise click.BadParameter(f"must be more than 0s, got {retry_delay}s", param_hint="--retry-delay")
 
     async def serve() -> None:
-        found = await _find(endpoints, discovery_srv, discovery_srv_name, insecure_discovery and not trusted_ca_file)
+        found = await _find_endpoints(
+            endpoints, discovery_srv, discovery_srv_name, insecure_discovery and not trusted_ca_file
+        )
         ready = asyncio.get_running_loop().create_future()
         ready.add_done_callback(lambda done: _announce("gateway", host, done))
         await TcpGateway(found, retry_delay).serve(host, port, ready)
@@ -188,7 +192,7 @@ def proxy_start(
     for name in without_effect:
         if click.get_current_context().get_parameter_source(name) is ParameterSource.COMMANDLINE:
             click.echo(f"grpc-proxy: --{name.replace('_', '-')} has no effect here", err=True)
-    if cert and (refusal := _name_in(cert)):
+    if cert and (refusal := _check_proxy_certificate(cert)):
         raise click.ClickException(refusal)
     if bool(resolver_prefix) != bool(resolver_ttl):
         raise click.UsageError("--resolver-prefix and --resolver-ttl go together: give both or none")
@@ -222,7 +226,7 @@ def proxy_start(
     verifier = None if port_tls is None else CertificateVerifier(port_tls, "client")
 
     async def serve() -> None:
-        found = await _find(endpoints, discovery_srv, discovery_srv_name, insecure_discovery)
+        found = await _find_endpoints(endpoints, discovery_srv, discovery_srv_name, insecure_discovery)
         is_secure = bool(cacert or cert) or any(endpoint.is_secure for endpoint in found)
         tls = ClientTls(cacert, cert, key) if is_secure else None
         channel = RemoteChannel([endpoint.address for endpoint in found], tls)
@@ -262,8 +266,11 @@ async def _serve_proxy(proxy: "GrpcProxy", channel: "RemoteChannel", interval_s:
         syncing.cancel()
 
 
-def _name_in(cert_file: str) -> str:
-    """Why etcd's proxy does not take the certificate: with auth on, all clients would act as that user. Else empty."""
+def _check_proxy_certificate(cert_file: str) -> str:
+    """Returns an error message if the certificate is unreadable or has a common name, otherwise an empty string.
+
+    etcd's proxy refuses a common name too: with authentication enabled, all clients would act as that user.
+    """
     from cryptography import x509
 
     from etcdcore.tls.certificates import common_name
@@ -277,7 +284,7 @@ def _name_in(cert_file: str) -> str:
     return f"cert has non empty Common Name ({name}): {cert_file}; give the proxy one without" if name else ""
 
 
-async def _find(endpoints: str, domain: str, name: str, insecure: bool) -> "list[FoundEndpoint]":
+async def _find_endpoints(endpoints: str, domain: str, name: str, insecure: bool) -> "list[FoundEndpoint]":
     from etcdcore.proxy.discovery import FoundEndpoint, discover
 
     if domain:
@@ -291,7 +298,7 @@ async def _find(endpoints: str, domain: str, name: str, insecure: bool) -> "list
 
 
 def _address(text: str) -> tuple[str, int]:
-    """Raises click.UsageError."""
+    """Parses `host:port`. Raises click.UsageError."""
     host, separator, port = text.strip().rstrip("/").rpartition(":")
     if not separator or not port.isdecimal() or int(port) > 65535:
         raise click.UsageError(f"{text!r} is no address; expected host:port")
@@ -304,7 +311,7 @@ def _announce(what: str, host: str, done: "asyncio.Future[int]") -> None:
 
 
 def _run(work: Coroutine[Any, Any, None]) -> None:
-    """Until SIGTERM or SIGINT; what keeps it from starting is one line with exit status 1."""
+    """Runs `work` until SIGTERM or SIGINT. A failure to start prints one line and exits with status 1."""
     import uvloop
 
     from etcdcore.logs.setup import set_up_logs

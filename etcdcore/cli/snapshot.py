@@ -1,6 +1,6 @@
-"""`etcdcore snapshot save | status | restore`: the flags and texts of `etcdctl snapshot save` and `etcdutl snapshot`.
+"""The subcommands `etcdcore snapshot save | status | restore`, with the flags and output of etcdctl and etcdutl.
 
-What does the work is imported late, so that no other command waits for it.
+The implementation is imported on demand, so that other subcommands start quickly.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from etcdcore.cli.argv import WordFirst
+from etcdcore.cli.argv import SubcommandFirstGroup
 
 if TYPE_CHECKING:
     from etcdcore.backup.restore import RestoreReport
@@ -22,9 +22,9 @@ _DEFAULT_PEER_URL: Final = "http://localhost:2380"
 _FILE: Final = click.Path(path_type=Path)
 
 
-@click.group("snapshot", cls=WordFirst)
+@click.group("snapshot", cls=SubcommandFirstGroup)
 def snapshot() -> None:
-    """Save a snapshot of a running server, look at one, make a data directory from one."""
+    """Save, inspect or restore a snapshot."""
 
 
 @snapshot.command("save")
@@ -36,7 +36,7 @@ def snapshot() -> None:
 @click.option("--user", default="", help="name[:password]; asked for when it is missing.")
 @click.option("--password", default="", help="Then --user is the name alone.")
 def save_command(filename: Path, endpoints: str, cacert: str, cert: str, key: str, user: str, password: str) -> None:
-    """Store a snapshot of a server in a file, with its digest."""
+    """Save a snapshot of a running server to a file, with its SHA-256 digest."""
     from etcdcore.backup.snapshot_file import SnapshotRefused
     from etcdcore.cli.snapshot_save import save_snapshot
     from etcdcore.client.certificates import ClientTls
@@ -62,7 +62,7 @@ def save_command(filename: Path, endpoints: str, cacert: str, cert: str, key: st
     "-w", "--write-out", type=click.Choice(["simple", "json", "table", "fields"]), default="simple", show_default=True
 )
 def status_command(filename: Path, write_out: str) -> None:
-    """Check a snapshot, and say its hash, revision, number of keys, size and version."""
+    """Verify a snapshot and print its hash, revision, number of keys, size and version."""
     from etcdcore.backup.snapshot_file import SnapshotRefused
     from etcdcore.backup.status import FORMATS, read_status
 
@@ -98,7 +98,7 @@ def restore_command(
     mark_compacted: bool,
     initial_memory_map_size: int,
 ) -> None:
-    """Make the data directory of a new member from a snapshot, ours or a real etcd's, or from etcd's member/snap/db."""
+    """Create a new member's data directory from a snapshot of etcdcore or etcd, or from etcd's member/snap/db."""
     from etcdcore.backup.restore import RestoreConfig, restore
     from etcdcore.backup.snapshot_file import SnapshotRefused
 
@@ -121,8 +121,8 @@ def restore_command(
         report = restore(config)
     except SnapshotRefused as error:
         raise click.ClickException(str(error)) from error
-    _say("added member", _added_member(report, config.peer_urls))
-    _say("restored snapshot", {"path": str(filename), "data-dir": str(report.data_dir)})
+    _print_log_line("added member", _added_member(report, config.peer_urls))
+    _print_log_line("restored snapshot", {"path": str(filename), "data-dir": str(report.data_dir)})
     print(
         f"restored {report.record_count} records up to revision {report.revision} to {report.data_dir}: "
         f"member {report.member_id:x} of cluster {report.cluster_id:x}",
@@ -140,7 +140,7 @@ def _added_member(report: "RestoreReport", peer_urls: Sequence[str]) -> dict[str
     }
 
 
-def _say(message: str, fields: Mapping[str, object]) -> None:
-    """As etcdutl's log on a terminal: scripts take the new ids from there."""
+def _print_log_line(message: str, fields: Mapping[str, object]) -> None:
+    """Prints a log line in etcdutl's console format, from which scripts read the new ids."""
     stamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     print(f"{stamp}\tinfo\tsnapshot/restore\t{message}\t{json.dumps(fields)}", file=sys.stderr)

@@ -1,4 +1,4 @@
-"""Takes a snapshot of a running server into a file: nothing has the file's name before it is whole and on the disk."""
+"""Downloads a snapshot of a running server. The file gets its final name only after it is verified and synced."""
 
 import hashlib
 import os
@@ -10,7 +10,7 @@ from etcdcore.storage.file_ops import FILE_MODE, OsFileOps
 
 
 async def save_snapshot(path: Path, client: Client) -> None:
-    """Closes the client. Raises SnapshotRefused for a wrong digest, EtcdError and OSError."""
+    """Saves a snapshot to `path` and closes the client. Raises SnapshotRefused (bad digest), EtcdError and OSError."""
     part = path.with_name(path.name + ".part")
     async with client:
         try:
@@ -26,7 +26,8 @@ async def _fetch(part: Path, client: Client) -> None:
     descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, FILE_MODE)
     with os.fdopen(descriptor, "wb") as file:
         digest = hashlib.sha256()
-        # The digest at the end is of what came before, and nothing says which piece is the last.
+        # The stream ends with the digest of the preceding bytes, and no message is marked as the last, so the final
+        # bytes are always held back from the hash.
         held = b""
         size = 0
         async for blob in client.maintenance.snapshot():

@@ -1,6 +1,6 @@
-"""What `etcdcore` does beside serving, and what a shell may complete.
+"""The click group of `etcdcore`'s subcommands, and shell completion.
 
-Serving itself does not come this way, since its flags are etcd's and not click's; here it is known for its name.
+`serve` is listed here only for help and completion. It parses its flags as Go does, without click.
 """
 
 from typing import Final
@@ -19,7 +19,7 @@ SHELLS: Final = ("bash", "zsh", "fish")
 
 
 def _flags(start: str) -> list[CompletionItem]:
-    """etcd's flags that begin so."""
+    """Returns completions for the etcd flags that begin with `start`."""
     if not start.startswith("-"):
         return []
     return [
@@ -44,13 +44,13 @@ class _Serve(click.Command):
 
 @click.group(cls=_Commands, context_settings={"help_option_names": ["-h", "--help"]})
 def commands() -> None:
-    """What `etcdcore` does beside serving."""
+    """The subcommands of etcdcore."""
 
 
 @commands.command("completion")
 @click.argument("shell", type=click.Choice(SHELLS))
 def completion(shell: str) -> None:
-    """Print a script that completes etcdcore's words: source <(etcdcore completion bash)."""
+    """Print a shell completion script: source <(etcdcore completion bash)."""
     found = get_completion_class(shell)
     assert found is not None, "click knows the three shells"
     click.echo(found(commands, {}, "etcdcore", COMPLETION_VARIABLE).source())

@@ -1,11 +1,11 @@
-"""An etcd client for asyncio: one interface over two channels, a server in this process and any etcd over gRPC.
+"""An asyncio etcd client that works with an in-process server or with any etcd over gRPC.
 
-`client` (read it first) has the calls; `requests` builds what they send; `watch`, `lease`, `concurrency` and `admin`
-are its parts. Below them `caller` decides what is tried again and renews tokens, over a channel (`rpc.channel`):
-`rpc.local` hands bytes to a table of methods in this process, `remote` to grpcio, `h2_channel` to connections of our
-own, for those who make many calls. Responses are etcd's own messages.
+Start with `client`, which has the calls. `requests` builds the request messages, and `watch`, `lease`, `concurrency`
+and `admin` implement groups of calls. `caller` retries calls and renews auth tokens. It sends them through one of three
+channels (`rpc.channel`): `rpc.local` (in-process), `remote` (grpcio) or `h2` (our own, cheaper HTTP/2 client).
+Responses are etcd's protobuf messages.
 
-Imports rpc, pb, errors; knows no member and no server. grpcio is loaded when somebody asks for `connect`.
+The package imports `rpc`, `http2`, `tls` and `pb`, never a member or a server. grpcio loads on first use of `connect`.
 """
 
 from typing import TYPE_CHECKING

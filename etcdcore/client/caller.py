@@ -1,8 +1,9 @@
-"""One call and what is done about its failure: tried again where clientv3 does, with a new token where it gets one.
+"""Makes a client's calls, with the retries and token renewal of etcd's Go client (clientv3).
 
-Reads are tried again while no server is available, writes only if no server can have seen them. What a learner refuses
-is asked of the others. A server that does not answer in time is left, though it may answer pings: its disk hangs, say.
-Streams are opened by their owners, who know where to go on. Source: etcd client/v3/retry.go, retry_interceptor.go.
+A read is retried while no server is available. A write is retried only if no server can have received it. A call that a
+learner refuses is retried on other endpoints. After a timeout the client switches endpoints, because a server can
+answer pings while its disk hangs. Streams are not retried here, since only their owners know where to resume.
+Source: etcd client/v3/retry.go, retry_interceptor.go.
 """
 
 import asyncio
@@ -26,7 +27,7 @@ from etcdcore.rpc.status import EtcdError
 
 ATTEMPTS_MAX: Final = 100
 LEARNER_ATTEMPTS_MAX: Final = 8
-"""As many members as a cluster should have: where all are learners, the caller hears it soon."""
+"""About the size of the largest sensible cluster, so that a call fails soon if every endpoint is a learner."""
 RETRY_PAUSE_S: Final = 0.025
 _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
 _TOKEN_ERRORS: Final = (InvalidAuthToken, UserNameEmpty, AuthRevisionOld)
@@ -36,7 +37,7 @@ Response = TypeVar("Response", bound=Message)
 
 @final
 class Caller:
-    """A channel with a user, if there is one."""
+    """Sends calls through a channel, logs in as the user if there is one, and retries where that is safe."""
 
     def __init__(self, channel: Channel, user: str = "", password: str = "", timeout_s: float | None = None) -> None:
         self._channel: Final = channel
@@ -44,25 +45,25 @@ class Caller:
         self._password: Final = password
         self._timeout_s: Final = timeout_s
         self._token = ""
-        self.turn = 0
-        """Grows when calls begin to go to another server."""
+        self.switch_count = 0
+        """Counts the switches to another endpoint."""
 
     async def read(self, path: str, request: Message, kind: type[Response], timeout_s: float | None = None) -> Response:
-        """A call that may be repeated, since it changes nothing."""
+        """Makes a read-only call, which is retried while the server is unavailable."""
         return kind.FromString(await self._call(path, request.SerializeToString(), timeout_s, True))
 
     async def write(
         self, path: str, request: Message, kind: type[Response], timeout_s: float | None = None
     ) -> Response:
-        """A call that is made once: repeated only if it cannot have reached a server."""
+        """Makes a mutating call, which is retried only if it cannot have reached a server."""
         return kind.FromString(await self._call(path, request.SerializeToString(), timeout_s, False))
 
     async def write_encoded(self, path: str, request: bytes, timeout_s: float) -> bytes:
-        """`write` for a caller who encodes and decodes."""
+        """Like `write`, but takes and returns serialized messages."""
         return await self._call(path, request, timeout_s, False)
 
     async def open_stream(self, path: str, needs_leader: bool = False) -> Stream:
-        """A new stream under the user's token."""
+        """Opens a stream that carries the user's auth token."""
         if self._user and not self._token:
             await self._log_in()
         metadata = self._metadata()
@@ -71,17 +72,21 @@ class Caller:
         return self._channel.stream(path, metadata)
 
     def try_another(self) -> None:
-        self.turn += 1
+        self.switch_count += 1
         self._channel.try_another()
 
-    def leave(self, turn: int) -> None:
-        """`try_another`, unless somebody has done so since that turn: of two servers the first would be next again."""
-        if self.turn == turn:
+    def switch_once(self, switch_count: int) -> None:
+        """Switches to another endpoint, unless that has happened since the caller read `switch_count`.
+
+        Otherwise two calls that fail together would switch twice, which with two endpoints leads back to the failed
+        one.
+        """
+        if self.switch_count == switch_count:
             self.try_another()
 
     async def renew_token_for(self, error: EtcdError) -> bool:
-        """Whether the error was about the token, and there is a new one now."""
-        if not self._is_about_token(error):
+        """Renews the auth token and returns True if `error` means that the token is missing, invalid or outdated."""
+        if not self._is_token_error(error):
             return False
         await self.renew_token()
         return True
@@ -100,20 +105,20 @@ class Caller:
     async def _call(self, path: str, encoded: bytes, timeout_s: float | None, is_repeatable: bool) -> bytes:
         limit_s = self._timeout_s if timeout_s is None else timeout_s
         began_s = asyncio.get_running_loop().time()
-        turn = self.turn
+        switch_count = self.switch_count
         try:
             async with asyncio.timeout(limit_s):
                 return await self._repeat(path, encoded, limit_s, is_repeatable)
         except TimeoutError as error:
-            self.leave(turn)
+            self.switch_once(switch_count)
             raise EtcdError(DEADLINE_EXCEEDED, "context deadline exceeded") from error
         except EtcdError as error:
             is_over = limit_s is not None and asyncio.get_running_loop().time() >= began_s + limit_s
             if is_over:
-                self.leave(turn)
+                self.switch_once(switch_count)
             if error.code != CANCELED or not is_over:
                 raise
-            # The server has the deadline too, and its reset may come before our own clock is looked at.
+            # The server enforces the deadline too, and its stream reset may arrive before our own timer fires.
             raise EtcdError(DEADLINE_EXCEEDED, "context deadline exceeded") from error
 
     async def _repeat(self, path: str, request: bytes, timeout_s: float | None, is_repeatable: bool) -> bytes:
@@ -121,14 +126,14 @@ class Caller:
         needs_login = bool(self._user) and not self._token
         attempt_count = 0
         while True:
-            turn = self.turn
+            switch_count = self.switch_count
             try:
                 if needs_login:
                     await self._log_in()
                     needs_login = False
                 return await self._channel.unary(path, request, self._metadata(), timeout_s)
             except EtcdError as error:
-                if not has_new_token and self._is_about_token(error):
+                if not has_new_token and self._is_token_error(error):
                     has_new_token = needs_login = True
                     continue
                 attempt_count += 1
@@ -139,14 +144,14 @@ class Caller:
                     may_repeat, attempts_max = True, LEARNER_ATTEMPTS_MAX
                 if not may_repeat or attempt_count >= attempts_max:
                     raise
-            self.leave(turn)
+            self.switch_once(switch_count)
             await asyncio.sleep(RETRY_PAUSE_S)
 
-    def _is_about_token(self, error: EtcdError) -> bool:
+    def _is_token_error(self, error: EtcdError) -> bool:
         return bool(self._user) and any(error.is_(kind) for kind in _TOKEN_ERRORS)
 
     async def _log_in(self) -> None:
-        """A user may be given although authentication is off."""
+        """Obtains an auth token. It is not an error if the server has authentication disabled."""
         try:
             await self.renew_token()
         except EtcdError as error:

@@ -1,4 +1,4 @@
-"""Whom a client trusts and who it is, read anew when its files change."""
+"""A client's TLS settings, and the reloading of its certificate files when they change."""
 
 import os
 import time
@@ -10,66 +10,66 @@ from etcdcore.tls.pem import Credentials, read_credentials
 
 Loaded = TypeVar("Loaded")
 
-FILES_PAUSE_S: Final = 5.0
-"""Between two looks at the files of certificates."""
+FILE_CHECK_INTERVAL_S: Final = 5.0
+"""The minimum time between two checks of the certificate files."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClientTls:
-    """Whom to trust, and who we are; files in PEM."""
+    """The TLS settings of a client: trusted CAs, and its own certificate and key. All files are PEM."""
 
     ca_file: str = ""
-    """The system's authorities without one."""
+    """The trusted CAs. If empty, the system's CAs are trusted."""
     cert_file: str = ""
     key_file: str = ""
     server_name: str = ""
-    """The name that the server's certificate must have, if it is not the endpoint's."""
+    """The name to verify in the server's certificate, if it differs from the endpoint's host."""
     ca_data: bytes = b""
-    """Instead of the file with the authorities."""
+    """The trusted CAs as PEM bytes, instead of `ca_file`."""
 
 
 def credentials_of(tls: ClientTls) -> Credentials:
-    """Reads the files. Raises OSError."""
+    """Reads the PEM files that `tls` names. Raises OSError."""
     return read_credentials(ca_file=tls.ca_file, cert_file=tls.cert_file, key_file=tls.key_file, ca_data=tls.ca_data)
 
 
 @final
 class Certificates(Generic[Loaded]):
-    """What `load` makes of the files, as they were when they were last whole."""
+    """Caches the TLS object that `load` builds from the certificate files, and rebuilds it when they change."""
 
     def __init__(self, tls: ClientTls | None, load: Callable[[ClientTls], Loaded]) -> None:
-        """Raises OSError for files that can't be read."""
+        """Loads the certificate files. Raises OSError if they cannot be read."""
         self._tls: Final = tls
         self._load: Final = load
-        self._files_at = _changed_at(tls)
-        self._looked_s = time.monotonic()
+        self._mtimes = _mtimes_of(tls)
+        self._checked_s = time.monotonic()
         self._loaded = None if tls is None else load(tls)
         self.server_name: Final = "" if tls is None else tls.server_name
 
     def loaded(self) -> Loaded:
-        """For a new connection."""
+        """Returns the TLS object to use for a new connection."""
         if self._loaded is None:
             self._loaded = self._load(ClientTls())
         return self._loaded
 
     def have_changed(self) -> bool:
-        """Looks at the files now and then: true once for each change."""
+        """Reloads the files and returns True if they have changed. Checks at most once per `FILE_CHECK_INTERVAL_S`."""
         now_s = time.monotonic()
-        if self._tls is None or now_s - self._looked_s < FILES_PAUSE_S:
+        if self._tls is None or now_s - self._checked_s < FILE_CHECK_INTERVAL_S:
             return False
-        self._looked_s = now_s
-        files_at = _changed_at(self._tls)
-        if files_at == self._files_at:
+        self._checked_s = now_s
+        mtimes = _mtimes_of(self._tls)
+        if mtimes == self._mtimes:
             return False
         try:
             self._loaded = self._load(self._tls)
         except OSError:
-            return False  # They are being written; the next look finds them.
-        self._files_at = files_at
+            return False  # The files are probably being written. The next check retries.
+        self._mtimes = mtimes
         return True
 
 
-def _changed_at(tls: ClientTls | None) -> tuple[float, ...]:
-    """When each of the files was written; 0 for one that is not there."""
+def _mtimes_of(tls: ClientTls | None) -> tuple[float, ...]:
+    """Returns the modification time of each file, or 0 for a missing one."""
     files = () if tls is None else (tls.ca_file, tls.cert_file, tls.key_file)
     return tuple([os.stat(file).st_mtime if file and os.path.exists(file) else 0.0 for file in files])

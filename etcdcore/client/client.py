@@ -1,4 +1,4 @@
-"""The client: what it offers, in one place. Get one by `etcdcore.client.connect`, or from a server in this process."""
+"""The `Client` class. `connect`, `connect_http2` and an embedded server (`Etcd.client`) provide instances."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _LEASE: Final = "/etcdserverpb.Lease/"
 
 @final
 class Client:
-    """One cluster. Safe to share by any number of tasks of one loop; all calls raise EtcdError.
+    """A client of one etcd cluster. Any number of tasks of one event loop may share it. Failed calls raise EtcdError.
 
     Responses are etcd's messages: `(await client.get("k")).kvs[0].value`, and the revision is in `.header.revision`.
     """
@@ -42,7 +42,7 @@ class Client:
         await self.close()
 
     async def close(self) -> None:
-        """Calls in progress are cancelled. May be called again."""
+        """Closes the client and cancels the calls in progress. Idempotent."""
         await self._caller.close()
 
     # --- keys ---
@@ -50,7 +50,7 @@ class Client:
     async def get(
         self, key: Text, *, timeout_s: float | None = None, **options: Unpack[RangeOptions]
     ) -> rpc_pb2.RangeResponse:
-        """One key, or an interval (`prefix=True`, `range_end=`, `from_key=True`), at the latest revision."""
+        """Reads one key or a key range (`prefix=True`, `range_end=`, `from_key=True`)."""
         request = requests.get(key, **options)
         return await self._caller.read(_KV + "Range", request, rpc_pb2.RangeResponse, timeout_s)
 
@@ -64,7 +64,7 @@ class Client:
     async def delete(
         self, key: Text, *, timeout_s: float | None = None, **options: Unpack[DeleteOptions]
     ) -> rpc_pb2.DeleteRangeResponse:
-        """Deletes one key, or an interval; `deleted` says how many there were."""
+        """Deletes one key or a key range. The response's `deleted` is the number of deleted keys."""
         request = requests.delete(key, **options)
         return await self._caller.write(_KV + "DeleteRange", request, rpc_pb2.DeleteRangeResponse, timeout_s)
 
@@ -76,26 +76,27 @@ class Client:
         *,
         timeout_s: float | None = None,
     ) -> rpc_pb2.TxnResponse:
-        """All or nothing; compares and operations are built by `etcdcore.client.requests`."""
+        """Runs an atomic transaction. `etcdcore.client.requests` builds the compares and operations."""
         request = requests.txn(compares, success, failure)
         return await self._caller.write(_KV + "Txn", request, rpc_pb2.TxnResponse, timeout_s)
 
     async def txn_encoded(self, request: bytes, timeout_s: float) -> bytes:
-        """A `TxnRequest` that the caller has encoded; the `TxnResponse` is his to decode. For those who send many."""
+        """Sends a serialized `TxnRequest` and returns the serialized `TxnResponse`. Meant for hot paths."""
         return await self._caller.write_encoded(_KV + "Txn", request, timeout_s)
 
     async def compact(
         self, revision: int, *, physical: bool = False, timeout_s: float | None = None
     ) -> rpc_pb2.CompactionResponse:
-        """Gives up the history before the revision."""
+        """Discards the history before the revision."""
         request = rpc_pb2.CompactionRequest(revision=revision, physical=physical)
         return await self._caller.write(_KV + "Compact", request, rpc_pb2.CompactionResponse, timeout_s)
 
     def watch(self, key: Text, *, needs_leader: bool = False, **options: Unpack[WatchOptions]) -> Watch:
-        """Changes of one key or an interval, from now or from a revision on, over broken connections too.
+        """Watches one key or a key range, from now or from `start_revision`. The watch resumes after a lost connection.
 
-        To be used as `async with client.watch("k", prefix=True) as watch: async for response in watch: ...`; once it is
-        entered, every later change is seen.
+        Use it as `async with client.watch("k", prefix=True) as watch: async for response in watch: ...`. It reports
+        every
+        change that happens after the block is entered.
         """
         return Watch(self._caller, requests.watch(key, **options), needs_leader)
 
@@ -104,42 +105,44 @@ class Client:
     async def lease_grant(
         self, ttl_s: int, *, lease_id: int = 0, timeout_s: float | None = None
     ) -> rpc_pb2.LeaseGrantResponse:
-        """A lease that runs out unless it is renewed; the server picks an id, and raises a small TTL."""
+        """Grants a lease. The server picks the id if `lease_id` is 0, and raises a TTL that is below its minimum."""
         return await grant(self._caller, ttl_s, lease_id, timeout_s)
 
     async def lease_revoke(self, lease_id: int, *, timeout_s: float | None = None) -> rpc_pb2.LeaseRevokeResponse:
-        """Ends a lease, and deletes its keys."""
+        """Revokes a lease, which deletes its keys."""
         return await revoke(self._caller, lease_id, timeout_s)
 
     async def lease_time_to_live(
         self, lease_id: int, *, keys: bool = False, timeout_s: float | None = None
     ) -> rpc_pb2.LeaseTimeToLiveResponse:
-        """Seconds left, -1 for a lease that is not there."""
+        """Returns a lease's remaining time in seconds as `TTL`, which is -1 if the lease does not exist."""
         request = rpc_pb2.LeaseTimeToLiveRequest(ID=lease_id, keys=keys)
         kind = rpc_pb2.LeaseTimeToLiveResponse
         return await self._caller.read(_LEASE + "LeaseTimeToLive", request, kind, timeout_s)
 
     async def leases(self, *, timeout_s: float | None = None) -> rpc_pb2.LeaseLeasesResponse:
-        """All of them."""
+        """Lists all leases."""
         request = rpc_pb2.LeaseLeasesRequest()
         return await self._caller.read(_LEASE + "LeaseLeases", request, rpc_pb2.LeaseLeasesResponse, timeout_s)
 
     async def lease_keep_alive_once(self, lease_id: int) -> int:
-        """Renews; returns the seconds it has again. Raises LeaseLost."""
+        """Renews a lease once and returns its TTL in seconds. Raises LeaseLost."""
         return await keep_alive_once(self._caller, lease_id)
 
     def renewals(self) -> Renewals:
-        """Keeps many leases alive over one stream."""
+        """Returns an object that renews many leases over one stream."""
         return Renewals(self._caller)
 
     async def lease_keep_alive(self, lease_id: int) -> None:
-        """Long-lived: renews each third of the TTL until cancelled. Raises LeaseLost."""
+        """Renews a lease every third of its TTL until cancelled. Raises LeaseLost."""
         await keep_alive(self._caller, lease_id)
 
     @asynccontextmanager
     async def lease(self, ttl_s: int) -> AsyncIterator[KeptLease]:
-        """A lease kept alive inside of `async with`, and revoked behind it. If it is lost the body is cancelled and
-        LeaseLost raised."""
+        """Grants a lease, keeps it alive during the `async with` block, and revokes it afterwards.
+
+        If the lease is lost, the block is cancelled and LeaseLost is raised.
+        """
         async with kept_lease(self._caller, ttl_s) as lease:
             yield lease
 
@@ -147,11 +150,15 @@ class Client:
 
     @asynccontextmanager
     async def lock(self, name: Text, *, ttl_s: int = 60) -> AsyncIterator[bytes]:
-        """Held inside of `async with`; yields the key that stands for it while it is held (compare it in transactions).
-        If the lock is lost the body is cancelled and LeaseLost raised."""
+        """Holds a distributed lock during the `async with` block.
+
+        Yields a key that exists while the lock is held, so transactions can compare it. If the lock is lost, the block
+        is
+        cancelled and LeaseLost is raised.
+        """
         async with self.lease(ttl_s) as lease, held_lock(self._caller, name, lease.lease_id) as key:
             yield key
 
     def election(self, name: Text) -> Election:
-        """Campaign, proclaim, resign, and see who leads."""
+        """Returns a handle for the leader election of this name."""
         return Election(self._caller, requests.encode(name))

@@ -1,4 +1,4 @@
-"""What a client's calls can end with, beside the refusals of `rpc.status`."""
+"""The client's own subclasses of `rpc.status.EtcdError`."""
 
 from typing import Final
 
@@ -9,16 +9,16 @@ NOT_FOUND: Final = 5
 
 
 class WatchCompacted(EtcdError):
-    """The history from which a watch was to go on is gone: read anew, then watch from there."""
+    """A watch cannot continue because its next revision was compacted. Read the keys again and watch from there."""
 
     def __init__(self, compact_revision: int) -> None:
         super().__init__(OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted")
         self.compact_revision: Final = compact_revision
-        """The first revision that can still be watched from."""
+        """The oldest revision from which a watch can still start."""
 
 
 class LeaseLost(EtcdError):
-    """A lease that was being kept alive is gone: it expired, or somebody revoked it."""
+    """A lease that the client was keeping alive has expired or was revoked."""
 
     def __init__(self, lease_id: int) -> None:
         super().__init__(NOT_FOUND, "etcdserver: requested lease not found")

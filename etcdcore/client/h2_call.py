@@ -1,10 +1,10 @@
-"""One gRPC call as its client sees it, on a stream of our own HTTP/2 connection.
+"""The client side of one gRPC call on an HTTP/2 stream.
 
-    open -> send, end_input -> messages -> the status: in the trailers, or of what cut the call off
+    open -> send, end_input -> response messages -> status (from the trailers, or from the failure that ended the call)
 
 Invariants:
-1. Whoever waits is woken when there is a message, room to send, or the end.
-2. What was received and not taken counts against the stream's window, so a slow reader slows the server.
+1. Waiting tasks are woken when a message arrives, the stream becomes writable, or the call ends.
+2. Received but unread bytes count against the stream's flow-control window, so a slow reader slows the server.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from etcdcore.rpc.h2.grpc_messages import MessageReader, encode_message
 from etcdcore.rpc.status import EtcdError
 
 MESSAGE_BYTES_MAX: Final = 0x7FFFFFFF
-"""As clientv3, which takes a message of any size."""
+"""Like clientv3, the client accepts a message of any size."""
 _CODE_OF_HTTP: Final = {
     "401": UNAUTHENTICATED,
     "403": PERMISSION_DENIED,
@@ -33,12 +33,12 @@ _CODE_OF_HTTP: Final = {
     "503": UNAVAILABLE,
     "504": UNAVAILABLE,
 }
-"""Source: grpc/doc/http-grpc-status-mapping.md."""
+"""The gRPC code for each HTTP status. Source: grpc/doc/http-grpc-status-mapping.md."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class CallOwner(ResponseListener):
-    """The connection's shell, as its calls need it."""
+    """The part of a connection that its calls use: the HTTP/2 state, the event loop and `flush_soon`."""
 
     __slots__ = ("connection", "loop")
 
@@ -48,12 +48,12 @@ class CallOwner(ResponseListener):
 
     @abstractmethod
     def flush_soon(self) -> None:
-        """Something waits to be written."""
+        """Schedules a write of the connection's pending output to the socket."""
 
 
 @final
 class ClientCall:
-    """`error` is None while the call goes on, and after it if it ended well."""
+    """One gRPC call. `error` is None while the call runs and after it has succeeded."""
 
     __slots__ = (
         "_is_unary",
@@ -61,7 +61,7 @@ class ClientCall:
         "_owner",
         "_reader",
         "_stream",
-        "_untaken_bytes",
+        "_unread_bytes",
         "_waiters",
         "error",
         "is_done",
@@ -73,8 +73,8 @@ class ClientCall:
         self._is_unary: Final = is_unary
         self._reader: Final = MessageReader(MESSAGE_BYTES_MAX, "gzip")
         self._messages: Final[deque[bytes]] = deque()
-        self._untaken_bytes = 0
-        """How much came while messages wait for their reader. The server may send as much again when none does."""
+        self._unread_bytes = 0
+        """Bytes received while messages wait to be read. They return to the window once the reader has caught up."""
         self._waiters: Final[list[asyncio.Future[None]]] = []
         self.error: EtcdError | None = None
         self.is_done = False
@@ -82,7 +82,7 @@ class ClientCall:
     # The caller's side
 
     def send(self, message: bytes, is_last: bool) -> None:
-        """Sent as far as windows allow; `wait_writable` says when that is most of it."""
+        """Queues a message, which is sent as flow control allows. `wait_writable` provides backpressure."""
         output = self._owner.connection.output
         if is_last:
             output.send_last(self._stream, encode_message(message))
@@ -91,17 +91,17 @@ class ClientCall:
         self._owner.flush_soon()
 
     def end_input(self) -> None:
-        """No more messages will be sent."""
+        """Half-closes the stream: the client sends no more messages."""
         self._owner.connection.output.send_end(self._stream)
         self._owner.flush_soon()
 
     async def wait_writable(self) -> None:
-        """Returns when little waits to be sent, or the call is done."""
+        """Waits until the stream's send buffer is below its limit or the call has ended."""
         while self._stream.is_throttled and not self.is_done:
             await self._wait()
 
     async def receive(self) -> bytes | None:
-        """The next message; None behind the last one of a call that ended well. Raises EtcdError."""
+        """Returns the next message, or None after the last message of a successful call. Raises EtcdError."""
         while not self._messages:
             if self.is_done:
                 if self.error is not None:
@@ -109,14 +109,14 @@ class ClientCall:
                 return None
             await self._wait()
         message = self._messages.popleft()
-        if self._untaken_bytes and not self._messages:
-            self._owner.connection.consume(self._stream, self._untaken_bytes)
-            self._untaken_bytes = 0
+        if self._unread_bytes and not self._messages:
+            self._owner.connection.consume(self._stream, self._unread_bytes)
+            self._unread_bytes = 0
             self._owner.flush_soon()
         return message
 
     async def answer(self) -> bytes:
-        """A unary call's. Raises EtcdError."""
+        """Waits for the response of a unary call. Raises EtcdError."""
         while not self.is_done:
             await self._wait()
         if self.error is not None:
@@ -131,17 +131,17 @@ class ClientCall:
         await waiter
 
     def cancel(self, error: EtcdError) -> None:
-        """Ends the call from our side, for this reason."""
+        """Resets the stream and fails the call with `error`, unless it has already ended."""
         if not self.is_done:
             self._stream.user = None
             self._owner.connection.cancel(self._stream)
             self._owner.flush_soon()
             self.fail(error)
 
-    # What comes on the stream
+    # Events from the stream
 
     def head_received(self, head: dict[str, str]) -> None:
-        """The response's head or its trailers."""
+        """Handles the response's headers or trailers."""
         status = head.get("grpc-status")
         if status is not None:
             if status != "0":
@@ -152,24 +152,24 @@ class ClientCall:
             self.error = EtcdError(code, f"the server answers with HTTP {head[':status']}")
 
     def data_received(self, data: bytes) -> None:
-        """Part of a message, or several."""
+        """Handles the payload of a DATA frame, which may hold part of a message or several messages."""
         self._messages.extend(self._reader.receive(data))
         fault = self._reader.fault
         if fault is not None:
             self.cancel(EtcdError(fault.code, fault.text))
         elif self._messages and not self._is_unary:
-            self._untaken_bytes += len(data)  # I2
+            self._unread_bytes += len(data)  # I2
             self.wake()
         else:
             self._owner.connection.consume(self._stream, len(data))
 
     def ended(self) -> None:
-        """The server has said everything."""
+        """Marks the call as done when the server has ended the stream."""
         self.is_done = True
         self.wake()
 
     def reset(self, code: int) -> None:
-        """The server has ended the stream. Source: grpc/doc/PROTOCOL-HTTP2.md, Errors."""
+        """Fails the call after a RST_STREAM from the server. Source: grpc/doc/PROTOCOL-HTTP2.md, Errors."""
         if code == REFUSED_STREAM:
             self.fail(EtcdError(UNAVAILABLE, "the server takes no more calls", False))
         elif code == CANCEL:
@@ -178,14 +178,14 @@ class ClientCall:
             self.fail(EtcdError(INTERNAL, f"the server has reset the call with code {code}"))
 
     def fail(self, error: EtcdError) -> None:
-        """Nothing more will come. What the server has said already counts for more."""
+        """Ends the call with `error`. An error status that the server has already sent takes precedence."""
         if not self.is_done:
             self.error = self.error or error
             self.is_done = True
             self.wake()
 
     def wake(self) -> None:
-        """Whoever waits looks again."""
+        """Wakes all tasks that wait on this call."""
         if self._waiters:
             for waiter in self._waiters:
                 if not waiter.done():

@@ -1,8 +1,7 @@
-"""The way to a cluster over HTTP/2 connections of our own, for those who make many calls.
+"""A channel to a cluster over our own HTTP/2 client, for programs that make many calls.
 
-grpcio costs more of a busy bridge than planning and applying its writes together. `h2_connector` chooses the
-connection, and `link_channel` makes the calls on it. A call that fails before it has a connection was never sent, and
-its error says so.
+On a busy zkbridge server, grpcio costs more CPU than planning and applying the writes together. A call that fails
+before it has a connection was never sent, and its error records that.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,7 +19,7 @@ from etcdcore.rpc.channel import Channel, Stream
 
 @final
 class H2Channel(Channel):
-    """Calls share one connection until `try_another`. `keepalive_s`: between pings, and the wait for an answer."""
+    """Sends all calls over one connection until `try_another`. `keepalive_s` is (ping interval, ping timeout)."""
 
     def __init__(
         self,
@@ -30,7 +29,7 @@ class H2Channel(Channel):
         check: EndpointCheck | None = None,
         login: Login | None = None,
     ) -> None:
-        """Raises OSError for files that can't be read."""
+        """Creates the channel without connecting. Raises OSError if the TLS files cannot be read."""
         self._connector: Final = Connector(endpoints, tls, keepalive_s, check, login or Login())
 
     async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
@@ -45,7 +44,7 @@ class H2Channel(Channel):
         return H2Stream(open_call)
 
     def try_another(self) -> None:
-        self._connector.leave()
+        self._connector.abandon()
 
     async def close(self) -> None:
         await self._connector.close()
@@ -61,8 +60,11 @@ def connect_http2(
     keepalive_s: tuple[float, float] = (0.0, 0.0),
     check: EndpointCheck | None = None,
 ) -> Client:
-    """As `connect`, for those who make many calls. It tries all endpoints at once and uses the first usable one in
-    their order. `check` examines each new connection before it is used. Raises OSError for TLS files."""
+    """Returns a client like `connect`, but on our own HTTP/2 client, which needs less CPU per call than grpcio.
+
+    It tries all endpoints at once and uses the first usable one in their order. `check` examines each new connection
+    before it is used. Raises OSError if the TLS files cannot be read.
+    """
     names = [endpoints] if isinstance(endpoints, str) else endpoints
     channel = H2Channel(names, tls, keepalive_s, check, Login(user, password))
     return Client(Caller(channel, user, password, timeout_s))

@@ -1,11 +1,11 @@
 """Keeps one connection to a cluster: tries all endpoints at once and chooses the first usable one in their order.
 
 Invariants:
-1. At most one attempt runs for each endpoint, in a task of its own, so a caller that gives up does not end it. After a
-   failure the endpoint is not tried for a pause.
-2. Each attempt resolves the name again. Addresses that failed or were left come last.
-3. No call of the client uses a connection before the connection has passed the check.
-4. A connection that is left takes no new calls, even if there is only one endpoint: a load balancer may lead the next
+1. At most one attempt runs for each endpoint. It has its own task, so it survives a caller that gives up. After a
+   failure the endpoint backs off.
+2. Each attempt resolves the name again. Addresses that failed or were abandoned are tried last.
+3. No call of the client uses a connection before the connection has passed the `EndpointCheck`.
+4. An abandoned connection takes no new calls, even if there is only one endpoint: a load balancer may route the next
    connection to another member.
 """
 
@@ -29,9 +29,9 @@ from etcdcore.tls.context import make_context
 
 CHECK_TIMEOUT_S: Final = 5.0
 HEAD_START_S: Final = 0.2
-"""How long a usable connection waits for each endpoint that comes before it in the order."""
-PAUSE_S: Final = (0.1, 1.0)
-"""Between two attempts, the first and the longest; each is twice as long as the one before."""
+"""How long a usable connection waits, per preferred endpoint, for one of those endpoints to connect."""
+BACKOFF_S: Final = (0.1, 1.0)
+"""The first and the longest backoff between two attempts. The backoff doubles after each failure."""
 POLL_S: Final = 0.1
 CLOSED: Final = "the client was closed"
 
@@ -53,7 +53,7 @@ class _Candidate:
         return None if self.attempt is None or self.attempt.done() else self.attempt
 
     def in_order(self, resolved: list[str]) -> list[str]:
-        """New addresses first, then the known ones in the order that `avoid` has given them (I2)."""
+        """Orders resolved addresses: new ones first, then known ones with the most recently avoided last (I2)."""
         known = [address for address in self._addresses if address in resolved]
         self._addresses = [address for address in resolved if address not in known] + known
         return list(self._addresses)
@@ -63,7 +63,7 @@ class _Candidate:
 
     def mark_failed(self, reason: str, now_s: float) -> None:
         self.reason = reason
-        self._pause_s = min(max(2 * self._pause_s, PAUSE_S[0]), PAUSE_S[1])
+        self._pause_s = min(max(2 * self._pause_s, BACKOFF_S[0]), BACKOFF_S[1])
         self.retry_at_s = now_s + self._pause_s * (0.5 + random.random() / 2)
 
     def mark_usable(self) -> None:
@@ -73,7 +73,7 @@ class _Candidate:
 
 @final
 class Connector:
-    """`chosen` is the connection for new calls; `connect` provides one."""
+    """Chooses the connection for new calls (`chosen`), and establishes one when there is none (`connect`)."""
 
     def __init__(
         self,
@@ -83,7 +83,7 @@ class Connector:
         check: EndpointCheck | None,
         login: Login,
     ) -> None:
-        """Raises OSError for files that can't be read."""
+        """Starts no attempt yet. Raises OSError if the TLS files cannot be read."""
         if not urls:
             raise ValueError("a client needs at least one endpoint, as in http://127.0.0.1:2379")
         self._tls: Final = tls
@@ -96,19 +96,19 @@ class Connector:
         self._chosen: LinkChannel | None = None
         self._chosen_address = ""
         self._links: list[H2Link] = []
-        """All that may still be open, also those that take no new calls."""
+        """All connections that may still be open, including those that take no new calls."""
         self._is_closed = False
 
     @property
     def chosen(self) -> LinkChannel | None:
-        """None if there is no connection that takes calls."""
+        """The connection for new calls, or None if there is no usable one."""
         if self._certificates.have_changed():
-            self._retire()  # New certificates count for new connections. Streams stay on the old one.
+            self._retire()  # New certificates apply to new connections. Open streams stay on the old one.
         chosen = self._chosen
         return chosen if chosen is not None and chosen.link.can_call else None
 
     async def connect(self) -> LinkChannel:
-        """Raises EtcdError with each endpoint's reason once the attempts that it began or found have failed."""
+        """Returns a usable connection. If all attempts fail, raises EtcdError with each endpoint's reason."""
         awaited = self._begin_attempts()
         while (chosen := self.chosen) is None:
             awaited = [attempt for attempt in awaited if not attempt.done()]
@@ -117,15 +117,15 @@ class Connector:
             if not awaited:
                 reasons = [f"{one.endpoint.name}: {one.reason or 'the connection ended'}" for one in self._candidates]
                 raise EtcdError(UNAVAILABLE, f"failed to connect to {'; '.join(reasons)}", False)
-            # An endpoint that fails at once is tried again while a silent one is waited for.
+            # An endpoint that fails at once is retried while the attempt on an unresponsive one still runs.
             done, _ = await asyncio.wait(self._begin_attempts(), timeout=POLL_S, return_when=asyncio.FIRST_COMPLETED)
             for attempt in done:
                 if not attempt.cancelled():
                     attempt.result()
         return chosen
 
-    def leave(self) -> None:
-        """The endpoint and the address of the chosen connection come last from now on (I4)."""
+    def abandon(self) -> None:
+        """Abandons the chosen connection, and moves its endpoint and address to the end of the order (I4)."""
         if self._chosen is not None:
             self._candidates[0].avoid(self._chosen_address)
             self._candidates = [*self._candidates[1:], self._candidates[0]]
@@ -147,7 +147,7 @@ class Connector:
             self._chosen = None
 
     def _begin_attempts(self) -> "list[asyncio.Task[None]]":
-        """Returns all that run (I1)."""
+        """Starts an attempt for each idle endpoint whose backoff is over, and returns all running attempts (I1)."""
         loop = asyncio.get_running_loop()
         for candidate in self._candidates:
             if candidate.running is None and loop.time() >= candidate.retry_at_s and not self._is_closed:
@@ -179,7 +179,10 @@ class Connector:
             self._check.passed(name, is_chosen)
 
     async def _first_usable(self, candidate: _Candidate) -> tuple[LinkChannel, str]:
-        """A checked connection and its address. Raises DialError."""
+        """Tries the endpoint's addresses in order. Returns the first usable connection and its address.
+
+        Raises DialError if there is none.
+        """
         addresses = candidate.in_order(await candidate.endpoint.resolve())
         reasons: dict[str, str] = {}
         for address in addresses:
@@ -193,7 +196,7 @@ class Connector:
         raise DialError(", ".join(f"at {address} {reason}" for address, reason in sorted(reasons.items())))
 
     async def _checked(self, endpoint: Endpoint, address: str) -> LinkChannel:
-        """Raises DialError."""
+        """Connects to one address and runs the endpoint check on the connection. Raises DialError."""
         context = self._certificates.loaded() if endpoint.is_secure else None
         link = await dial(endpoint, address, context, self._certificates.server_name, self._keepalive_s)
         self._links = [*[each for each in self._links if not each.lost_reason], link]

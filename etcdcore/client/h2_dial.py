@@ -9,18 +9,18 @@ from typing import Final, cast, final
 from etcdcore.client.h2_link import H2Link
 
 DIAL_TIMEOUT_S: Final = 2.0
-"""For TCP, TLS and the server's HTTP/2 settings together."""
+"""The time limit for the TCP handshake, the TLS handshake and the server's HTTP/2 SETTINGS together."""
 RESOLVE_TIMEOUT_S: Final = 15.0
 """Long enough for the resolver to ask a second name server."""
 
 
 class DialError(Exception):
-    """No connection was made. The text names the cause."""
+    """A connection attempt failed. The message names the cause."""
 
 
 @final
 class Endpoint:
-    """A parsed URL of a server. `name` is how messages refer to it."""
+    """A parsed server URL. `name` is the original text, which error messages use."""
 
     def __init__(self, url: str, is_secure: bool) -> None:
         scheme, separator, rest = url.partition("://")
@@ -37,7 +37,7 @@ class Endpoint:
         self.port: Final = int(port) if port.isdecimal() else 0
 
     async def resolve(self) -> list[str]:
-        """The addresses that the name has now, or the path of a Unix socket. Raises DialError."""
+        """Resolves the host name to its addresses; returns the path for a Unix socket. Raises DialError."""
         if self.unix_path:
             return [self.unix_path]
         if not self.host or not 0 < self.port < 1 << 16:
@@ -55,11 +55,11 @@ class Endpoint:
 async def dial(
     endpoint: Endpoint, address: str, context: ssl.SSLContext | None, server_name: str, keepalive_s: tuple[float, float]
 ) -> H2Link:
-    """Returns once the server has sent its settings: a server that never does has seen no call. Raises DialError."""
+    """Connects and waits for the server's HTTP/2 SETTINGS, so no call goes to a silent server. Raises DialError."""
     loop = asyncio.get_running_loop()
     name = server_name or endpoint.host if context else None
     link = H2Link(*keepalive_s)
-    # It is a protocol by its methods: a compiled class has no base outside of the compiled unit.
+    # H2Link has the methods of an asyncio protocol, but a compiled class cannot inherit from a plain one.
     protocol = cast(asyncio.BaseProtocol, link)
     try:
         async with asyncio.timeout(DIAL_TIMEOUT_S):

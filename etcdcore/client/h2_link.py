@@ -1,11 +1,11 @@
-"""One connection to a server: the socket on one side, its calls on the other.
+"""One HTTP/2 client connection: moves bytes between the socket and the gRPC calls on it.
 
-An asyncio Protocol without a task. What one turn of the loop sends leaves in one write.
+It is an asyncio protocol and has no task. The output of one event-loop iteration is sent in one write.
 
 Invariants:
-1. Every call that is open hears of the connection's end, once.
-2. A server that is silent while calls wait is asked, and given up if it does not answer. Without calls it is left in
-   peace, since etcd sends clients away that ping idle connections.
+1. When the connection ends, every open call fails exactly once.
+2. If the server is silent while calls are open, the client pings it, and aborts the connection if no answer comes. An
+   idle connection is not pinged, because etcd disconnects clients that do that.
 """
 
 import asyncio
@@ -17,12 +17,12 @@ from etcdcore.http2.stream import Stream
 from etcdcore.rpc.status import unavailable
 
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
-SWEEP_S: Final = 1.0
+KEEPALIVE_CHECK_INTERVAL_S: Final = 1.0
 
 
 @final
 class H2Link(CallOwner):
-    """`ready` is done when the server has greeted, or will not any more."""
+    """An HTTP/2 client connection. `ready` completes when the server's SETTINGS arrive or the connection fails."""
 
     __slots__ = (
         "_is_awaited",
@@ -31,23 +31,23 @@ class H2Link(CallOwner):
         "_is_receiving",
         "_is_retired",
         "_last_received_s",
-        "_ping_patience_s",
         "_ping_s",
         "_ping_sent_s",
+        "_ping_timeout_s",
         "_timer",
         "_transport",
         "lost_reason",
         "ready",
     )
 
-    def __init__(self, ping_s: float, ping_patience_s: float) -> None:
+    def __init__(self, ping_s: float, ping_timeout_s: float) -> None:
         super().__init__()
         self._ping_s: Final = ping_s
-        self._ping_patience_s: Final = ping_patience_s
+        self._ping_timeout_s: Final = ping_timeout_s
         self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_awaited = False
-        """The server has said nothing since a call was made, be it that those who waited have given up."""
+        """True if nothing has arrived since a call was opened, even if that call has been cancelled since."""
         self._is_flush_due = False
         self._is_full = False
         self._is_receiving = False
@@ -61,28 +61,28 @@ class H2Link(CallOwner):
 
     @property
     def can_call(self) -> bool:
-        """Whether new calls may go here."""
+        """True if the connection accepts new calls."""
         return self._transport is not None and not self.lost_reason and self.connection.can_open
 
     def call(self, head: ResponseFields, is_unary: bool) -> ClientCall:
-        """A new call; `can_call` was true."""
+        """Opens a call with these request headers. The caller has checked `can_call`."""
         stream = self.connection.open(head)
         call = ClientCall(self, stream, is_unary)
         stream.user = call
         if len(self.connection.streams) == 1 and not self._is_awaited:
-            # Nobody has waited for the server until now, so its silence does not count (I2).
+            # The connection was idle until now, so the server's silence so far does not count (I2).
             self._last_received_s = self.loop.time()
         self._is_awaited = True
         self.flush_soon()
         return call
 
     def retire(self) -> None:
-        """Ends with the last call that is open now."""
+        """Closes the connection once its open calls have ended."""
         self._is_retired = True
         self._end_if_idle()
 
     def abort(self, reason: str) -> None:
-        """Ends now; open calls fail."""
+        """Closes the connection at once and fails its open calls."""
         self._lose(reason)
         if self._transport is not None:
             self._transport.abort()
@@ -92,7 +92,7 @@ class H2Link(CallOwner):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(WRITE_BUFFER_BYTES_HIGH)
-        self._timer = self.loop.call_later(SWEEP_S, self._sweep)
+        self._timer = self.loop.call_later(KEEPALIVE_CHECK_INTERVAL_S, self._check_keepalive)
         self.flush()
 
     def data_received(self, data: bytes) -> None:
@@ -130,7 +130,7 @@ class H2Link(CallOwner):
             self.loop.call_soon(self.flush)
 
     def flush(self) -> None:
-        """Writes what there is, as far as the socket takes it."""
+        """Writes pending output until there is none or the socket's buffer is full."""
         self._is_flush_due = False
         transport = self._transport
         if transport is None or transport.is_closing():
@@ -163,21 +163,21 @@ class H2Link(CallOwner):
             if isinstance(user, ClientCall):
                 user.fail(unavailable(reason))  # I1
 
-    def _sweep(self) -> None:
-        """Each second while the connection lasts (I2)."""
-        self._timer = self.loop.call_later(SWEEP_S, self._sweep)
+    def _check_keepalive(self) -> None:
+        """Runs once a second: pings a silent server, and aborts the connection if the ping times out (I2)."""
+        self._timer = self.loop.call_later(KEEPALIVE_CHECK_INTERVAL_S, self._check_keepalive)
         if self._ping_s <= 0 or not self.connection.streams:
             return
         now_s = self.loop.time()
         if self._ping_sent_s >= 0:
-            if now_s - self._ping_sent_s >= self._ping_patience_s:
+            if now_s - self._ping_sent_s >= self._ping_timeout_s:
                 self.abort("the server does not answer a ping")
         elif now_s - self._last_received_s >= self._ping_s:
             self._ping_sent_s = now_s
             self.connection.ping(b"etcdcore")
             self.flush()
 
-    # What the connection tells
+    # Events from the HTTP/2 connection
 
     def head_received(self, stream: Stream, head: dict[str, str]) -> None:
         user = stream.user

@@ -1,4 +1,4 @@
-"""Keeping leases alive."""
+"""Grants, renews and revokes leases for `Client`."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -9,40 +9,41 @@ from typing import Final, final
 from etcdcore.client.caller import Caller
 from etcdcore.client.errors import LeaseLost
 from etcdcore.errors import UNAVAILABLE
+from etcdcore.exception_groups import unwrap_group
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Stream
 from etcdcore.rpc.status import EtcdError, unavailable
 
 _LEASE: Final = "/etcdserverpb.Lease/"
 REOPEN_PAUSE_S: Final = 0.5
-"""As clientv3, after a keepalive stream broke."""
+"""The pause before reopening a broken keepalive stream, as in clientv3."""
 REVOKE_TIMEOUT_S: Final = 5.0
-RENEWALS_AT_ONCE: Final = 500
-"""Requests sent before their answers are read: as many as fit into the stream's windows both ways."""
+RENEWAL_BATCH_MAX: Final = 500
+"""The most renewals sent before their responses are read. A batch fits the stream's windows in both directions."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeptLease:
-    """A lease that somebody keeps alive."""
+    """The id and TTL of a lease that `Client.lease` keeps alive."""
 
     lease_id: int
     ttl_s: int
 
 
 async def grant(caller: Caller, ttl_s: int, lease_id: int, timeout_s: float | None) -> rpc_pb2.LeaseGrantResponse:
-    """See `Client.lease_grant`."""
+    """Grants a lease. The server picks the id if `lease_id` is 0."""
     request = rpc_pb2.LeaseGrantRequest(TTL=ttl_s, ID=lease_id)
     return await caller.write(_LEASE + "LeaseGrant", request, rpc_pb2.LeaseGrantResponse, timeout_s)
 
 
 async def revoke(caller: Caller, lease_id: int, timeout_s: float | None) -> rpc_pb2.LeaseRevokeResponse:
-    """See `Client.lease_revoke`."""
+    """Revokes a lease, which deletes its keys."""
     request = rpc_pb2.LeaseRevokeRequest(ID=lease_id)
     return await caller.write(_LEASE + "LeaseRevoke", request, rpc_pb2.LeaseRevokeResponse, timeout_s)
 
 
 async def keep_alive_once(caller: Caller, lease_id: int) -> int:
-    """The seconds that the lease has again. Raises LeaseLost."""
+    """Renews a lease once and returns its TTL in seconds. Raises LeaseLost."""
     stream = await caller.open_stream(_LEASE + "LeaseKeepAlive")
     try:
         await stream.send(rpc_pb2.LeaseKeepAliveRequest(ID=lease_id).SerializeToString())
@@ -60,24 +61,24 @@ async def keep_alive_once(caller: Caller, lease_id: int) -> int:
 
 @final
 class Renewals:
-    """Many leases over one stream, which is opened when it is needed."""
+    """Renews many leases over one keepalive stream, which it opens on first use."""
 
     def __init__(self, caller: Caller) -> None:
         self._caller: Final = caller
         self._stream: Stream | None = None
-        self._turn = 0
+        self._switch_count = 0
 
     async def renew(self, lease_ids: Sequence[int]) -> list[int]:
-        """Returns those that are gone. Raises EtcdError; the next call then opens a new stream."""
+        """Renews the leases and returns the ids that no longer exist. After an EtcdError the next call reconnects."""
         gone: list[int] = []
         is_done = False
         stream = self._stream
         try:
             if stream is None:
-                self._turn = self._caller.turn
+                self._switch_count = self._caller.switch_count
                 stream = self._stream = await self._caller.open_stream(_LEASE + "LeaseKeepAlive")
-            for start in range(0, len(lease_ids), RENEWALS_AT_ONCE):
-                piece = lease_ids[start : start + RENEWALS_AT_ONCE]
+            for start in range(0, len(lease_ids), RENEWAL_BATCH_MAX):
+                piece = lease_ids[start : start + RENEWAL_BATCH_MAX]
                 for lease_id in piece:
                     await stream.send(rpc_pb2.LeaseKeepAliveRequest(ID=lease_id).SerializeToString())
                 for _ in piece:
@@ -90,7 +91,7 @@ class Renewals:
             is_done = True
         except EtcdError as error:
             if not await self._caller.renew_token_for(error):
-                self._caller.leave(self._turn)
+                self._caller.switch_once(self._switch_count)
             raise
         finally:
             if not is_done:
@@ -98,14 +99,17 @@ class Renewals:
         return gone
 
     def close(self) -> None:
-        """May be called again."""
+        """Cancels the stream. Idempotent."""
         if self._stream is not None:
             self._stream.cancel()
             self._stream = None
 
 
 async def keep_alive(caller: Caller, lease_id: int) -> None:
-    """Renews each third of the TTL, over broken connections too. Raises LeaseLost, if it is or must be gone."""
+    """Renews a lease every third of its TTL, reconnecting as needed.
+
+    Raises LeaseLost if the server no longer has the lease, or if a whole TTL passes without a successful renewal.
+    """
     loop = asyncio.get_running_loop()
     ttl_s = 0
     deadline_s: float | None = None
@@ -130,7 +134,7 @@ async def keep_alive(caller: Caller, lease_id: int) -> None:
 
 @asynccontextmanager
 async def kept_lease(caller: Caller, ttl_s: int) -> AsyncIterator[KeptLease]:
-    """See `Client.lease`."""
+    """Grants a lease, keeps it alive during the `async with` block, and revokes it afterwards."""
     granted = await grant(caller, ttl_s, 0, None)
     try:
         async with asyncio.TaskGroup() as group:
@@ -138,21 +142,13 @@ async def kept_lease(caller: Caller, ttl_s: int) -> AsyncIterator[KeptLease]:
             yield KeptLease(granted.ID, granted.TTL)
             keeper.cancel()
     except BaseExceptionGroup as group_error:
-        raise _only(group_error) from group_error
+        raise unwrap_group(group_error) from group_error
     finally:
         await _revoke_now(caller, granted.ID)
 
 
-def _only(error: BaseExceptionGroup) -> BaseException:
-    """What the body raised, or why it was cancelled, without the group around it if it is alone."""
-    inner = error.exceptions[0]
-    if len(error.exceptions) > 1:
-        return error
-    return _only(inner) if isinstance(inner, BaseExceptionGroup) else inner
-
-
 async def _revoke_now(caller: Caller, lease_id: int) -> None:
-    """So that its keys go at once. If that fails they go when the lease runs out."""
+    """Revokes the lease so that its keys are deleted at once. If that fails, they are deleted when it expires."""
     try:
         await revoke(caller, lease_id, REVOKE_TIMEOUT_S)
     except EtcdError:

@@ -1,4 +1,4 @@
-"""gRPC calls on one HTTP/2 connection of our own."""
+"""Makes gRPC calls on one established HTTP/2 connection."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
@@ -19,7 +19,7 @@ _CANCELLED: Final = unavailable("the call was cancelled")
 
 @final
 class LinkChannel(Channel):
-    """It never reconnects: calls fail once the connection has ended."""
+    """A channel over one connection. It never reconnects, so calls fail once the connection has ended."""
 
     def __init__(self, endpoint: Endpoint, link: H2Link) -> None:
         self._endpoint: Final = endpoint
@@ -41,13 +41,13 @@ class LinkChannel(Channel):
         return H2Stream(open_call)
 
     def try_another(self) -> None:
-        """There is no other server."""
+        """Does nothing, because this channel has only one server."""
 
     async def close(self) -> None:
         self.link.abort("the connection was closed")
 
     def open(self, path: str, metadata: Mapping[str, str], timeout_s: float | None, is_unary: bool) -> ClientCall:
-        """A new call. Raises EtcdError if the connection takes no more."""
+        """Opens a call. Raises EtcdError if the connection accepts no more calls."""
         if not self.link.can_call:
             raise EtcdError(UNAVAILABLE, self.link.lost_reason or "the server takes no more calls", False)
         return self.link.call(self._head(path, metadata, timeout_s), is_unary)
@@ -71,14 +71,14 @@ class LinkChannel(Channel):
             if timeout_s is not None:
                 fields.append((b"grpc-timeout", b"%dm" % min(max(int(timeout_s * 1000), 1), 99_999_999)))
             fields += [(name.encode(), encode_status_text(value)) for name, value in metadata.items()]
-            # A token is another one every few minutes, too short a life for the server's table.
+            # Tokens change every few minutes, so headers with one stay out of the server's HPACK table.
             head = self._heads[key] = ResponseFields(fields, "token" not in metadata)
         return head
 
 
 @final
 class H2Stream(Stream):
-    """Begins when it is first used, since a connection may have to be made."""
+    """A gRPC stream whose call is opened on first use, because that may require connecting first."""
 
     def __init__(self, open_call: Callable[[], Awaitable[ClientCall]]) -> None:
         self._open_call: Final = open_call

@@ -1,4 +1,4 @@
-"""Questions to the server behind one new connection, asked before any call of the client uses the connection."""
+"""Checks the server behind a new connection before the client's calls use that connection."""
 
 import asyncio
 import json
@@ -42,16 +42,16 @@ class EndpointCheck(ABC):
 
     @abstractmethod
     def failed(self, endpoint: str, reason: str) -> None:
-        """No address of the endpoint gave a connection that passed the check."""
+        """Reports that no address of the endpoint gave a connection that passed the check."""
 
     @abstractmethod
     def passed(self, endpoint: str, is_chosen: bool) -> None:
-        """A connection passed the check. It carries the client's calls if it is chosen, and is closed otherwise."""
+        """Reports that a connection passed the check. It carries the client's calls if chosen, or else is closed."""
 
 
 @final
 class Login:
-    """The user of a client's probes. They share the token, since a login costs the server a password hash."""
+    """The credentials and auth token that a client's probes share, since each login costs the server a bcrypt hash."""
 
     def __init__(self, user: str = "", password: str = "") -> None:
         self.user: Final = user
@@ -59,7 +59,7 @@ class Login:
         self.token = ""
 
     async def renew(self, channel: Channel) -> None:
-        """Raises EtcdError. A user may be given although authentication is off."""
+        """Obtains a new auth token, or none if the server has authentication disabled. Raises EtcdError."""
         request = rpc_pb2.AuthenticateRequest(name=self.user, password=self._password).SerializeToString()
         try:
             answer = await channel.unary("/etcdserverpb.Auth/Authenticate", request, {"hasleader": "true"}, None)
@@ -75,7 +75,10 @@ class Login:
 
 @final
 class Probe:
-    """All methods raise EtcdError, with etcd's own text if the member has no leader or is a learner."""
+    """Queries the server behind one new connection for an `EndpointCheck`.
+
+    All methods raise EtcdError, with etcd's own message if the member has no leader or is a learner.
+    """
 
     def __init__(
         self,
@@ -84,17 +87,18 @@ class Probe:
         endpoint: Endpoint,
         open_stream: Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]],
     ) -> None:
-        """`channel` has the one connection; `open_stream` makes another one to the same address, for HTTP/1."""
+        """`channel` wraps the connection to check. `open_stream` opens an HTTP/1 connection to the same address."""
         self._channel: Final = channel
         self._login: Final = login
         self._endpoint: Final = endpoint
         self._open_stream: Final = open_stream
 
     async def version(self) -> str | None:
-        """The server's version; None if it does not show it to this user.
+        """Returns the server's version, or None if the server does not reveal it to this user.
 
-        Some releases allow Status to root only (3.6.4 does). Their page /version needs no login, but it may be served
-        on another port (`--listen-client-http-urls`).
+        Some etcd releases, such as 3.6.4, allow Status only to root. The fallback is their /version page, which needs
+        no
+        login but may be served on another port (`--listen-client-http-urls`).
         """
         try:
             status = await self._as_user(self._status)
@@ -109,16 +113,15 @@ class Probe:
         return status.version
 
     async def answers_progress(self, key: bytes) -> bool:
-        """Whether a watch answers progress requests, which etcd's gRPC proxy discards. The user must be able to read
-        the key.
+        """Returns whether watches answer progress requests, which etcd's gRPC proxy discards.
 
-        That proxy also ignores the watch id that a client chooses. Only a server that does so has to answer within
-        `PROGRESS_TIMEOUT_S`, so a slow member is never taken for a proxy.
+        The user must be able to read `key`. That proxy also ignores the watch id that a client chooses. Only a server
+        that ignores the id must answer within `PROGRESS_TIMEOUT_S`, so a slow member is never mistaken for a proxy.
         """
         return await self._as_user(lambda: self._watch_progress(key))
 
     async def _as_user(self, ask: Callable[[], Awaitable[_Answer]]) -> _Answer:
-        """Logs in and asks again if the server refuses the token that the probes have, or the lack of one."""
+        """Runs `ask`. If the server rejects the token or requires one, logs in and runs it once more."""
         try:
             return await ask()
         except EtcdError as error:

@@ -1,4 +1,4 @@
-"""Calls over gRPC, by grpcio's asyncio client. grpcio has no types, so its objects are `Any` here and nowhere else."""
+"""A channel to a cluster over grpcio's asyncio client. grpcio is untyped, so its objects are `Any` in this module."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -14,7 +14,7 @@ from etcdcore.rpc.channel import Channel, Stream
 from etcdcore.rpc.status import EtcdError, unavailable
 
 SEND_BYTES_MAX: Final = 2 << 20
-"""As clientv3."""
+"""The size limit of a request, as in clientv3."""
 _NEVER_SENT: Final = ("failed to connect to all addresses", "DNS resolution failed")
 _OPTIONS: Final = (
     ("grpc.max_receive_message_length", -1),
@@ -36,12 +36,11 @@ def connect(
     dial_timeout_s: float = 0.0,
     keepalive_s: tuple[float, float] = (0.0, 0.0),
 ) -> Client:
-    """A client of one cluster, to be used as `async with connect("http://127.0.0.1:2379") as client:`.
+    """Returns a client of one cluster. Use it as `async with connect("http://127.0.0.1:2379") as client:`.
 
-    Endpoints are `host:port`, `http://…`, `https://…` or `unix:…`; calls go to the first, and on to the next when it is
-    not available. `timeout_s` bounds each unary call that has no timeout of its own; `dial_timeout_s`
-    how long one connection may take to be made; `keepalive_s` is the time between pings and the wait for their answer.
-    Raises OSError for TLS files.
+    Endpoints are `host:port`, `http://…`, `https://…` or `unix:…`. Calls go to the first one, and to the next when it
+    is unavailable. `timeout_s` limits each unary call that has no timeout of its own, and `dial_timeout_s` limits each
+    connection attempt. `keepalive_s` is (ping interval, ping timeout). Raises OSError if the TLS files cannot be read.
     """
     names = [endpoints] if isinstance(endpoints, str) else list(endpoints)
     if not names:
@@ -49,15 +48,15 @@ def connect(
     options: list[tuple[str, int]] = []
     if dial_timeout_s > 0:
         options.append(("grpc.min_reconnect_backoff_ms", _option_ms(dial_timeout_s)))
-    ping_s, patience_s = keepalive_s
+    ping_s, ping_timeout_s = keepalive_s
     if ping_s > 0:
         options.append(("grpc.keepalive_time_ms", _option_ms(ping_s)))
-        options.append(("grpc.keepalive_timeout_ms", _option_ms(patience_s)))
+        options.append(("grpc.keepalive_timeout_ms", _option_ms(ping_timeout_s)))
     return Client(Caller(RemoteChannel(names, tls, options), user, password, timeout_s))
 
 
 def _option_ms(seconds: float) -> int:
-    """grpcio's options are 32-bit integers."""
+    """Converts seconds to milliseconds, clamped to the 32-bit range of grpcio's options."""
     return max(0, min(int(seconds * 1000), (1 << 31) - 1))
 
 
@@ -103,9 +102,9 @@ class _RemoteStream(Stream):
 
 
 def _check_cancelled() -> None:
-    """Raises EtcdError if it is the call that somebody has cancelled, and not the task that waits for it.
+    """Raises EtcdError if a CancelledError means that the gRPC call was cancelled, and not the current task.
 
-    grpcio raises the same error for both; while a message is on its way the call itself does not yet know.
+    grpcio raises CancelledError in both cases, and the call's own state lags while a message is in flight.
     """
     task = asyncio.current_task()
     if task is None or not task.cancelling():
@@ -119,7 +118,7 @@ def _error_of(error: grpc.aio.AioRpcError) -> EtcdError:
 
 @final
 class RemoteChannel(Channel):
-    """One connection for each endpoint, made when it is first used."""
+    """A channel with one grpcio connection for each endpoint, opened on first use."""
 
     def __init__(
         self, endpoints: Sequence[str], tls: ClientTls | None, options: Sequence[tuple[str, int]] = ()
@@ -145,13 +144,13 @@ class RemoteChannel(Channel):
         return _RemoteStream(self._channel().stream_stream(path)(metadata=tuple(metadata.items())))
 
     def try_another(self) -> None:
-        """Calls that fail together move on once: no endpoint is left before a call has tried it."""
+        """Switches to the next endpoint if the current one was used, so calls that fail together switch only once."""
         if self._is_current_tried:
             self._is_current_tried = False
             self._current = (self._current + 1) % len(self._endpoints)
 
     def set_endpoints(self, endpoints: Sequence[str]) -> list[Any]:
-        """Other servers from now on. One on both lists keeps its connection; those of the others are for `retire`."""
+        """Replaces the endpoints. Returns the connections of removed ones, which the caller passes to `retire`."""
         current = self._endpoints[self._current]
         self._endpoints = tuple(endpoints)
         self._current = self._endpoints.index(current) if current in self._endpoints else 0
@@ -159,7 +158,7 @@ class RemoteChannel(Channel):
 
     @staticmethod
     async def retire(channel: Any, grace_s: float) -> None:
-        """Takes no more calls, and ends when those in progress have, or when the time is over."""
+        """Closes a connection once its calls have ended, or after `grace_s` at the latest."""
         await channel.close(grace_s)
 
     async def close(self) -> None:
@@ -171,7 +170,7 @@ class RemoteChannel(Channel):
 
     def _channel(self) -> Any:
         if self._certificates.have_changed():
-            # They count for new connections. Streams stay on the old ones as long as those last.
+            # New certificates apply to new connections. Open streams stay on the old ones.
             self._outdated.extend(self._channels.values())
             self._channels.clear()
         self._is_current_tried = True

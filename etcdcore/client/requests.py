@@ -1,9 +1,9 @@
-"""Builds requests: of single calls, and of the operations and compares of a transaction. Pure.
+"""Builds request messages for single calls, and the operations and compares of a transaction. Pure.
 
     txn([version("lock", "==", 0)], [put("lock", "me")], [get("lock")])
 
-Keys and values are bytes, or text for its UTF-8. An interval is `key` up to, without, `range_end`; `prefix=True` is all
-keys that begin with `key`, `from_key=True` all from `key` on.
+Keys and values are bytes, or strings that are encoded as UTF-8. A key range is [`key`, `range_end`). `prefix=True`
+selects all keys that begin with `key`, and `from_key=True` all keys from `key` on.
 """
 
 from collections.abc import Iterable
@@ -42,7 +42,7 @@ _NO_END: Final = b"\0"
 
 
 class Interval(TypedDict, total=False):
-    """Which keys, beside the first."""
+    """Options that extend a single key to a key range."""
 
     range_end: Text
     prefix: bool
@@ -50,7 +50,7 @@ class Interval(TypedDict, total=False):
 
 
 class RangeOptions(Interval, total=False):
-    """What a get may ask for; the names are etcd's."""
+    """Options of a get, named as in etcd's RangeRequest."""
 
     limit: int
     revision: int
@@ -68,7 +68,7 @@ class RangeOptions(Interval, total=False):
 
 
 class PutOptions(TypedDict, total=False):
-    """What a put may ask for."""
+    """Options of a put, named as in etcd's PutRequest."""
 
     lease: int
     prev_kv: bool
@@ -77,20 +77,20 @@ class PutOptions(TypedDict, total=False):
 
 
 class DeleteOptions(Interval, total=False):
-    """What a delete may ask for."""
+    """Options of a delete, named as in etcd's DeleteRangeRequest."""
 
     prev_kv: bool
 
 
 class WatchOptions(Interval, total=False):
-    """What a watch may ask for."""
+    """Options of a watch, named as in etcd's WatchCreateRequest."""
 
     start_revision: int
-    """0 is from now on."""
+    """The first revision to report; 0 reports only future changes."""
     prev_kv: bool
     progress_notify: bool
     filters: list[str]
-    """NOPUT, NODELETE."""
+    """The event types to omit: NOPUT, NODELETE."""
     fragment: bool
 
 
@@ -102,7 +102,7 @@ def encode(text: Text) -> bytes:
 
 
 def interval_of(key: Text, options: Interval) -> tuple[bytes, bytes]:
-    """(first key, end) as etcd wants them; takes what it understands out of the options."""
+    """Returns etcd's `(key, range_end)` for the key range, and removes the option that it used from `options`."""
     first = encode(key)
     if options.pop("prefix", False):
         return (first, prefix_end(first)) if first else (_NO_END, _NO_END)
@@ -113,7 +113,7 @@ def interval_of(key: Text, options: Interval) -> tuple[bytes, bytes]:
 
 def get(key: Text, **options: Unpack[RangeOptions]) -> rpc_pb2.RangeRequest:
     first, end = interval_of(key, options)
-    request = rpc_pb2.RangeRequest(**cast(dict[str, Any], options))  # interval_of has taken out what has no field
+    request = rpc_pb2.RangeRequest(**cast(dict[str, Any], options))  # interval_of removed the non-field options.
     request.key, request.range_end = first, end
     return request
 
@@ -137,7 +137,7 @@ def watch(key: Text, **options: Unpack[WatchOptions]) -> rpc_pb2.WatchCreateRequ
 def txn(
     compares: Iterable[rpc_pb2.Compare], success: Iterable[Operation] = (), failure: Iterable[Operation] = ()
 ) -> rpc_pb2.TxnRequest:
-    """If all compares hold the operations of `success` are done, else those of `failure`."""
+    """Builds a transaction that runs `success` if all compares hold, and `failure` otherwise."""
     return rpc_pb2.TxnRequest(
         compare=list(compares),
         success=[_operation(one) for one in success],
@@ -156,35 +156,35 @@ def _operation(request: Operation) -> rpc_pb2.RequestOp:
 
 
 def version(key: Text, sign: str, number: int, **interval: Unpack[Interval]) -> rpc_pb2.Compare:
-    """How often the key was put since it was created; 0 for a key that is not there. `sign` is ==, !=, < or >."""
+    """Builds a compare of the key's version, which is 0 for a missing key. `sign` is ==, !=, < or >."""
     compare = _compare(key, sign, "VERSION", interval)
     compare.version = number
     return compare
 
 
 def create_revision(key: Text, sign: str, revision: int, **interval: Unpack[Interval]) -> rpc_pb2.Compare:
-    """0 for a key that is not there."""
+    """Builds a compare of the key's create revision, which is 0 for a missing key."""
     compare = _compare(key, sign, "CREATE", interval)
     compare.create_revision = revision
     return compare
 
 
 def mod_revision(key: Text, sign: str, revision: int, **interval: Unpack[Interval]) -> rpc_pb2.Compare:
-    """0 for a key that is not there."""
+    """Builds a compare of the key's mod revision, which is 0 for a missing key."""
     compare = _compare(key, sign, "MOD", interval)
     compare.mod_revision = revision
     return compare
 
 
 def value(key: Text, sign: str, wanted: Text, **interval: Unpack[Interval]) -> rpc_pb2.Compare:
-    """False for a key that is not there, whatever the sign."""
+    """Builds a compare of the key's value. For a missing key it is false with every operator."""
     compare = _compare(key, sign, "VALUE", interval)
     compare.value = encode(wanted)
     return compare
 
 
 def lease(key: Text, sign: str, lease_id: int, **interval: Unpack[Interval]) -> rpc_pb2.Compare:
-    """0 for a key without a lease, or that is not there."""
+    """Builds a compare of the key's lease id, which is 0 for a missing key or a key without a lease."""
     compare = _compare(key, sign, "LEASE", interval)
     compare.lease = lease_id
     return compare

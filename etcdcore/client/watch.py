@@ -1,9 +1,9 @@
-"""A watch as an async iterator, which goes on behind a broken connection where it was.
+"""A watch as an async iterator that resumes after a lost connection.
 
 Invariants:
-1. Each event comes once, in order of revisions, and none is left out: after a break it goes on at the revision behind
-   the last one it saw, or raises WatchCompacted.
-2. The pieces of a fragmented response come as one.
+1. Every event is delivered exactly once, in revision order. After a reconnect the watch resumes at the revision after
+   the last one that it delivered, or raises WatchCompacted.
+2. The fragments of a response are merged into one response.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _CANCELED: Final = 1
 
 @final
 class Watch:
-    """Yields `WatchResponse`s: `events`, or none in a notification of progress up to `header.revision`."""
+    """An async iterator of `WatchResponse`s. A response without events reports progress up to `header.revision`."""
 
     def __init__(self, caller: Caller, request: rpc_pb2.WatchCreateRequest, needs_leader: bool) -> None:
         self._caller: Final = caller
@@ -34,9 +34,9 @@ class Watch:
         self._needs_leader: Final = needs_leader
         self._stream: Stream | None = None
         self._connecting: Final = asyncio.Lock()
-        """Held by whoever creates the watch anew: on a second stream nobody would read."""
+        """Held while the watch is being created, so that two tasks do not open two streams."""
         self._next_revision = request.start_revision
-        self._turn = 0
+        self._switch_count = 0
         self._is_closed = False
 
     async def __aenter__(self) -> Watch:
@@ -52,16 +52,16 @@ class Watch:
         return self
 
     async def __anext__(self) -> rpc_pb2.WatchResponse:
-        """Raises EtcdError when the server has refused to go on, WatchCompacted when the history is gone."""
+        """Returns the next response. Raises WatchCompacted, or EtcdError if the server cancels the watch."""
         while not self._is_closed:
             stream = await self._connected()
             try:
                 response = await self._receive(stream)
             except EtcdError as error:
-                # Closed by another task, which is why the stream ended.
+                # Another task closed the watch, which ended the stream.
                 if self._stream is None:
                     continue
-                await self._broken(error)
+                await self._prepare_retry(error)
                 continue
             if response.canceled:
                 self.close()
@@ -74,24 +74,24 @@ class Watch:
         raise StopAsyncIteration
 
     async def request_progress(self) -> None:
-        """Asks for a response without events that says how far everything has been seen; none comes while behind."""
+        """Requests a progress notification. The server sends none while the watch is still catching up."""
         stream = await self._connected()
         await stream.send(rpc_pb2.WatchRequest(progress_request=rpc_pb2.WatchProgressRequest()).SerializeToString())
 
     def go_elsewhere(self) -> None:
-        """The server lags behind: the watch goes on at another one, if there are several."""
+        """Drops the stream, so that the watch resumes on another endpoint. Use it when the server lags."""
         if self._stream is not None:
             self._stream.cancel()
 
     def close(self) -> None:
-        """Ends the iteration. May be called again."""
+        """Ends the iteration. Idempotent."""
         self._is_closed = True
         if self._stream is not None:
             self._stream.cancel()
             self._stream = None
 
     async def _connected(self) -> Stream:
-        """A stream with the watch created on it."""
+        """Returns the watch's stream, and creates the watch on a new stream first if there is none."""
         while self._stream is None:
             async with self._connecting:
                 if self._is_closed:
@@ -100,11 +100,11 @@ class Watch:
                     try:
                         self._stream = await self._create()
                     except EtcdError as error:
-                        await self._broken(error)
+                        await self._prepare_retry(error)
         return self._stream
 
     async def _create(self) -> Stream:
-        self._turn = self._caller.turn
+        self._switch_count = self._caller.switch_count
         stream = await self._caller.open_stream(_PATH, self._needs_leader)
         is_created = False
         try:
@@ -138,8 +138,8 @@ class Watch:
             response.fragment = piece.fragment
         return response
 
-    async def _broken(self, error: EtcdError) -> None:
-        """Whether it is worth another try, elsewhere if there is another server. Raises the error if not."""
+    async def _prepare_retry(self, error: EtcdError) -> None:
+        """Prepares a retry after `error` by renewing the token or switching endpoints. Re-raises a permanent error."""
         if self._stream is not None:
             self._stream.cancel()
             self._stream = None
@@ -147,23 +147,23 @@ class Watch:
             return
         if error.code not in (UNAVAILABLE, INTERNAL) and not error.is_(NotSupportedForLearner):
             raise error
-        self._caller.leave(self._turn)
+        self._caller.switch_once(self._switch_count)
         await asyncio.sleep(RESUME_PAUSE_S)
 
 
 def decode_response(message: bytes | None) -> rpc_pb2.WatchResponse:
-    """Raises EtcdError at the end of the stream."""
+    """Parses a message of a watch stream. Raises EtcdError for None, which marks the end of the stream."""
     if message is None:
         raise EtcdError(UNAVAILABLE, "the server has ended the watch's stream")
     return rpc_pb2.WatchResponse.FromString(message)
 
 
 def cancel_error(response: rpc_pb2.WatchResponse) -> EtcdError:
-    """Why the server has cancelled or refused the watch."""
+    """Returns the error for a response in which the server cancels or refuses the watch."""
     if response.compact_revision:
         return WatchCompacted(response.compact_revision)
     reason = response.cancel_reason
     if " desc = " in reason:
-        # A gRPC error as Go prints it; its text is what the error is known by.
+        # The reason is a gRPC error as Go prints it. Errors are identified by the description alone.
         reason = reason.partition(" desc = ")[2]
     return EtcdError(_CANCELED, reason or "the watch was canceled by the server")

@@ -1,5 +1,9 @@
-"""The settings of a member and a server, and etcd's flags (`flags`) that produce them."""
+"""The settings of a member and of a server. Start with `settings`; `flags` builds them from etcd's flags.
 
-from etcdcore.config.settings import ConfigError, MemberConfig, ServerConfig, TlsConfig
+The package imports only etcdcore's small shared modules, such as `masking` and `text_files`.
+"""
+
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import MemberConfig, ServerConfig, TlsConfig
 
 __all__ = ["ConfigError", "MemberConfig", "ServerConfig", "TlsConfig"]

@@ -23,4 +23,4 @@ CIPHER_SUITES: Final = {
     "TLS_RSA_WITH_AES_256_CBC_SHA": "AES256-SHA",
     "TLS_RSA_WITH_AES_128_CBC_SHA256": "AES128-SHA256",
 }
-"""Go's names of cipher suites of TLS 1.2, which etcd's flag takes, and OpenSSL's."""
+"""Maps Go's names of TLS 1.2 cipher suites, which `--cipher-suites` takes, to OpenSSL's names."""

@@ -1,26 +1,28 @@
-"""With whom a member begins: the other founders of a new cluster, or the cluster that it was added to."""
+"""Describes the cluster of a member's first start: a new cluster's initial members, or a running one that it joins."""
 
 from dataclasses import dataclass
 from typing import Final
 
+from etcdcore.config.urls import parse_url
+
 SALT_BITS: Final = 32
-"""A salt changes so many low bits of a cluster id. The others still tell who the founders were."""
+"""The number of low bits of a cluster id that a salt changes. The other bits still identify the initial members."""
 
 
 @dataclass(frozen=True, slots=True)
 class InitialMember:
-    """One of those with whom a new cluster begins. Its id is derived from its URLs and the cluster's token."""
+    """A member that bootstraps a new cluster. Its id is derived from its peer URLs and the cluster token."""
 
     name: str
     peer_urls: tuple[str, ...]
     is_learner: bool = False
     salt: int = 0
-    """All founders have the same. It gives a cluster another id than an earlier one at the same URLs."""
+    """Distinguishes the cluster's id from that of an earlier cluster at the same URLs. Equal on all initial members."""
 
 
 @dataclass(frozen=True, slots=True)
 class KnownMember:
-    """A member as another one tells of it. It has no name until it has started once."""
+    """An entry of the member list that a running cluster reports. The name is empty until the member first starts."""
 
     member_id: int
     name: str
@@ -31,23 +33,23 @@ class KnownMember:
 
 @dataclass(frozen=True, slots=True)
 class JoinedCluster:
-    """A running cluster to which this member was added; the log comes from its leader."""
+    """A running cluster to which this member was added. Its leader supplies the log."""
 
     cluster_id: int
     member_id: int
-    """This member's, which the cluster gave it."""
+    """The id that the cluster assigned to this member."""
     members: tuple[KnownMember, ...]
-    """This one included."""
+    """All members, including this one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Roster:
-    """All members as one member's configuration lists them. Other rosters have the same names, maybe other URLs."""
+    """The list of all members in one member's configuration. All rosters have the same names, but URLs may differ."""
 
     own_name: str
     members: tuple[InitialMember, ...]
     is_own_url_guessed: bool = False
-    """The configuration does not say where the others reach this member."""
+    """True if the configuration does not give the URL at which the other members reach this one."""
 
     @property
     def others(self) -> tuple[InitialMember, ...]:
@@ -58,6 +60,16 @@ class Roster:
         return sorted(one.name for one in self.members if not one.is_learner)
 
     def urls_of(self, name: str, stored: tuple[str, ...] = ()) -> tuple[str, ...]:
-        """Returns where a member is looked for: at the URLs that the cluster has stored, then at the roster's."""
+        """Returns the URLs to try for a member: first those that the cluster has stored, then the roster's."""
         listed = [url for one in self.members if one.name == name for url in one.peer_urls]
         return tuple(dict.fromkeys([*stored, *listed]))
+
+
+def parse_initial_cluster(text: str) -> tuple[InitialMember, ...]:
+    """Parses `name=url,name=url,...`. A repeated name gives a member several URLs. Raises ConfigError."""
+    urls: dict[str, list[str]] = {}
+    for part in filter(None, text.split(",")):
+        name, _, url = part.strip().partition("=")
+        parse_url(url)
+        urls.setdefault(name, []).append(url)
+    return tuple(InitialMember(name, tuple(named)) for name, named in urls.items())

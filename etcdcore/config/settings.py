@@ -1,4 +1,4 @@
-"""What a member and a server around it are told at their start: frozen and valid once built."""
+"""The settings of a member and of a server. They are immutable and validated on construction."""
 
 import re
 from collections import Counter
@@ -8,17 +8,18 @@ from ipaddress import ip_address
 from math import inf
 from pathlib import Path
 from typing import Final
-from urllib.parse import urlsplit
 
 from etcdcore.config.cipher_suites import CIPHER_SUITES
-from etcdcore.config.initial_cluster import InitialMember, JoinedCluster
+from etcdcore.config.durations import parse_duration
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.initial_cluster import InitialMember, JoinedCluster, parse_initial_cluster
+from etcdcore.config.urls import Url, parse_url
 from etcdcore.deprecation import warn_deprecated
 
 ETCD_VERSION: Final = "3.6.16"
-"""The etcd whose API this is: what clients are told, who switch features by it."""
+"""The etcd version reported to clients, some of which enable features by it."""
 CLUSTER_VERSION: Final = "3.6.0"
-"""What members of that etcd agree on among themselves."""
-URL_SCHEMES: Final = ("http", "https", "unix", "unixs")
+"""The cluster version that members of that etcd release agree on."""
 LOG_LEVELS: Final = ("debug", "info", "warn", "error", "panic", "fatal")
 FEATURE_GATES: Final = (
     "CompactHashCheck",
@@ -35,7 +36,7 @@ REQUEST_BYTES_MAX: Final = 1 << 31
 KEPT_ENTRIES_MAX: Final = 1 << 24
 TLS_VERSIONS: Final = ("TLS1.2", "TLS1.3")
 DISK_TIMEOUT_S: Final = 5.0
-"""What a request may take beyond two election timeouts before its fate is called unknown."""
+"""The part of a request's timeout that allows for a slow disk. Two election timeouts are added to it."""
 ELECTION_TIMEOUT_MAX_MS: Final = 50_000
 WATCH_PROGRESS_INTERVAL_S: Final = 600.0
 WATCH_PROGRESS_INTERVAL_MIN_S: Final = 0.1
@@ -43,75 +44,71 @@ CLIENT_URLS_DEFAULT: Final = ("http://localhost:2379",)
 PEER_URLS_DEFAULT: Final = ("http://localhost:2380",)
 
 
-class ConfigError(ValueError):
-    """A setting that no member could run with; the text names the setting, what it must be and what it was."""
-
-
 @dataclass(frozen=True, slots=True)
 class MemberConfig:
-    """Raises ConfigError when a setting is out of its bounds. Sizes in bytes, times in the unit of their name."""
+    """The settings of one member. Raises ConfigError if one is out of range. Names end in their unit."""
 
     data_dir: Path
     name: str = "default"
     tick_ms: int = 100
     election_ticks: int = 10
-    """Without a word from a leader for this many ticks, up to twice as many, a voter of several stands for election."""
+    """A voter starts an election after one to two times this many ticks without a message from a leader."""
     commit_interval_ms: int = 100
-    """The engine's open batch is committed, not synced, at least this often while there is something in it..."""
+    """The longest time that the storage engine's open batch stays uncommitted. A commit does not sync."""
     commit_operations: int = 10_000
-    """...and whenever it holds this many commands."""
+    """The storage engine's open batch is also committed when it holds this many commands."""
     checkpoint_interval_s: float = 5.0
-    """The engine is synced this often while there is something new, and the log is cut below what was synced."""
+    """The time between checkpoints while there are writes. A checkpoint syncs the engine and truncates the WAL."""
     checkpoint_bytes: int = 64 << 20
-    """...and whenever the log has grown by this much: bounds the disk space and the time of a replay."""
+    """A checkpoint is also made when the WAL has grown by this much. This bounds disk usage and replay time."""
     entry_bytes_max: int = 1 << 20
-    """Commands that arrive together share a log entry up to this size (one larger command still has its own)."""
+    """The size up to which commands are batched into one log entry. A larger command gets an entry of its own."""
     entry_commands_max: int = 1024
-    """...and to this number: an entry is applied in one go, and 4096 deletes kept everybody waiting for 115 ms."""
+    """The most commands in one log entry. An entry is applied without yielding; 4096 deletes blocked for 115 ms."""
     pending_commands_max: int = 262_144
-    """Past this many commands in flight, further ones are dropped: the caller's own bound should be smaller."""
+    """The most commands in flight; further ones are dropped. The caller's own limit should be lower."""
     kept_entries: int = 1024
-    """Entries kept in memory below the last checkpoint for followers that lag; none without followers."""
+    """The entries before the last checkpoint that stay in memory for lagging followers, if there are followers."""
     compaction_retention_s: int = 3600
-    """History of the last so many seconds can be read; 0 switches compaction by time off."""
+    """The seconds of history that automatic compaction keeps; 0 disables compaction by age."""
     compaction_revisions_max: int = 1_000_000
-    """At most so many revisions of history are kept; 0 switches this bound off."""
+    """The most revisions of history that automatic compaction keeps; 0 disables this limit."""
     checkpoint_entries: int = 1 << 30
-    """...and whenever so many entries have come to the log."""
+    """A checkpoint is also made when the log has grown by this many entries."""
     compaction_step: int = 800
-    """Records that one step of a compaction reads: a millisecond or two..."""
+    """The number of records that one compaction step reads. The default takes a millisecond or two."""
     hash_compactions: bool = False
-    """Each compaction first hashes what it goes by, for HashKV of its revision: work for all the store's records."""
+    """If true, each compaction first hashes the store for HashKV at its revision, which reads all records."""
     compaction_pause_s: float = 0.002
-    """...and the pause between two steps: it takes half of the time at most, less beside other work."""
+    """The pause between two compaction steps. With the defaults, compaction takes at most half of the time."""
     slow_apply_s: float = 0.1
     """An entry that takes longer to apply is counted and logged."""
     segment_bytes: int = 64 << 20
-    """This and `checkpoint_bytes` are reduced to a sixteenth of the free space at the start, or less."""
+    """The size of a WAL segment. At startup, this and `checkpoint_bytes` are capped at 1/16 of the free space."""
     in_memory: bool = False
-    """For tests: the store is not on disk (the log is), so nothing survives that the log no longer has."""
+    """For tests: keeps the store in memory, so only the entries still in the WAL survive a restart."""
     peer_urls: tuple[str, ...] = PEER_URLS_DEFAULT
-    """Under which other members reach this one: a new cluster's ids are made of these and the token."""
+    """The URLs at which other members reach this one. A new cluster's ids derive from these and the cluster token."""
     client_urls: tuple[str, ...] = ()
-    """Told to whoever lists the members, once they are published."""
+    """The client URLs that this member publishes in the member list."""
     cluster_token: str = "etcd-cluster"
     founders: tuple[InitialMember, ...] = ()
-    """The members of a new cluster, this one included; none: it begins alone. Read when the data directory is made."""
+    """A new cluster's initial members, including this one; empty for a cluster of one. Used only at the first start."""
     joined: JoinedCluster | None = None
-    """A running cluster in which this new member has a place. Read when the data directory is made."""
+    """The running cluster to which this member was added. Used only at the first start."""
     force_new_cluster: bool = False
-    """Whoever else was a member is one no more: this one goes on alone with what it has."""
+    """Removes all other members at startup, and continues as a cluster of one with this member's data."""
     quota_bytes: int = 0
-    """Past this size of the store a NOSPACE alarm is raised and nothing may grow; 0 is no quota."""
+    """The store size above which a NOSPACE alarm is raised and writes that add data fail; 0 disables the quota."""
     learners_max: int = 1
     strict_reconfig_check: bool = True
     """Membership changes that would leave no quorum of started members are refused."""
     auth_token: str = "simple"
-    """Or `jwt,pub-key=…,priv-key=…,sign-method=…,ttl=…`."""
+    """The token type: `simple`, or `jwt,pub-key=…,priv-key=…,sign-method=…,ttl=…`."""
     auth_token_ttl_s: int = 300
     bcrypt_cost: int = 10
     compact_when_cramped: bool = False
-    """History is compacted before its retention is over if the store would otherwise fill the volume."""
+    """If true, history is compacted before its retention ends when the store would otherwise fill the volume."""
     log_maintenance: bool = False
     """Logs etcd's event for each finished compaction and each checkpoint."""
 
@@ -143,7 +140,7 @@ class MemberConfig:
 
     @property
     def request_timeout_s(self) -> float:
-        """What a request may take before its fate is called unknown: the disk's time, and that of two elections."""
+        """The time after which a request's outcome is reported as unknown: `DISK_TIMEOUT_S` plus two elections."""
         return DISK_TIMEOUT_S + 2 * self.tick_ms * self.election_ticks / 1000
 
     def _check(self, setting: str, value: float, lowest: float, highest: float) -> None:
@@ -152,53 +149,8 @@ class MemberConfig:
 
 
 @dataclass(frozen=True, slots=True)
-class Url:
-    """Where to listen, or what to tell others. `host` is empty and `path` set for unix and unixs."""
-
-    scheme: str
-    host: str
-    port: int
-    path: str = ""
-
-    @property
-    def is_secure(self) -> bool:
-        return self.scheme in ("https", "unixs")
-
-    @property
-    def is_unix(self) -> bool:
-        return self.scheme.startswith("unix")
-
-    def __str__(self) -> str:
-        if self.is_unix:
-            return f"{self.scheme}://{self.path}"
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return f"{self.scheme}://{host}:{self.port}"
-
-
-def parse_url(text: str) -> Url:
-    """`http://host:port`, `https://…`, `unix://path`, `unixs://path`; raises ConfigError that says what is missing."""
-    try:
-        parts = urlsplit(text)
-        host, port = parts.hostname or "", parts.port
-    except ValueError as error:
-        raise ConfigError(f"{text!r} is no URL ({error}); expected one such as http://127.0.0.1:2379") from error
-    if parts.scheme not in URL_SCHEMES:
-        raise ConfigError(f"URL scheme must be one of {', '.join(URL_SCHEMES)}, as in http://127.0.0.1:2379: {text!r}")
-    if parts.scheme.startswith("unix"):
-        path = parts.netloc + parts.path
-        if not path:
-            raise ConfigError(f"a {parts.scheme} URL names a socket's path, as in unix:///run/etcd.sock: {text!r}")
-        return Url(parts.scheme, "", 0, path)
-    if port is None:
-        raise ConfigError(f"URL must have a host and a port, as in http://127.0.0.1:2379: {text!r}")
-    if parts.path not in ("", "/") or parts.query or parts.fragment:
-        raise ConfigError(f"URL must not have a path, a query or a fragment: {text!r}")
-    return Url(parts.scheme, host, port)
-
-
-@dataclass(frozen=True, slots=True)
 class TlsConfig:
-    """What secures one port. Files are read again when they have changed, so rotation needs no restart."""
+    """The TLS settings of one port. Changed certificate files are reloaded, so rotation needs no restart."""
 
     cert_file: str = ""
     key_file: str = ""
@@ -208,13 +160,13 @@ class TlsConfig:
     allowed_cns: tuple[str, ...] = ()
     allowed_hostnames: tuple[str, ...] = ()
     auto_tls: bool = False
-    """Self-signed certificates of our own making, if no files are given."""
+    """Generates a self-signed certificate if no certificate file is given."""
     validity_years: int = 1
     cipher_suites: tuple[str, ...] = ()
     min_version: str = "TLS1.2"
     max_version: str = ""
     client_cert_file: str = ""
-    """What is shown to the other members; none: the port's own."""
+    """The certificate for outgoing connections to other members. If empty, `cert_file` is used."""
     client_key_file: str = ""
 
     def __post_init__(self) -> None:
@@ -246,7 +198,7 @@ class TlsConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscoveryConfig:
-    """The etcd cluster through which a new cluster is put together; without endpoints there is none."""
+    """The settings of etcd's v3 discovery, which bootstraps a cluster through another etcd. Off without endpoints."""
 
     token: str = ""
     endpoints: tuple[str, ...] = ()
@@ -271,24 +223,24 @@ class DiscoveryConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServerConfig:
-    """One etcd server. Settings are named as etcd's flags, with the unit behind. Raises ConfigError.
+    """The settings of one etcd server, named after etcd's flags with a unit suffix. Raises ConfigError.
 
-    The defaults are those of etcd, but that only the client port is listened on. An empty `data_dir` is `<name>.etcd`.
+    The defaults are etcd's, except that no peer port is opened. An empty `data_dir` means `<name>.etcd`.
     """
 
     name: str = "default"
     data_dir: str = ""
     listen_client_urls: tuple[str, ...] = CLIENT_URLS_DEFAULT
-    """None at all: only this process reaches the server."""
+    """If empty, the server is reachable only from its own process."""
     listen_client_http_urls: tuple[str, ...] = ()
     listen_peer_urls: tuple[str, ...] = ()
-    """None: there are no peers to listen for. etcd's flag has a default."""
+    """If empty, no peer port is opened. The command line flag has etcd's default instead."""
     listen_metrics_urls: tuple[str, ...] = ()
     advertise_client_urls: tuple[str, ...] = ()
-    """None: those that are listened on."""
+    """If empty, the listen URLs are advertised."""
     initial_advertise_peer_urls: tuple[str, ...] = PEER_URLS_DEFAULT
     initial_cluster: str = ""
-    """`name=url,...`; empty is this member alone."""
+    """The initial members as `name=url,...`. If empty, this member forms a cluster of one."""
     initial_cluster_state: str = "new"
     initial_cluster_token: str = "etcd-cluster"
     discovery: DiscoveryConfig = field(default_factory=DiscoveryConfig)
@@ -299,7 +251,7 @@ class ServerConfig:
     snapshot_count: int = 10_000
     snapshot_catchup_entries: int = 5_000
     quota_backend_bytes: int = 0
-    """0 is 2 GiB; negative is no quota."""
+    """The size limit of the store: 0 means 2 GiB, and a negative value disables the quota."""
     backend_batch_interval_s: float = 0.1
     backend_batch_limit: int = 10_000
     max_txn_ops: int = 128
@@ -310,7 +262,7 @@ class ServerConfig:
     grpc_keepalive_interval_s: float = 7200.0
     grpc_keepalive_timeout_s: float = 20.0
     grpc_server: str = "own"
-    """`own` is our HTTP/2 server, `grpcio` the library's."""
+    """The gRPC implementation: `own` for etcdcore's HTTP/2 server, or `grpcio`."""
     socket_reuse_port: bool = False
     enable_grpc_gateway: bool = True
     auto_compaction_mode: str = "periodic"
@@ -318,7 +270,7 @@ class ServerConfig:
     compaction_batch_limit: int = 1000
     compaction_sleep_interval_s: float = 0.01
     watch_progress_notify_interval_s: float = WATCH_PROGRESS_INTERVAL_S
-    """As etcd takes it: not above 0 is the default, below the least is the least (`progress_interval_s`)."""
+    """The requested interval. `progress_interval_s` is the effective one."""
     warning_apply_duration_s: float = 0.1
     warning_unary_request_duration_s: float = 0.3
     auth_token: str = "simple"
@@ -335,13 +287,13 @@ class ServerConfig:
     enable_log_rotation: bool = False
     log_rotation_config_json: str = ""
     corrupt_check_time_s: float = 0.0
-    """Between two comparisons of all members' histories by the leader; 0 for none."""
+    """The interval at which the leader compares all members' hashes; 0 disables the check."""
     compact_hash_check_time_s: float = 60.0
-    """The same for what a compaction has kept, with the feature gate CompactHashCheck."""
+    """The interval at which the leader compares the last compaction's hashes, with the gate CompactHashCheck."""
     force_new_cluster: bool = False
     unsafe_no_fsync: bool = False
     feature_gates: tuple[str, ...] = ()
-    """Those that are on."""
+    """The names of the enabled feature gates."""
 
     def __post_init__(self) -> None:
         for setting in ("listen_client_urls", "listen_client_http_urls", "listen_peer_urls", "listen_metrics_urls"):
@@ -394,19 +346,19 @@ class ServerConfig:
 
     @property
     def progress_interval_s(self) -> float:
-        """Time between progress notifications."""
+        """The time between progress notifications. As in etcd, 0 or less means the default; 0.1 s is the minimum."""
         wanted = self.watch_progress_notify_interval_s
         return max(wanted, WATCH_PROGRESS_INTERVAL_MIN_S) if wanted > 0 else WATCH_PROGRESS_INTERVAL_S
 
     @property
     def quota_bytes(self) -> int:
-        """0 for none."""
+        """The effective size limit of the store, or 0 if there is none."""
         if self.quota_backend_bytes == 0:
             return QUOTA_DEFAULT_BYTES
         return max(self.quota_backend_bytes, 0)
 
     def compaction(self) -> tuple[int, int]:
-        """(milliseconds of history, revisions of history) that auto-compaction keeps; 0 for no bound."""
+        """Returns the history that automatic compaction keeps as (milliseconds, revisions); 0 means no limit."""
         text = self.auto_compaction_retention.strip() or "0"
         is_revision = self.auto_compaction_mode == "revision"
         if re.fullmatch(r"\+?[0-9]{1,19}", text):
@@ -425,7 +377,7 @@ class ServerConfig:
         check_initial_members(self, parse_initial_cluster(self.initial_cluster))
 
     def member(self) -> MemberConfig:
-        """The part that the member is told."""
+        """Derives the member's settings from the server's."""
         retention_ms, revisions = self.compaction()
         return MemberConfig(
             self.data_path,
@@ -456,28 +408,21 @@ class ServerConfig:
         )
 
 
-def parse_initial_cluster(text: str) -> tuple[InitialMember, ...]:
-    """`name=url,name=url,...`; a name that stands there twice has both URLs. Raises ConfigError."""
-    urls: dict[str, list[str]] = {}
-    for part in filter(None, text.split(",")):
-        name, _, url = part.strip().partition("=")
-        parse_url(url)
-        urls.setdefault(name, []).append(url)
-    return tuple(InitialMember(name, tuple(named)) for name, named in urls.items())
+def check_initial_members(config: ServerConfig, initial_members: Sequence[InitialMember]) -> InitialMember:
+    """Validates the initial cluster against this member's name and peer URLs, and returns this member's entry.
 
-
-def check_initial_members(config: ServerConfig, founders: Sequence[InitialMember]) -> InitialMember:
-    """This member, as the initial cluster has it. Raises ConfigError."""
+    Raises ConfigError.
+    """
     advertised = config.initial_advertise_peer_urls
-    if not founders:
+    if not initial_members:
         return InitialMember(config.name, advertised)
-    own = next((founder for founder in founders if founder.name == config.name), None)
+    own = next((member for member in initial_members if member.name == config.name), None)
     if own is None:
         raise ConfigError(
             f"couldn't find local name {config.name!r} in --initial-cluster {config.initial_cluster!r}; "
             f"it must have {config.name}={','.join(advertised)}"
         )
-    counts = Counter(url for founder in founders for url in founder.peer_urls)
+    counts = Counter(url for member in initial_members for url in member.peer_urls)
     if repeated := [url for url, count in counts.items() if count > 1]:
         raise ConfigError(f"--initial-cluster has duplicate url {','.join(repeated)}; each member has its own")
     if config.initial_cluster_state == "new" and sorted(own.peer_urls) != sorted(advertised):
@@ -486,26 +431,6 @@ def check_initial_members(config: ServerConfig, founders: Sequence[InitialMember
             f"is {','.join(advertised)}; both must be the same"
         )
     return own
-
-
-_DURATION_UNITS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-
-
-def parse_duration(text: str) -> float:
-    """Seconds of a duration as Go writes it: `1h30m`, `500ms`, `-1.5s`, `0`. Raises ConfigError."""
-    rest = text[1:] if text[:1] in ("-", "+") else text
-    if rest == "0":
-        return 0.0
-    seconds = 0.0
-    found = ""
-    for number, unit in re.findall(r"(\d+\.?\d*|\.\d+)([a-zµμ]+)", rest):
-        if unit not in _DURATION_UNITS:
-            raise ConfigError(f"{text!r}: unknown unit {unit!r}; expected a duration such as 500ms, 10s or 1h30m")
-        seconds += float(number) * _DURATION_UNITS[unit]
-        found += number + unit
-    if not rest or found != rest:
-        raise ConfigError(f"{text!r} is no duration; expected one such as 500ms, 10s or 1h30m")
-    return -seconds if text.startswith("-") else seconds
 
 
 def _bounds(lowest: float, highest: float) -> str:
@@ -522,7 +447,7 @@ def _check_choice(flag: str, value: str, choices: tuple[str, ...]) -> None:
 
 
 def _check_bind(setting: str, url: Url) -> None:
-    """A socket is bound to an address: etcd takes no name but localhost there, as names may move."""
+    """Raises ConfigError unless the listen URL's host is an IP address or localhost, as etcd requires."""
     if url.is_unix or url.host in ("", "localhost"):
         return
     try:

@@ -1,1 +1,4 @@
-"""Log events and their output. Modules get their logger from `logger`."""
+"""Logging: the logger that all modules use (`logger`), and the format and outputs of a server's log (`setup`).
+
+The package imports only `config` and `masking`. docs/log-events.md lists the events.
+"""

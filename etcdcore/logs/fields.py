@@ -6,7 +6,7 @@ _SIZE_UNITS: Final = ("kB", "MB", "GB", "TB", "PB")
 
 
 def duration(seconds: float) -> str:
-    """As Go writes it: `0s`, `100ms`, `1.5s`, `1m0s`, `2h0m0s`."""
+    """Formats seconds as a Go duration: `0s`, `100ms`, `1.5s`, `1m0s`, `2h0m0s`."""
     sign, nanoseconds = "-" if seconds < 0 else "", round(abs(seconds) * 1e9)
     if nanoseconds == 0:
         return "0s"
@@ -27,7 +27,7 @@ def _decimal(number: int, size: int) -> str:
 
 
 def byte_size(byte_count: int) -> str:
-    """In SI units, with a decimal below 10: `512 B`, `4.1 kB`, `25 kB`."""
+    """Formats a size in SI units, with one decimal below 10: `512 B`, `4.1 kB`, `25 kB`."""
     value, unit = float(byte_count), "B"
     for larger in _SIZE_UNITS:
         if value < 1000:
@@ -38,7 +38,7 @@ def byte_size(byte_count: int) -> str:
 
 
 def store_sizes(file_bytes: int, used_bytes: int) -> dict[str, object]:
-    """The four fields in which etcd logs the size of its store."""
+    """Returns the four fields in which etcd logs the size of its store."""
     used_bytes = min(used_bytes, file_bytes)
     return {
         "current-db-size-bytes": file_bytes,

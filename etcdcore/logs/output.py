@@ -1,10 +1,10 @@
-"""Where a server's log lines go, if they can: one that finds no room is lost, as in etcd, and the server goes on."""
+"""Writes log lines without failing on a full disk. As in etcd, such a line is lost and the server keeps running."""
 
 from typing import Final, Protocol, final
 
 
 class LineSink(Protocol):
-    """What log lines are written to."""
+    """A text file or stream that receives log lines."""
 
     def write(self, text: str, /) -> int: ...
 
@@ -13,12 +13,12 @@ class LineSink(Protocol):
 
 @final
 class LogOutput:
-    """Raises nothing but BrokenPipeError: nobody reads any more."""
+    """Wraps a log file and drops the lines that cannot be written. Only BrokenPipeError is raised."""
 
     def __init__(self, sink: LineSink) -> None:
         self._sink: Final = sink
         self._is_torn = False
-        """The last line was lost, or a part of it."""
+        """True if all or part of the last line was lost, so the next line must start with a line break."""
 
     def write(self, text: str) -> int:
         try:

@@ -1,7 +1,7 @@
-"""structlog's set-up for a server of its own process: one JSON object a line, under zap's keys as etcd writes them.
+"""Configures structlog to write etcd's log format: one JSON object per line, with the keys of Go's zap library.
 
-`level`, `ts`, `caller`, `msg`, then the event's fields. An embedded server uses the same format, without global
-set-up, if its configuration has log settings.
+The keys are `level`, `ts`, `caller` and `msg`, followed by the event's fields. An embedded server with log settings
+uses the same format, but configures nothing global.
 """
 
 import logging
@@ -14,7 +14,8 @@ from typing import Final, TextIO
 import structlog
 from structlog.typing import BindableLogger, EventDict, Processor
 
-from etcdcore.config.settings import ConfigError, ServerConfig
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import ServerConfig
 from etcdcore.logs.output import LogOutput
 from etcdcore.logs.rotation import RotatingFile, read_rotation_rules
 from etcdcore.masking import mask_log_event
@@ -32,7 +33,7 @@ _FIRST_KEYS: Final = ("level", "ts", "caller", "msg")
 
 
 class _Outputs:
-    """Several files as one; each line goes to all of them."""
+    """Writes each line to several outputs."""
 
     def __init__(self, files: list[LogOutput]) -> None:
         self._files: Final = files
@@ -51,7 +52,7 @@ LogFile = TextIO | RotatingFile
 
 
 def set_up_logs(config: ServerConfig) -> None:
-    """Once, before anything logs. Raises ConfigError if an output cannot be opened."""
+    """Configures logging for the process. Call it once, before anything logs. Raises ConfigError for a bad output."""
     output = _open_outputs(config, ExitStack())  # The files stay open until the process ends.
     structlog.configure(
         processors=_processors(config),
@@ -63,7 +64,7 @@ def set_up_logs(config: ServerConfig) -> None:
 
 @contextmanager
 def embedded_logger(config: ServerConfig) -> Iterator[BindableLogger | None]:
-    """Opens the logger that the settings ask for; None if they are all at their defaults. Raises ConfigError."""
+    """Yields a logger for an embedded server, or None if all log settings are at their defaults. Raises ConfigError."""
     settings = (config.log_level, config.log_format, tuple(config.log_outputs), config.enable_log_rotation)
     if settings == ("info", "json", ("default",), False):
         yield None

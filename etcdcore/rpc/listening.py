@@ -7,7 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
-from etcdcore.config.settings import ConfigError, ServerConfig, TlsConfig, Url, parse_url
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import ServerConfig, TlsConfig
+from etcdcore.config.urls import Url, parse_url
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
 from etcdcore.rpc.limits import GRPC_OVERHEAD_BYTES, RpcLimits

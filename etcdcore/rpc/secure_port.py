@@ -27,7 +27,7 @@ from typing import Final, final
 
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.peer_names import peer_of_address
-from etcdcore.tls.context import expect_last_words
+from etcdcore.tls.context import capture_alert
 
 _log = get_logger()
 
@@ -208,7 +208,7 @@ class SecurePort:
 
     async def _handshake(self, connection: socket.socket, address: object) -> None:
         names = [] if self._observer is None else self._observer.handshake_began()
-        words = expect_last_words()
+        alert = capture_alert()
         # A failed handshake closes the transport's socket, so keep a duplicate for sending the alert.
         spare = connection.dup()
         try:
@@ -228,8 +228,8 @@ class SecurePort:
                 self._observer.rejected(peer_of_address(address), names[-1] if names else "", _reason(error))
             else:
                 self._observer.broken_off(peer_of_address(address), str(error) or type(error).__name__)
-            if words.said:
-                await self._send_alert(spare, words.said)
+            if alert.data:
+                await self._send_alert(spare, alert.data)
         finally:
             spare.close()
 

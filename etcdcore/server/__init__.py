@@ -1,4 +1,7 @@
-"""An etcd server: a member with its services, client ports and peer port. Start with `server`."""
+"""An etcd server: a member with its services, client ports and peer port. Start with `server`.
+
+The package may import all of etcdcore except `cli` and `embed`.
+"""
 
 from importlib import import_module
 

@@ -1,14 +1,15 @@
-"""What clients find where: client, HTTP and metrics URLs, each with its TLS and what is served there.
+"""Opens the client, HTTP and metrics listeners of a server, each with its TLS settings.
 
-By default one listener serves gRPC, gateway and pages on the client URLs. With `listen_client_http_urls` those serve
-gRPC alone; with grpcio as the server they always do, since it can't share a port. The peer
-URLs are another matter: see `peer_port`.
+By default the client URLs serve gRPC, the JSON gateway and the HTTP pages. They serve only gRPC if
+`listen_client_http_urls` is set, or if the gRPC server is grpcio, which cannot share a port.
 """
 
 import asyncio
 from typing import TYPE_CHECKING, Final, final
 
-from etcdcore.config.settings import ConfigError, ServerConfig, TlsConfig, Url, parse_url
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import ServerConfig, TlsConfig
+from etcdcore.config.urls import Url, parse_url
 from etcdcore.logs.logger import get_logger
 from etcdcore.rpc.calls import MethodTable
 from etcdcore.rpc.http import HttpHandler, HttpRequest, HttpResponse
@@ -27,7 +28,7 @@ from etcdcore.rpc.listening import (
 )
 from etcdcore.tls.pem import read_credentials
 
-# What not every server has is loaded by those that do: grpcio takes long.
+# grpcio is slow to import, so only a server that uses it loads it.
 if TYPE_CHECKING:
     import grpc
 
@@ -40,7 +41,7 @@ _METRICS_PATHS: Final = ("/metrics", "/health", "/livez", "/readyz")
 
 @final
 class _MetricsPages(HttpHandler):
-    """The pages that a monitor reads, and no others."""
+    """Serves only the metrics and health pages, for `--listen-metrics-urls`."""
 
     def __init__(self, pages: HttpHandler) -> None:
         self._pages: Final = pages
@@ -52,43 +53,45 @@ class _MetricsPages(HttpHandler):
 
 
 @final
-class Ports:
-    """Everything that listens for clients, from `start` to `stop`."""
+class ClientPorts:
+    """All listeners of a server except the peer port."""
 
     def __init__(self, config: ServerConfig) -> None:
         self._config: Final = config
         self._open: Final = OpenPorts(config)
         self._grpcio: GrpcioServer | None = None
         self.client_urls: tuple[Url, ...] = ()
-        """Where clients are served, with the ports that were found for port 0."""
+        """The URLs that serve clients. Port 0 is replaced by the port that was bound."""
 
     async def start(self, group: asyncio.TaskGroup, table: MethodTable, pages: HttpHandler) -> None:
-        """Binds and serves, with tasks of the group. Raises StartError and ConfigError; `stop` is due all the same."""
+        """Opens the listeners, with tasks in `group`. Call `stop` even if this raises StartError or ConfigError."""
         config = self._config
-        _check_apart(config)
+        _check_separate_addresses(config)
         limits = limits_of(config)
         client_tls = port_tls(config, config.client_tls, config.listen_client_urls + config.listen_client_http_urls)
-        apart = config.listen_client_http_urls
+        http_urls = config.listen_client_http_urls
         if config.grpc_server == "grpcio":
             self.client_urls = await self._start_grpcio(table, limits)
-            if not apart:
+            if not http_urls:
                 _log.warning(
                     "grpcio has the client port for itself: no gateway, no /health, no /metrics; "
                     "give --listen-client-http-urls to have them on a port of their own"
                 )
         else:
-            shared = Listener(group, table, NotFoundHandler() if apart else pages, limits)
+            shared = Listener(group, table, NotFoundHandler() if http_urls else pages, limits)
             self.client_urls = await self._open.listen(
                 shared, config.listen_client_urls, client_tls, "listen-client-urls"
             )
-        nothing = MethodTable()
-        await self._open.listen(Listener(group, nothing, pages, limits), apart, client_tls, "listen-client-http-urls")
-        metrics = Listener(group, nothing, _MetricsPages(pages), limits)
+        no_methods = MethodTable()
+        await self._open.listen(
+            Listener(group, no_methods, pages, limits), http_urls, client_tls, "listen-client-http-urls"
+        )
+        metrics = Listener(group, no_methods, _MetricsPages(pages), limits)
         metrics_tls = client_tls or port_tls(config, config.client_tls, config.listen_metrics_urls)
         await self._open.listen(metrics, config.listen_metrics_urls, metrics_tls, "listen-metrics-urls")
 
     async def stop(self, grace_s: float) -> None:
-        """No more connections and calls; what is in progress may end for so long."""
+        """Stops accepting connections and calls, and gives the calls in progress `grace_s` to finish."""
         async with asyncio.TaskGroup() as group:
             if self._grpcio is not None:
                 group.create_task(self._grpcio.stop(grace_s), name="stop grpcio")
@@ -136,8 +139,8 @@ class Ports:
         return tuple(url if url.is_unix else Url(url.scheme, url.host, port) for url, port in pairs)
 
 
-def _check_apart(config: ServerConfig) -> None:
-    """Raises ConfigError."""
+def _check_separate_addresses(config: ServerConfig) -> None:
+    """Raises ConfigError if a client URL and a client HTTP URL have the same address."""
     taken = {address_of(parse_url(url)) for url in config.listen_client_urls}
     for url in config.listen_client_http_urls:
         if address_of(parse_url(url)) in taken:

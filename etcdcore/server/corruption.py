@@ -1,8 +1,8 @@
-"""Whether all members hold the same history: the leader compares hashes, and whoever deviates gets a CORRUPT alarm.
+"""Detects corruption: the leader compares the members' hashes and raises a CORRUPT alarm for each member that differs.
 
-What is compared is the hash up to a revision that all have, by members that have compacted alike. The many are right: a
-member whose hash few others have is named. If there is no majority for any, the alarm names nobody (member 0), and as
-with any such alarm no member takes writes until an operator has looked. Source: etcd server/etcdserver/corrupt.go.
+Hashes are taken at one revision, and are compared only between members with the same compacted revision. The majority's
+hash counts as correct. Without a majority, the alarm is raised for member id 0. While any CORRUPT alarm is active, all
+members refuse writes. Source: etcd server/etcdserver/corrupt.go.
 """
 
 import asyncio
@@ -24,10 +24,10 @@ from etcdcore.transport.pages import HASH_PATH, PeerRequestFailed, request_peer
 _log = get_logger()
 
 HASH_TIMEOUT_S: Final = 60.0
-"""A member hashes its whole history for an answer."""
+"""The timeout of a hash request. It is long because the peer hashes its whole history."""
 
 
-def deviants(hashes: Mapping[int, int]) -> list[int]:
+def mismatched_members(hashes: Mapping[int, int]) -> list[int]:
     """Finds the members whose hashes the majority contradicts; [0] if there is no majority, [] if all agree."""
     counts = Counter(hashes.values())
     if len(counts) < 2:
@@ -40,14 +40,14 @@ def deviants(hashes: Mapping[int, int]) -> list[int]:
 
 @final
 class CorruptionCheck:
-    """Compares one server with the others, beside its services."""
+    """Compares this member's hash of the store with those of its peers."""
 
     def __init__(self, config: ServerConfig, member: Member) -> None:
         self._config: Final = config
         self._member: Final = member
 
     async def serve(self) -> None:
-        """Long-lived: the checks that the flags ask for."""
+        """Runs the periodic checks that the configuration enables, until cancelled."""
         config = self._config
         async with asyncio.TaskGroup() as group:
             if config.corrupt_check_time_s > 0:
@@ -56,7 +56,7 @@ class CorruptionCheck:
                 group.create_task(self._repeat(config.compact_hash_check_time_s, True), name="compaction hash check")
 
     async def find_difference(self, timeout_s: float) -> str:
-        """At the start: why this member should not serve; empty if no peer contradicts it.
+        """Runs the startup check. Returns an error message if a peer's hash differs, otherwise an empty string.
 
         A peer has `timeout_s` to answer, plus twice the time that this member took for the same hash.
         """
@@ -65,7 +65,7 @@ class CorruptionCheck:
         began_s = loop.time()
         own = await self._member.admin.hash_kv(0)
         timeout_s += 2 * (loop.time() - began_s)
-        for member_id, theirs in (await self._ask_others(own.revision, timeout_s)).items():
+        for member_id, theirs in (await self._fetch_peer_hashes(own.revision, timeout_s)).items():
             if theirs.compacted_revision == own.compacted_revision and theirs.hash != own.hash:
                 return (
                     f"{self._member.member_id:x} found data inconsistency with peers: {member_id:x} has another "
@@ -97,26 +97,27 @@ class CorruptionCheck:
     async def _compare_hash(self, own: KvHash) -> None:
         admin = self._member.admin
         hashes = {int(self._member.member_id): own.hash}
-        for member_id, theirs in (await self._ask_others(own.revision, HASH_TIMEOUT_S)).items():
+        for member_id, theirs in (await self._fetch_peer_hashes(own.revision, HASH_TIMEOUT_S)).items():
             if theirs.compacted_revision == own.compacted_revision:
                 hashes[member_id] = theirs.hash
-        for member_id in deviants(hashes):
+        for member_id in mismatched_members(hashes):
             _log.error("found hash mismatch", **{"mismatched-member-id": f"{member_id:x}"}, revision=own.revision)
             await admin.activate_alarm(member_id, ALARM_CORRUPT)
 
-    async def _ask_others(self, revision: int, timeout_s: float) -> dict[int, KvHash]:
-        """By member id, of those who answer and have the revision."""
+    async def _fetch_peer_hashes(self, revision: int, timeout_s: float) -> dict[int, KvHash]:
+        """Requests each peer's hash at `revision`. Returns the hashes of the peers that answered, by member id."""
         dialer = Dialer(peer_tls_of(self._config))
         others = [one for one in self._member.admin.members() if one.member_id != self._member.member_id]
         async with asyncio.TaskGroup() as group:
             asked = {
-                one.member_id: group.create_task(_ask(dialer, one.peer_urls, revision, timeout_s)) for one in others
+                one.member_id: group.create_task(_fetch_hash(dialer, one.peer_urls, revision, timeout_s))
+                for one in others
             }
         answers = {member_id: task.result() for member_id, task in asked.items()}
         return {member_id: answer for member_id, answer in answers.items() if answer is not None}
 
 
-async def _ask(dialer: Dialer, urls: tuple[str, ...], revision: int, timeout_s: float) -> KvHash | None:
+async def _fetch_hash(dialer: Dialer, urls: tuple[str, ...], revision: int, timeout_s: float) -> KvHash | None:
     for url in urls:
         try:
             _, body = await request_peer(dialer, url, f"{HASH_PATH}?revision={revision}", timeout_s)

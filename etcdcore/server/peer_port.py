@@ -1,7 +1,7 @@
-"""The port of a member for the other members, from before it has a leader until it has stopped.
+"""The peer port, on which members connect to each other. It is open from before the first election until shutdown.
 
-Peers speak their own protocol there (`transport`). Whoever else knocks is told over HTTP what a program may ask without
-being a member: the version and the list of members. A member with a roster also gives newcomers their places.
+Members use the protocol of `transport` on it. The port also answers HTTP requests for the version, the member list and
+the store's hash. On a member with a roster it also admits joining members.
 """
 
 import asyncio
@@ -13,8 +13,9 @@ from typing import Final, final
 
 from etcdcore.bootstrap.admission import Admission
 from etcdcore.bootstrap.messages import MEMBER_ID_PATH, answer
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.initial_cluster import Roster
-from etcdcore.config.settings import PEER_URLS_DEFAULT, ConfigError, ServerConfig
+from etcdcore.config.settings import PEER_URLS_DEFAULT, ServerConfig
 from etcdcore.errors import CoreError, EngineError, ServerStopped
 from etcdcore.logs.logger import get_logger
 from etcdcore.member.member import Member
@@ -34,18 +35,18 @@ from etcdcore.web.status import MemberStatus
 
 _log = get_logger()
 
-SILENCE_ELECTIONS: Final = 3
-"""Election timeouts without a word after which a connection is made anew: the cluster has long gone on without it."""
+SILENCE_ELECTION_TIMEOUTS: Final = 3
+"""A peer connection that is silent for this many election timeouts is reopened."""
 
 PUBLISH_PAUSE_S: Final = 0.2
-"""Between two attempts to tell the cluster of this member."""
+"""The pause between two attempts to publish this member's name and client URLs."""
 
 
 async def publish(member: Member, peer_urls: Sequence[str] = ()) -> None:
-    """Until the cluster knows this member's name and client URLs, so until there is a leader that serves it.
+    """Publishes this member's name and client URLs to the cluster, retrying until a leader commits them.
 
-    `peer_urls`: where a member that is alone is from now on, if it was somewhere else before. In a cluster of several
-    the others must hear of that first, by `member update`.
+    In a cluster of one, `peer_urls` also replaces the stored peer URLs. A larger cluster needs `etcdctl member update`
+    before a member moves.
     """
     while True:
         try:
@@ -63,12 +64,15 @@ async def publish(member: Member, peer_urls: Sequence[str] = ()) -> None:
 
 @final
 class PeerPort:
-    """`Member.open(..., connect=peer_port.connect)`, then `start`, and `stop` after the member's."""
+    """A member's peer listener and its transport to the other members.
+
+    Pass `connect` to `Member.open`, then call `start`. Call `stop` after the member has stopped.
+    """
 
     def __init__(
         self, config: ServerConfig, removed: Callable[[], None] | None = None, roster: Roster | None = None
     ) -> None:
-        """`removed`: called when a peer says that this member is one no more."""
+        """`removed` is called when a peer reports that this member was removed from the cluster."""
         self._config: Final = config
         self._roster: Final = roster
         self._removed: Final = removed
@@ -78,8 +82,8 @@ class PeerPort:
         self._serving: asyncio.Task[None] | None = None
 
     def connect(self, member: Member) -> PeersPort:
-        """The member's way to its peers."""
-        silence_s = SILENCE_ELECTIONS * self._config.election_timeout_ms / 1000
+        """Creates the transport through which the member reaches its peers."""
+        silence_s = SILENCE_ELECTION_TIMEOUTS * self._config.election_timeout_ms / 1000
         side = MemberSide(member, time.time_ns(), self._note_removal, self._roster)
         has_port = bool(self._config.listen_peer_urls)
         self._transport = PeerTransport(side, Dialer(peer_tls_of(self._config)), silence_s, Random(), has_port)
@@ -92,12 +96,12 @@ class PeerPort:
 
     @property
     def transport(self) -> PeerTransport:
-        """For what it counts."""
+        """The transport that `connect` created, whose counters the metrics read."""
         assert self._transport is not None, "a member was connected"
         return self._transport
 
     async def start(self, group: asyncio.TaskGroup, member: Member) -> None:
-        """Binds, and begins to look for the peers. Raises StartError; `stop` is due all the same."""
+        """Opens the peer port and starts connecting to the peers. Call `stop` even if this raises StartError."""
         config, transport, roster = self._config, self.transport, self._roster
         admission = None if roster is None else Admission(member, roster, Dialer(peer_tls_of(config)))
         listener = Listener(group, MethodTable(), _PeerPages(member, admission), limits_of(config), transport)
@@ -109,15 +113,16 @@ class PeerPort:
         self._serving = group.create_task(transport.serve(), name="transport")
 
     async def serve(self, member: Member) -> None:
-        """Long-lived: the member with its way to the others, until somebody stops it.
+        """Runs the member, the peer port and the corruption checks until the member is stopped.
 
-        Raises OSError if the port can't be had, DataDirUnusable when the others say that this is no member any more,
-        and what makes the member fail.
+        Raises OSError if the port cannot be opened, DataDirUnusable if this member was removed from the cluster, and
+        the
+        member's own error if it fails.
         """
         own_urls = self._config.initial_advertise_peer_urls
         is_guessed = self._roster is not None and self._roster.is_own_url_guessed
         if is_guessed and member.admin.members()[0].peer_urls != PEER_URLS_DEFAULT:
-            own_urls = ()  # a guess replaces no stored address
+            own_urls = ()  # A guessed URL must not replace a stored one.
         try:
             async with asyncio.TaskGroup() as group:
                 watching = group.create_task(self._until_removed(member), name="removal")
@@ -152,7 +157,7 @@ class PeerPort:
 
 @final
 class _PeerPages(HttpHandler):
-    """`/version`, `/members` and the hash of the history; the paths of etcd's own protocol are nobody's here."""
+    """Serves the HTTP routes of the peer port. The routes of etcd's own peer protocol return 404."""
 
     def __init__(self, member: Member, admission: Admission | None) -> None:
         self._member: Final = member
@@ -182,7 +187,7 @@ class _PeerPages(HttpHandler):
         return HttpResponse(200, {"Content-Type": "application/json"}, json.dumps(fields).encode())
 
     def _members(self) -> str:
-        """As Go encodes them: what is empty is left out."""
+        """Returns the member list as etcd's JSON, which omits empty fields."""
         shown = []
         for member in self._member.admin.members():
             fields: dict[str, object] = {"id": member.member_id, "peerURLs": member.peer_urls}

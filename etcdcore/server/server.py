@@ -1,8 +1,10 @@
-"""One etcd server: a member, the services around it, and the ports they are reached on. Read this first.
+"""Starts and stops one etcd server: a member, its gRPC services and its ports.
 
-Start: open the member (lock, replay) -> its peers find it -> a leader is known -> bind the ports -> serve clients ->
-ready. Stop, in this order and nowhere else: a leader hands over -> watches and other long calls are cut -> no more
-connections, calls in progress end -> the member applies what is in flight, syncs and unlocks -> its peers lose it.
+Startup: open the member (lock the data directory, replay the WAL), open the peer port, wait for a leader, open the
+client ports, report readiness.
+
+Shutdown: transfer the leadership, cancel watches and other long-lived calls, close the client ports and let the calls
+in progress finish, stop the member (apply, sync, unlock), close the peer port.
 """
 
 import asyncio
@@ -15,13 +17,15 @@ from etcdcore.api.calls.write_call import time_out_all
 from etcdcore.api.services import Services, build_services
 from etcdcore.api.settings import ApiSettings
 from etcdcore.bootstrap.static import LOG_PATH, has_log, own_settings
-from etcdcore.config.settings import DISK_TIMEOUT_S, ConfigError, ServerConfig, Url
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import DISK_TIMEOUT_S, ServerConfig
+from etcdcore.config.urls import Url
 from etcdcore.errors import EngineError
 from etcdcore.logs.logger import get_logger
 from etcdcore.member.member import Member
 from etcdcore.member.shutdown import POLL_S
 from etcdcore.rpc.listening import StartError
-from etcdcore.server.client_ports import Ports
+from etcdcore.server.client_ports import ClientPorts
 from etcdcore.server.corruption import CorruptionCheck
 from etcdcore.server.peer_port import PeerPort, publish
 from etcdcore.storage.errors import StorageError
@@ -32,29 +36,29 @@ from etcdcore.web.status import MemberStatus
 _log = get_logger()
 
 STOP_GRACE_S: Final = 7.0
-"""Calls in progress may take as long as a request may take at most, as in etcd."""
+"""The time that calls in progress get to finish at shutdown. As in etcd, it is the default request timeout."""
 
 
 @final
 class EtcdServer:
-    """The services of one member on its ports. Whoever opens the member also serves and stops it."""
+    """Serves etcd's client API for one member. The caller opens, runs and stops the member itself."""
 
     def __init__(self, config: ServerConfig, member: Member, peers: PeerPort | None = None) -> None:
-        """`peers`: for its counts."""
+        """`peers` is used only for the peer metrics."""
         self.config: Final = config
         self.member: Final = member
         self._peers: Final = peers
         self.services: Final[Services] = build_services(member, api_settings(config))
-        self._ports: Final = Ports(config)
+        self._ports: Final = ClientPorts(config)
         self._serving: asyncio.Task[None] | None = None
 
     @property
     def client_urls(self) -> tuple[Url, ...]:
-        """Where clients are served; empty until `start`."""
+        """The URLs that serve clients; empty until `start`."""
         return self._ports.client_urls
 
     async def start(self, group: asyncio.TaskGroup) -> None:
-        """Binds and serves, with tasks of the group until `stop`, which is due even if this raises StartError."""
+        """Starts the services and opens the client ports. Call `stop` even if this raises StartError."""
         table, member = self.services.table, self.member
         self._serving = group.create_task(self.services.serve(), name="services")
         await self.services.tasks.wait_started()
@@ -66,7 +70,7 @@ class EtcdServer:
             raise StartError(str(error)) from error
 
     async def stop(self) -> None:
-        """Cuts watches and other long calls, and lets the rest end; the member is still there meanwhile."""
+        """Cancels watches and other long-lived calls, and lets the other calls finish. The member keeps running."""
         if self._serving is not None:
             self._serving.cancel()
         async with asyncio.TaskGroup() as group:
@@ -75,7 +79,7 @@ class EtcdServer:
             timing_out.cancel()
 
     async def _time_out_stranded_calls(self) -> None:
-        """Answers the calls that wait for a quorum as soon as there is none, as when all members stop at once."""
+        """Fails the calls that wait for a quorum as soon as the quorum is lost, as when all members stop at once."""
         member = self.member
         while True:
             if member.is_stranded():
@@ -84,7 +88,7 @@ class EtcdServer:
             await asyncio.sleep(POLL_S)
 
     async def serve(self, stop: asyncio.Event, serving: Callable[[list[str]], None]) -> None:
-        """`start`, tell `serving` the addresses, and `stop` when it is time. Raises StartError."""
+        """Starts the server, passes its client URLs to `serving`, and runs until `stop` is set. Raises StartError."""
         try:
             async with asyncio.TaskGroup() as group:
                 try:
@@ -98,7 +102,7 @@ class EtcdServer:
 
 
 def api_settings(config: ServerConfig) -> ApiSettings:
-    """What the services are told."""
+    """Derives the settings of the gRPC services from the server's."""
     election_s = config.election_timeout_ms / 1000
     return ApiSettings(
         request_bytes_max=config.max_request_bytes,
@@ -113,29 +117,29 @@ def api_settings(config: ServerConfig) -> ApiSettings:
 
 
 @final
-class ServerLife:
-    """A server with its member, from start to stop."""
+class ServerRunner:
+    """Runs a member, its peer port and its `EtcdServer` from startup to shutdown."""
 
     def __init__(
-        self, config: ServerConfig, starting_line: Mapping[str, object] | None = None, defrag_threshold_bytes: int = 0
+        self, config: ServerConfig, startup_fields: Mapping[str, object] | None = None, defrag_threshold_bytes: int = 0
     ) -> None:
-        """`starting_line`: what a process of its own says of its settings; the threshold is that of etcd's flag."""
+        """`startup_fields` are logged as "starting an etcd server". The threshold only affects a log line."""
         self.config: Final = config
-        self._starting_line: Final = starting_line
+        self._startup_fields: Final = startup_fields
         self._defrag_threshold_bytes: Final = defrag_threshold_bytes
         self.ready: Final = asyncio.Event()
         self.server: EtcdServer | None = None
-        """Once it is ready."""
+        """Set once the server is ready."""
         self._stop: Final = asyncio.Event()
 
     def stop(self) -> None:
-        """Asks for the end; again is nothing."""
+        """Requests the shutdown. Idempotent."""
         self._stop.set()
 
     async def serve(self) -> None:
-        """Long-lived: until `stop`. Raises StartError, and what made the member fail."""
-        if self._starting_line is not None:
-            _log.info("starting an etcd server", **self._starting_line)
+        """Runs the server until `stop` is called. Raises StartError, or the member's error if it fails."""
+        if self._startup_fields is not None:
+            _log.info("starting an etcd server", **self._startup_fields)
         config = self.config
         if config.discovery.endpoints:
             cluster = await self._discover()
@@ -161,20 +165,20 @@ class ServerLife:
                 await peers.stop()
 
     def _note_removal(self) -> None:
-        """A peer says that this member is one no more: nobody will ever answer it again."""
+        """Stops the server when a peer reports that this member was removed from the cluster."""
         if not self._stop.is_set():
             _log.warning("server error", error="a peer reports that this member has been permanently removed")
             _log.warning("delete this member's data directory before adding it to a cluster again")
             self.stop()
 
     async def _discover(self) -> str | None:
-        """The initial cluster, or None when `stop` came before it was complete. Raises StartError."""
+        """Runs discovery. Returns the initial cluster, or None if `stop` was called first. Raises StartError."""
         wal_path = self.config.data_path / LOG_PATH
         if has_log(self.config):
             text = "discovery skipped: this member already has a log, which names its cluster"
             _log.warning(text, **{"wal-dir": str(wal_path)})
             return ""
-        # Few clusters are put together so, and grpcio takes long to load.
+        # Discovery is rare, and it needs grpcio, which is slow to import.
         from etcdcore.bootstrap.discovery import DiscoveryRefused, join_cluster
 
         async def join() -> str:
@@ -195,7 +199,7 @@ class ServerLife:
         return None if joining.cancelled() else joining.result()
 
     def _skip_defragmentation(self, member: Member) -> None:
-        """Says what etcd says when there is little to gain; here that is always so."""
+        """Logs etcd's "Skipping defragmentation" if its threshold is set. etcdcore never defragments at startup."""
         threshold = self._defrag_threshold_bytes
         if threshold:
             file_bytes, used_bytes = member.store_bytes()
@@ -220,7 +224,7 @@ class ServerLife:
             await server.stop()
 
     async def _until_ready(self, group: asyncio.TaskGroup, member: Member, check: CorruptionCheck) -> bool:
-        """False when `stop` came before. Raises StartError."""
+        """Waits until the member may serve clients. Returns False if `stop` was called first. Raises StartError."""
         preparing = group.create_task(self._prepare(member, check), name="publish")
         stopping = group.create_task(self._stop.wait(), name="wait_stop")
         await asyncio.wait((preparing, stopping), return_when=asyncio.FIRST_COMPLETED)

@@ -1,6 +1,6 @@
-"""The line "starting an etcd server", with every setting under etcd's names: what people paste into a report. Pure.
+"""Builds the log event "starting an etcd server", which lists the settings under etcd's field names. Pure.
 
-Source: etcd server/embed/etcd.go, print. `go-version` and `git-sha` say what runs here instead.
+Source: etcd server/embed/etcd.go, print. The fields `go-version` and `git-sha` identify Python and etcdcore instead.
 """
 
 from collections.abc import Mapping
@@ -13,16 +13,16 @@ from etcdcore.config.settings import CLIENT_URLS_DEFAULT, ETCD_VERSION, ServerCo
 from etcdcore.logs.fields import duration
 
 _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
-"""Python's names for machines, and Go's."""
+"""Maps Python's architecture names to Go's."""
 _COMPACT_HASH_CHECK: Final = "compact-hash-check-time"
 _SKIP_CHECK: Final = "write-only-skip-check"
 
 
-def starting_line(
+def startup_fields(
     settings: Settings, python: str, machine: str, processor_count: int, is_initialized: bool
 ) -> dict[str, object]:
-    """The fields in etcd's order."""
-    config, shown = settings.config, _Shown(settings.values)
+    """Returns the fields of the event "starting an etcd server", in etcd's order."""
+    config, shown = settings.config, _FlagValues(settings.values)
     retention_s = config.compaction()[0] / 1000 if config.auto_compaction_mode == "periodic" else 0
     retention = f"{config.compaction()[1]}ns" if config.auto_compaction_mode == "revision" else duration(retention_s)
     return {
@@ -63,7 +63,7 @@ def starting_line(
         "max-concurrent-streams": config.max_concurrent_streams,
         "pre-vote": shown.value("pre-vote"),
         "feature-gates": ",".join(f"{gate}={str(on).lower()}" for gate, on in sorted(settings.gates.items())),
-        # As in etcd 3.6: the setting is a feature gate now, and this field is left.
+        # As in etcd 3.6, this field is always false, because the setting has become a feature gate.
         "initial-corrupt-check": False,
         "corrupt-check-time-interval": shown.duration("corrupt-check-time"),
         "compact-check-time-interval": shown.duration(_COMPACT_HASH_CHECK),
@@ -86,13 +86,13 @@ def starting_line(
         "discovery-user": shown.value("discovery-user"),
         "downgrade-check-interval": shown.duration("downgrade-check-time"),
         "max-learners": config.max_learners,
-        # Whatever else was asked for, as in etcd.
+        # etcd logs "write-only" for every other value too.
         "v2-deprecation": _SKIP_CHECK if shown.texts("v2-deprecation") == _SKIP_CHECK else "write-only",
     }
 
 
-class _Shown:
-    """Values of flags, those that nobody set by their default."""
+class _FlagValues:
+    """Returns flag values for the log, with the default for a flag that was not set."""
 
     def __init__(self, values: Mapping[str, Value]) -> None:
         self._values: Final = values

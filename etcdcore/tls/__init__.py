@@ -1,1 +1,4 @@
-"""Reads certificates and builds TLS contexts."""
+"""Reads PEM files (`pem`), builds TLS contexts (`context`) and manages a port's certificates (`certificates`).
+
+zkbridge shares `pem` and `context`. The package imports only `config`, `logs`, `storage` and `text_files`.
+"""

@@ -1,8 +1,8 @@
-"""TLS for the ports and for calls to others: contexts from `TlsConfig`, certificates that may change while we run.
+"""Builds the TLS contexts of a server's ports and of its peer connections from a `TlsConfig`.
 
-As in etcd, the certificate of a port is read again when its files change, so rotation needs no restart; a revocation
-list likewise. A CA file alone already makes clients show a certificate. What OpenSSL does not check (revoked serial
-numbers, allowed names) is checked by `ServerTls.check_client`, right after the handshake and before any byte is read.
+As in etcd, certificates and revocation lists are reloaded when their files change, so rotation needs no restart, and a
+trusted CA file alone makes client certificates mandatory. `ServerTls.check_client` checks revoked serial numbers and
+allowed names, which OpenSSL does not. It runs after the handshake and before any data is read.
 """
 
 import datetime
@@ -20,7 +20,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from etcdcore.config.cipher_suites import CIPHER_SUITES
-from etcdcore.config.settings import ConfigError, TlsConfig
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import TlsConfig
 from etcdcore.logs.logger import get_logger
 from etcdcore.storage.file_ops import OsFileOps, replace_file
 from etcdcore.storage.permissions import make_private_directory
@@ -32,25 +33,24 @@ _log = get_logger()
 
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
-_NAMES_ASKED: Final[ContextVar[list[str] | None]] = ContextVar("names asked", default=None)
-"""What the client asks for in the handshake in whose context we are. When it fails, its SSLObject is gone before
-anybody could ask it."""
+_SNI_NAMES: Final[ContextVar[list[str] | None]] = ContextVar("SNI names", default=None)
+"""Collects the SNI name of the current task's handshake. A failed handshake leaves no SSLObject to read it from."""
 _NOT_ALLOWED: Final = "client certificate authentication failed"
-"""etcd says so of a name that is not allowed, also when it has dialed and the certificate is the server's."""
+"""etcd's message for a name that is not allowed. etcd also uses it for a server's certificate when it dials."""
 CRL_BYTES_MAX: Final = 256 << 20
 _DAYS_PER_YEAR: Final = 365
 
 
 class TlsRefused(Exception):
-    """A client whose certificate is good, but revoked or of no allowed name. The text is for the log."""
+    """A certificate passed verification, but is revoked or has no allowed name. The message is meant for the log."""
 
 
 @final
 class ServerTls:
-    """One port's TLS. `context` is for the listener as it is; it stays the same while certificates change."""
+    """The TLS state of one port. The listener keeps using the same `context` when certificates are reloaded."""
 
     def __init__(self, tls: TlsConfig) -> None:
-        """Raises ConfigError: a file is missing or is not what it should be."""
+        """Loads the certificate files. Raises ConfigError if one is missing or invalid."""
         self._tls: Final = tls
         self._names: Final[WeakKeyDictionary[ssl.SSLObject | ssl.SSLSocket, str]] = WeakKeyDictionary()
         self._files: Final = (Path(tls.cert_file), Path(tls.key_file))
@@ -65,7 +65,7 @@ class ServerTls:
         return self._tls.client_cert_auth or bool(self._tls.trusted_ca_file)
 
     def check_client(self, ssl_object: ssl.SSLObject | ssl.SSLSocket) -> str:
-        """The common name of the client's certificate, empty without one. Raises TlsRefused."""
+        """Checks the client's certificate and returns its common name, or "" if there is none. Raises TlsRefused."""
         encoded = ssl_object.getpeercert(binary_form=True)
         if encoded is None:
             return ""
@@ -77,20 +77,20 @@ class ServerTls:
         return name
 
     def handshake_began(self) -> list[str]:
-        """For the task that awaits one handshake: gets the name that the client asks for."""
+        """Returns a list that receives the SNI name of the handshake that the current task is about to await."""
         names: list[str] = []
-        _NAMES_ASKED.set(names)
+        _SNI_NAMES.set(names)
         return names
 
     def server_name(self, ssl_object: ssl.SSLObject | ssl.SSLSocket) -> str:
-        """The name that the client asked for; empty if it named none."""
+        """Returns the SNI name that the client sent, or an empty string."""
         return self._names.get(ssl_object, "")
 
     def _choose_certificate(self, ssl_object: ssl.SSLObject, name: str | None, context: ssl.SSLContext) -> None:
-        """Called in each handshake: hands it the certificate that the files hold now."""
+        """The SNI callback of each handshake: records the name and selects the current certificate."""
         if name:
             self._names[ssl_object] = name
-            asked = _NAMES_ASKED.get()
+            asked = _SNI_NAMES.get()
             if asked is not None:
                 asked.append(name)
         stamp = _stamp(*self._files)
@@ -100,7 +100,7 @@ class ServerTls:
                 self._stamp = stamp
                 _log.info("certificate read again", cert_file=self._tls.cert_file)
             except ConfigError as error:
-                # In the middle of a rotation, say: the last good one goes on, and the next handshake tries again.
+                # A rotation may be in progress. Keep the last good certificate; the next handshake retries.
                 _log.warning("certificate not readable, the last one is used on", error=str(error))
         ssl_object.context = self._current
 
@@ -113,9 +113,10 @@ class ServerTls:
 
 
 def client_context(tls: TlsConfig) -> ssl.SSLContext:
-    """For calls to the other members of a cluster whose peer port has this TLS. Raises ConfigError.
+    """Builds the context for outgoing peer connections from the peer port's settings. Raises ConfigError.
 
-    Self-signed certificates of our own making are signed by nobody that another member knows: they encrypt, no more.
+    With `auto_tls` and no trusted CA, peers have self-signed certificates, so connections are encrypted but not
+    verified.
     """
     verify_mode = ssl.CERT_NONE if tls.auto_tls and not tls.trusted_ca_file else ssl.CERT_REQUIRED
     cert_file, key_file = tls.client_cert_file or tls.cert_file, tls.client_key_file or tls.key_file
@@ -139,7 +140,7 @@ def _context_of(
 
 
 def check_names(tls: TlsConfig, ssl_object: ssl.SSLObject) -> None:
-    """Whether the other member's certificate has an allowed name, as it will ask of ours. Raises TlsRefused."""
+    """Raises TlsRefused unless the certificate of the dialed peer has one of the allowed names."""
     encoded = ssl_object.getpeercert(binary_form=True)
     if encoded is not None and (tls.allowed_cns or tls.allowed_hostnames):
         _check_allowed(tls, x509.load_der_x509_certificate(encoded))
@@ -156,7 +157,7 @@ def _check_allowed(tls: TlsConfig, certificate: x509.Certificate) -> None:
 
 @final
 class _RevokedSerials:
-    """Serial numbers of a revocation list, PEM or DER; read again when the file changes."""
+    """The serial numbers in a revocation list (PEM or DER). The file is reloaded when it changes."""
 
     def __init__(self, path: Path) -> None:
         self._path: Final = path
@@ -186,7 +187,7 @@ class _RevokedSerials:
 
 
 def _stamp(*paths: Path) -> tuple[tuple[int, int, int], ...]:
-    """Changes when a file does. Zeros for one that is missing."""
+    """Returns (mtime, inode, size) of each file to detect changes, with zeros for a missing file."""
     found = []
     for path in paths:
         try:
@@ -207,13 +208,13 @@ def _set_versions(context: ssl.SSLContext, tls: TlsConfig) -> None:
 
 
 def common_name(certificate: x509.Certificate) -> str:
-    """The subject's common name; empty without one."""
+    """Returns the common name of the certificate's subject, or an empty string."""
     names = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     return str(names[0].value) if names else ""
 
 
 def _has_name(certificate: x509.Certificate, hostname: str) -> bool:
-    """Whether the certificate is for that host: a DNS name (with wildcards of one label) or an address."""
+    """Returns whether a subject alternative name matches the IP address or host name. A wildcard matches one label."""
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
@@ -232,7 +233,10 @@ def _matches(pattern: str, hostname: str) -> bool:
 
 
 def self_signed(directory: Path, hosts: Sequence[str], tls: TlsConfig) -> TlsConfig:
-    """The same with a certificate for those hosts, made in the directory unless it is there. Raises ConfigError."""
+    """Returns settings that use a self-signed certificate in `directory`, which is created for `hosts` if missing.
+
+    Raises ConfigError.
+    """
     cert_path, key_path = directory / "cert.pem", directory / "key.pem"
     if not (cert_path.exists() and key_path.exists()):
         if tls.validity_years < 1:

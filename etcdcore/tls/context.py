@@ -1,9 +1,9 @@
 """Builds every TLS context of both packages, so that all ports and clients accept the same certificates.
 
-A server's context also tells a refused client why, which the transports of asyncio and uvloop do not.
-OpenSSL leaves an alert ("certificate required", "unknown CA") in the buffer for what goes out when a handshake fails.
-The loop then closes the socket and drops the buffer, and the client sees a connection that broke. Whoever awaits the
-handshake calls `expect_last_words` before it, and sends what is found there on a duplicate of the socket.
+A server's context also captures the TLS alert ("certificate required", "unknown CA") of a failed handshake. OpenSSL
+writes the alert to its output buffer, but asyncio and uvloop close the socket without sending that buffer, so the
+client would see only a broken connection. The task that awaits a handshake calls `capture_alert` first, and after a
+failure sends the captured alert on a duplicate of the socket.
 """
 
 import os
@@ -16,46 +16,46 @@ from typing import Final
 
 from etcdcore.tls.pem import Credentials
 
-__all__ = ["LastWords", "TellingContext", "expect_last_words", "make_context"]
+__all__ = ["CapturedAlert", "TellingContext", "capture_alert", "make_context"]
 
 
-class LastWords:
-    """`said`: what OpenSSL had left to say when the handshake failed."""
+class CapturedAlert:
+    """Receives the TLS alert of a failed handshake in `data`."""
 
-    __slots__ = ("outgoing", "said")
+    __slots__ = ("data", "outgoing")
 
     def __init__(self) -> None:
         self.outgoing: ssl.MemoryBIO | None = None
-        self.said = b""
+        self.data = b""
 
 
-_EXPECTED: Final[ContextVar[LastWords | None]] = ContextVar("last words", default=None)
+_CAPTURE: Final[ContextVar[CapturedAlert | None]] = ContextVar("captured TLS alert", default=None)
 
 
-def expect_last_words() -> LastWords:
-    """For the one handshake that is awaited in this task."""
-    words = LastWords()
-    _EXPECTED.set(words)
-    return words
+def capture_alert() -> CapturedAlert:
+    """Starts capturing the TLS alert of the handshake that the current task is about to await."""
+    alert = CapturedAlert()
+    _CAPTURE.set(alert)
+    return alert
 
 
-class _TellingObject(ssl.SSLObject):
+class _AlertCapturingObject(ssl.SSLObject):
     def do_handshake(self) -> None:
         try:
             super().do_handshake()
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
             raise
         except ssl.SSLError:
-            words = _EXPECTED.get()
-            if words is not None and words.outgoing is not None:
-                words.said = words.outgoing.read()
+            alert = _CAPTURE.get()
+            if alert is not None and alert.outgoing is not None:
+                alert.data = alert.outgoing.read()
             raise
 
 
 class TellingContext(ssl.SSLContext):
-    """An `ssl.SSLContext` in everything else."""
+    """An `ssl.SSLContext` that captures the TLS alert of a failed handshake, so that it can be sent to the client."""
 
-    sslobject_class = _TellingObject
+    sslobject_class = _AlertCapturingObject
 
     def wrap_bio(
         self,
@@ -65,9 +65,9 @@ class TellingContext(ssl.SSLContext):
         server_hostname: str | bytes | None = None,
         session: ssl.SSLSession | None = None,
     ) -> ssl.SSLObject:
-        words = _EXPECTED.get()
-        if words is not None:
-            words.outgoing = outgoing
+        alert = _CAPTURE.get()
+        if alert is not None:
+            alert.outgoing = outgoing
         return super().wrap_bio(incoming, outgoing, server_side, server_hostname, session)
 
 
@@ -98,7 +98,7 @@ def make_context(
 
 def _load_chain(context: ssl.SSLContext, credentials: Credentials) -> None:
     def refuse_password() -> bytes:
-        """Without this callback OpenSSL would wait for a password on the terminal."""
+        """Raises an error, because without a callback OpenSSL would prompt for a password on the terminal."""
         raise OSError("the key is encrypted; decrypt it with `openssl pkey`")
 
     with _naming(credentials.chain_origin), _as_file(credentials.chain) as chain, _as_file(credentials.key) as key:

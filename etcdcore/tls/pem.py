@@ -25,15 +25,15 @@ _OTHER_CERTIFICATE: Final = re.compile(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Credentials:
-    """The PEM of one end of a TLS connection. What is not given is empty."""
+    """The PEM data of one end of a TLS connection. Parts that were not given are empty."""
 
     authorities: bytes = b""
     chain: bytes = b""
     key: bytes = field(default=b"", repr=False)
     authorities_origin: str = "the trusted certificates"
-    """How an error names the source of `authorities`."""
+    """The description of the source of `authorities` in error messages."""
     chain_origin: str = "the certificate"
-    """How an error names the source of `chain` and `key`."""
+    """The description of the source of `chain` and `key` in error messages."""
 
 
 def read_credentials(

@@ -5,7 +5,9 @@ import socket
 import ssl
 from typing import Final, cast, final
 
-from etcdcore.config.settings import ConfigError, TlsConfig, Url, parse_url
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import TlsConfig
+from etcdcore.config.urls import Url, parse_url
 from etcdcore.rpc.listener import CERTIFICATE_REFUSED
 
 UNSENT_BYTES: Final = 131_072

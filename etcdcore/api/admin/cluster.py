@@ -12,7 +12,8 @@ from etcdcore.api.calls.admin_calls import AdminCalls, checked
 from etcdcore.api.calls.tasks import UnaryHandler
 from etcdcore.api.codec.generated import parse
 from etcdcore.apply.members import ClusterMember
-from etcdcore.config.settings import ConfigError, parse_url
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.urls import parse_url
 from etcdcore.errors import CoreError, InvalidMemberUrls, NoPeerPort, NotEnoughStartedMembers, UnhealthyCluster
 from etcdcore.logs.logger import get_logger
 from etcdcore.pb import rpc_pb2

@@ -1,10 +1,10 @@
-"""Every flag of etcd 3.6, and how a command line, the environment or a file becomes a `ServerConfig`.
+"""Every flag of etcd 3.6, and the conversion of a command line, the environment or a file to a `ServerConfig`.
 
-`table` lists the flags with what becomes of each: it works, there is nothing for it to do here, or it is refused with
-the reason and the way out. `values` reads their values as Go's flag package does, `command_line` and `config_file` read
-the three sources. Imports config only.
+Start with `table`, which lists each flag and its effect here. `values` parses values as Go's flag package does,
+`command_line` and `config_file` read the three sources, and `settings` builds the result. `usage` and `docs_page`
+generate `--help` and the tables of docs/etcdcore.md. The package imports only `config` and the shared modules.
 
 Invariants:
-1. No flag of `etcd --help` is unknown, and none is taken in silence without doing what it says.
-2. A setting comes from one source: flag and environment together are refused, a file excludes both.
+1. Every flag of `etcd --help` is known. A flag that does not work as in etcd causes a warning or an error.
+2. A setting has one source: a flag together with its variable is an error, and a configuration file overrides both.
 """

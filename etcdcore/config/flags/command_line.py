@@ -1,13 +1,13 @@
-"""A command line and an environment, as Go's flag package and etcd read them. Pure."""
+"""Parses the command line and the `ETCD_*` variables as Go's flag package and etcd do. Pure."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.settings import is_switch, parse_flag
 from etcdcore.config.flags.table import FLAGS, MASKER, Flag
 from etcdcore.config.flags.values import SWITCH, Value
-from etcdcore.config.settings import ConfigError
 from etcdcore.spelling import closest, did_you_mean
 
 PREFIX: Final = "ETCD_"
@@ -15,16 +15,16 @@ CONFIG_FILE: Final = Flag("config-file", "string", "", "A YAML or JSON file; fla
 VERSION: Final = Flag("version", SWITCH, "false", "Print the version.")
 _VERSION_VARIABLE: Final = "ETCDVERSION"
 COMPLETION_VARIABLE: Final = "_ETCDCORE_COMPLETE"
-"""Set by the shell's completion script, which asks click what a word may become."""
+"""The variable that the shell completion script sets to request completions from click."""
 
 
 class UsageError(ConfigError):
-    """A command line that cannot be read: exit code 2."""
+    """The command line cannot be parsed. The process exits with status 2."""
 
 
 @dataclass(frozen=True, slots=True)
 class CommandLine:
-    """`values` by flag name, only those that were given."""
+    """A parsed command line. `values` holds only the flags that were given, by name."""
 
     values: Mapping[str, Value]
     config_file: str
@@ -33,7 +33,10 @@ class CommandLine:
 
 
 def parse_command_line(arguments: Sequence[str]) -> CommandLine:
-    """`-name value`, `--name=value`, booleans without a value. Raises UsageError, and ConfigError for stray words."""
+    """Parses `-name value`, `--name=value` and bare boolean flags.
+
+    Raises UsageError for a bad flag, and ConfigError for a positional argument.
+    """
     values: dict[str, Value] = {}
     rest = list(arguments)
     while rest:
@@ -70,7 +73,7 @@ def parse_command_line(arguments: Sequence[str]) -> CommandLine:
 
 
 def merge_environment(line: CommandLine, environment: Mapping[str, str], notes: list[str]) -> dict[str, Value]:
-    """The command line's values and those of the environment. Raises ConfigError if both name one flag."""
+    """Merges the values of the flags and the `ETCD_*` variables. Raises ConfigError if both set the same flag."""
     values = dict(line.values)
     by_variable = {flag.variable: flag for flag in FLAGS.values()}
     for variable, text in environment.items():
@@ -95,5 +98,5 @@ def merge_environment(line: CommandLine, environment: Mapping[str, str], notes: 
 
 
 def config_file_of(line: CommandLine, environment: Mapping[str, str]) -> str:
-    """The file to read instead of everything else; empty for none."""
+    """Returns the path of the configuration file, or an empty string if none is named."""
     return line.config_file or environment.get(CONFIG_FILE.variable, "")

@@ -1,18 +1,20 @@
-"""etcd's configuration file: YAML (so JSON too), keys named as most of the flags, durations as nanoseconds.
+"""Reads etcd's configuration file: YAML or JSON, with most flag names as keys and durations in nanoseconds.
 
-Three sections hold settings under names of their own. What etcd does not know it passes over, and so do we, with a note
-that names the key: files outlive the versions they were written for. Types are as strict as etcd's: a quoted number is
-no number. Source: etcd server/embed/config.go, configFromFile; Go's encoding/json.
+The TLS, socket and discovery settings are in sections, under names that differ from their flags. The reader accepts and
+refuses the same files as etcd, so a file that works here also works there. Types are strict: a quoted number is not a
+number. Unknown keys are ignored as in etcd, but with a warning.
+Source: etcd server/embed/config.go, configFromFile; Go's encoding/json.
 """
 
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.settings import parse_flag
 from etcdcore.config.flags.table import FLAGS, IGNORED, KNOWN, MASKER, Flag
 from etcdcore.config.flags.values import DURATION, SIGNED, SWITCH, UNSIGNED, Value
-from etcdcore.config.settings import CLIENT_URLS_DEFAULT, ConfigError
+from etcdcore.config.settings import CLIENT_URLS_DEFAULT
 from etcdcore.masking import MASK, looks_secret
 from etcdcore.spelling import closest, did_you_mean
 from etcdcore.text_files import read_text
@@ -30,7 +32,7 @@ _SECURITY: Final = {
     "allowed-cn": "cert-allowed-cn",
     "allowed-hostname": "cert-allowed-hostname",
     "skip-client-san-verification": "skip-client-san-verification",
-    # Of ours alone: in etcd a revocation list can be named by a flag only.
+    # These two keys are extensions: etcd takes a revocation list only as a flag.
     "client-crl-file": "client-crl-file",
     "crl-file": "client-crl-file",
 }
@@ -81,7 +83,7 @@ _FLAGS_ONLY: Final = {
     "raft-write-timeout",
     "experimental-snapshot-catchup-entries",
 }
-"""Flags that are no keys of a file."""
+"""The flags that are not top-level keys of the file."""
 _KEYS: Final = {name: name for name in FLAGS if name not in _FLAGS_ONLY} | {
     "experimental-snapshot-catch-up-entries": "experimental-snapshot-catchup-entries"
 }
@@ -96,9 +98,9 @@ _INTEGER_BITS: Final = 64
 
 
 def read_config_file(path: Path, notes: list[str]) -> dict[str, Value]:
-    """The values that the file sets, by flag name; `notes` gets what was passed over.
+    """Returns the file's values by flag name, and appends a warning to `notes` for each unknown key.
 
-    Raises ConfigError that names the file and the key.
+    Raises ConfigError with the names of the file and the key.
     """
     from etcdcore.config.flags.go_yaml import YamlError, read_yaml
 
@@ -118,27 +120,27 @@ def read_config_file(path: Path, notes: list[str]) -> dict[str, Value]:
             reader.read(str(key), content)
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from error
-    # A file may leave it out whatever it listens on, unlike a command line.
+    # Unlike a command line, a file may set listen-client-urls without this key.
     reader.values.setdefault("advertise-client-urls", CLIENT_URLS_DEFAULT)
     return reader.values
 
 
 class _Reader:
-    """Fills `values`, one key after the other."""
+    """Collects the values of a configuration file in `values`, key by key."""
 
     def __init__(self, notes: list[str]) -> None:
         self.values: Final[dict[str, Value]] = {}
         self._notes: Final = notes
 
     def read(self, key: str, content: object) -> None:
-        # As Go's JSON, by whatever case, unless the very key is there.
+        # As in Go's encoding/json, an exact match wins, and otherwise case is ignored.
         known = key if key in _KEYS or key in _SECTIONS else _FOLDED.get(key.lower(), "")
         if known in _SECTIONS:
             self._read_section(known, _SECTIONS[known], content)
         elif known:
             self._set(known, _KEYS[known], content)
         else:
-            self._pass_over(key, _SECTION_FLAGS.get(key, ""))
+            self._warn_unknown(key, _SECTION_FLAGS.get(key, ""))
 
     def _read_section(self, where: str, section: Mapping[str, str], content: object) -> None:
         if content is None and where != _PEERS:
@@ -151,26 +153,26 @@ class _Reader:
             if subsection is not None:
                 self._read_section(f"{where}: {key}", subsection, inner)
             elif name is None:
-                self._pass_over(f"{where}: {key}", "")
+                self._warn_unknown(f"{where}: {key}", "")
             else:
                 self._set(f"{where}: {key}", name, inner)
 
-    def _pass_over(self, key: str, section: str) -> None:
-        place = f"; as a setting of a file it belongs under {section}" if section else ""
-        place = place or did_you_mean(closest(key, (*_KEYS, *_SECTIONS)))
+    def _warn_unknown(self, key: str, section: str) -> None:
+        hint = f"; as a setting of a file it belongs under {section}" if section else ""
+        hint = hint or did_you_mean(closest(key, (*_KEYS, *_SECTIONS)))
         shown = MASKER.name(key)
-        self._notes.append(f"key {shown!r} of the configuration file is unknown and has no effect, as in etcd{place}")
+        self._notes.append(f"key {shown!r} of the configuration file is unknown and has no effect, as in etcd{hint}")
 
     def _set(self, where: str, name: str, content: object) -> None:
         if content is None or (content == "" and name in _EMPTY_IS_UNSET):
             return
         if name == "v2-deprecation" and isinstance(content, str):
-            content = FLAGS[name].default  # whatever it says: in a file etcd enforces the default
+            content = FLAGS[name].default  # etcd ignores this key's value in a file.
         self.values[name] = _value(KNOWN[name], content, where)
 
 
 def _value(flag: Flag, content: object, where: str) -> Value:
-    """Raises ConfigError."""
+    """Checks a YAML value against the flag's type and converts it. Raises ConfigError."""
     if flag.name in _IS_LIST_IN_FILE:
         if isinstance(content, list) and all(isinstance(piece, str) for piece in content):
             return tuple(content)
@@ -182,7 +184,7 @@ def _value(flag: Flag, content: object, where: str) -> Value:
     if flag.kind in (UNSIGNED, SIGNED, DURATION):
         number = content if isinstance(content, int | float) and not isinstance(content, bool) else None
         if number is None or number != number or abs(number) >= 1 << _INTEGER_BITS or number != int(number):
-            raise ConfigError(f"{where}: expected {_whole(flag)}, got {content!r}")
+            raise ConfigError(f"{where}: expected {_expected_number(flag)}, got {content!r}")
         return number / 1e9 if flag.kind == DURATION else parse_flag(flag, str(int(number)), where)
     if not isinstance(content, str):
         shown = MASK if flag.is_secret else repr(content)
@@ -191,11 +193,11 @@ def _value(flag: Flag, content: object, where: str) -> Value:
 
 
 def _described(content: object) -> str:
-    """A section in the wrong form may hold a password."""
+    """Formats a malformed section for an error message, and masks it if it may contain a password."""
     return MASK if looks_secret(repr(content)) or ":" in str(content) else repr(content)
 
 
-def _whole(flag: Flag) -> str:
+def _expected_number(flag: Flag) -> str:
     if flag.kind == DURATION:
         return "a whole number of nanoseconds, as 1000000000 for a second"
     return "a whole number without quotes"

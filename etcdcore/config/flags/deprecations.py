@@ -12,7 +12,7 @@ _WITHOUT_SUCCESSOR: Final = frozenset({"max-snapshots", "v2-deprecation"})
 
 
 def deprecation(flag: Flag) -> str:
-    """The warning to log when `flag` is set; empty if the flag is not deprecated."""
+    """Returns the warning to log when `flag` is set, or an empty string if the flag is not deprecated."""
     if flag.name in _WITHOUT_SUCCESSOR:
         return f"--{flag.name} is deprecated and has no effect here; remove it"
     if not flag.renamed:

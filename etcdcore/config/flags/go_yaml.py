@@ -1,10 +1,10 @@
-"""YAML as Go's library reads it, which etcd's configuration files are written for. Imported when there is a file.
+"""Parses YAML as go-yaml does, the library for which etcd's configuration files are written.
 
-Where PyYAML differs: a tab may stand between tokens; the first of several documents counts; a tag that nobody knows is
-no error; 2020-01-01 and 12:30 are text; 1e3 is a number. Source: go-yaml v2, resolve.go and scannerc.go.
+Differences from PyYAML: tabs may separate tokens, only the first document is read, unknown tags are ignored,
+2020-01-01 and 12:30 are strings, and 1e3 is a number. Source: go-yaml v2, resolve.go and scannerc.go.
 
-Aliases and merge keys let a few lines stand for billions of nodes. The loader therefore counts each alias as a copy of
-its anchor while it parses, and stops at the limits below before it constructs anything.
+With aliases and merge keys, a few lines can expand to billions of nodes. The loader therefore counts each alias as a
+copy of its anchor while it parses, and stops at the limits below before it constructs anything.
 """
 
 import re
@@ -26,7 +26,7 @@ _FLOAT_FORM: Final = re.compile(
 
 
 class YamlError(ValueError):
-    """The text is no YAML; the message says where."""
+    """The text is not valid YAML. The message gives the position."""
 
 
 class _Loader(yaml.SafeLoader):
@@ -80,7 +80,7 @@ class _Loader(yaml.SafeLoader):
             super().scan_to_next_token()
 
     def construct_unknown(self, _suffix: str, node: yaml.Node) -> object:
-        """As if there were no tag."""
+        """Constructs a node with an unknown tag as if it had no tag."""
         if isinstance(node, yaml.MappingNode):
             return self.construct_mapping(node, deep=True)
         if isinstance(node, yaml.SequenceNode):
@@ -88,7 +88,7 @@ class _Loader(yaml.SafeLoader):
         assert isinstance(node, yaml.ScalarNode), f"a third kind of node: {node!r}"
         return self.construct_scalar(node)
 
-    def construct_octal_too(self, node: yaml.ScalarNode) -> int:
+    def construct_go_int(self, node: yaml.ScalarNode) -> int:
         text = str(self.construct_scalar(node)).replace("_", "")
         return int(text, 8 if re.fullmatch(r"[-+]?0[0-7]+", text) else 0)
 
@@ -100,7 +100,7 @@ def _prepare() -> None:
     _Loader.yaml_implicit_resolvers = resolvers
     _Loader.add_implicit_resolver(_INT, _INT_FORM, list("-+0123456789"))
     _Loader.add_implicit_resolver(_FLOAT, _FLOAT_FORM, list("-+0123456789."))
-    _Loader.add_constructor(_INT, _Loader.construct_octal_too)
+    _Loader.add_constructor(_INT, _Loader.construct_go_int)
     _Loader.add_multi_constructor("", _Loader.construct_unknown)
 
 
@@ -108,7 +108,7 @@ _prepare()
 
 
 def read_yaml(text: str) -> object:
-    """The first document; None if there is none. Raises YamlError."""
+    """Parses the first YAML document, or returns None if there is none. Raises YamlError."""
     try:
         loader = _Loader(text.removeprefix("\ufeff"))
         document: object = loader.get_data() if loader.check_data() else None  # type: ignore[no-untyped-call]

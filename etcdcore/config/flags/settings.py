@@ -1,28 +1,28 @@
-"""Values of flags, wherever they come from, become a `ServerConfig` and the notes that the log should have.
+"""Builds a `ServerConfig` and the startup warnings from flag values. Pure.
 
-Pure. Raises ConfigError with every cause, one a line.
+A ConfigError lists all the problems that were found, one per line.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.deprecations import deprecation
-from etcdcore.config.flags.table import GATES_REFUSED, IDLE, KNOWN, REFUSED, Flag
-from etcdcore.config.flags.values import GATE_GROUPS, SWITCH, Value, parse_value, switched_on
+from etcdcore.config.flags.table import GATES_REFUSED, KNOWN, NO_EFFECT, REFUSED, Flag
+from etcdcore.config.flags.values import GATE_GROUPS, SWITCH, Value, parse_gates, parse_value
 from etcdcore.config.settings import (
     CLIENT_URLS_DEFAULT,
     PEER_URLS_DEFAULT,
     QUOTA_BYTES_MAX,
     REQUEST_BYTES_MAX,
-    ConfigError,
     DiscoveryConfig,
     ServerConfig,
     TlsConfig,
 )
 
 GATES_ON_BY_DEFAULT: Final = frozenset(("TxnModeWriteWithSharedBuffer",))
-_USABLE: Final = {
+_DEFAULT_OUTSIDE: Final = {
     "bcrypt_cost": (4, 31),
     "auth_token_ttl": (1, 1 << 64),
     "compaction_batch_limit": (1, 1 << 63),
@@ -32,32 +32,32 @@ _USABLE: Final = {
     "backend_batch_interval_s": (1e-9, float("inf")),
     "warning_apply_duration_s": (0, float("inf")),
 }
-"""Least and greatest, by setting: etcd starts with others, and takes its default."""
-_NEAREST: Final = {
+"""The valid range of each setting for which etcd replaces an invalid value by the default."""
+_CLAMPED_TO: Final = {
     "compaction_sleep_interval_s": (0.0, float("inf")),
     "max_request_bytes": (0, REQUEST_BYTES_MAX),
     "quota_backend_bytes": (-float("inf"), QUOTA_BYTES_MAX),
 }
-"""Least and greatest, by setting: etcd starts with others, and the nearer bound has the same effect."""
+"""The range of each setting for which etcd accepts any value, but where values beyond a bound act like the bound."""
 _KNOWN_TEXTS: Final = {"metrics": ("basic", "extensive"), "log_level": ("info",), "log_format": ("json",)}
-"""Settings that etcd takes empty, and one that it takes with any text."""
+"""Choices of the settings that fall back to the first choice when empty. `metrics` does so for any unknown value."""
 _GATE_PREFIX: Final = "feature-gates:"
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What was asked for, valid; and what to say about it once there is a log."""
+    """The validated configuration, and the warnings (`notes`) to log once logging is set up."""
 
     config: ServerConfig
     notes: tuple[str, ...]
     values: Mapping[str, Value]
-    """What was set, by flag name, under names that stay."""
+    """The values that were set, by flag name. Deprecated names are replaced by their successors."""
     gates: Mapping[str, bool]
     """Feature gates that were set."""
 
 
 def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:
-    """`values` by flag name, only those that somebody set."""
+    """Builds the settings from `values`, which holds only the flags that were set, by name. Raises ConfigError."""
     errors: list[str] = []
     named = _follow_renames(values, notes, errors)
     fields: dict[str, Any] = {}  # Any: each field has its own type, which the table and ServerConfig agree on (tested)
@@ -66,22 +66,22 @@ def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:
     discovery: dict[str, Any] = {}
     for name, value in named.items():
         flag = KNOWN[name]
-        if flag.fate == REFUSED:
+        if flag.effect == REFUSED:
             if value != parse_value(flag.kind, flag.default):
                 errors.append(f"--{name} is not supported: {flag.reason}")
             continue
-        if flag.fate == IDLE:
+        if flag.effect == NO_EFFECT:
             if value != parse_value(flag.kind, flag.default):
                 notes.append(f"--{name} has no effect: {flag.reason}")
             continue
-        room, _, key = flag.field.rpartition(".")
-        if room in ("client_tls", "tls"):
+        section, _, key = flag.field.rpartition(".")
+        if section in ("client_tls", "tls"):
             client_tls[key] = value
-        if room in ("peer_tls", "tls"):
+        if section in ("peer_tls", "tls"):
             peer_tls[key] = value
-        if room == "discovery":
+        if section == "discovery":
             discovery[key] = value
-        if not room:
+        if not section:
             fields[key] = value
     if not fields.get("advertise_client_urls") and "listen_client_urls" in fields:
         errors.append(
@@ -111,18 +111,18 @@ def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:
     config = replace(config, client_tls=TlsConfig(**client_tls), peer_tls=TlsConfig(**peer_tls))
     if config.name == "default":
         notes.append("this member is named 'default'; give each member its own --name")
-    gates = switched_on(_texts(named.get("feature-gates", ())))
+    gates = parse_gates(_texts(named.get("feature-gates", ())))
     return Settings(config, tuple(notes), named, gates)
 
 
 def _replace_unusable(fields: dict[str, Any], notes: list[str]) -> None:  # Any: as above
-    """As etcd, the default for a value that nothing could work with; unlike etcd, always with a note."""
-    for setting, (lowest, highest) in _USABLE.items():
+    """Replaces unusable values by the default or the nearest bound, as etcd does, and adds a warning for each."""
+    for setting, (lowest, highest) in _DEFAULT_OUTSIDE.items():
         value = fields.get(setting)
         if value is not None and not lowest <= value <= highest:
             del fields[setting]
             notes.append(f"{_flag_of(setting)}={value} is not usable; the default is used instead")
-    for setting, (lowest, highest) in _NEAREST.items():
+    for setting, (lowest, highest) in _CLAMPED_TO.items():
         value = fields.get(setting)
         if value is not None and not lowest <= value <= highest:
             fields[setting] = min(max(value, lowest), highest)
@@ -153,7 +153,7 @@ def _follow_renames(values: Mapping[str, Value], notes: list[str], errors: list[
         is_gate = gate != successor
         wanted = "feature-gates" if is_gate else successor
         option = f"--feature-gates={gate}=true" if is_gate else f"--{successor}"
-        if wanted in values and (not is_gate or gate in switched_on(_texts(values["feature-gates"]))):
+        if wanted in values and (not is_gate or gate in parse_gates(_texts(values["feature-gates"]))):
             errors.append(f"--{name} and --{wanted} set the same thing; keep only {option}")
             continue
         if is_gate:
@@ -166,7 +166,7 @@ def _follow_renames(values: Mapping[str, Value], notes: list[str], errors: list[
 
 
 def _gates(named: Mapping[str, Value], errors: list[str]) -> tuple[str, ...]:
-    asked = switched_on(_texts(named.get("feature-gates", ())))
+    asked = parse_gates(_texts(named.get("feature-gates", ())))
     on = set(GATES_ON_BY_DEFAULT)
     for gate, is_on in asked.items():
         if is_on and gate in GATES_REFUSED:
@@ -189,7 +189,7 @@ def _texts(value: Value) -> tuple[str, ...]:
 
 
 def parse_flag(flag: Flag, text: str, where: str) -> Value:
-    """The value of one flag. `where` names it in the error."""
+    """Parses the value of one flag. `where` names its source in the ConfigError."""
     try:
         found = parse_value(flag.kind, text)
         pieces = found if isinstance(found, tuple) else (found,)
@@ -201,5 +201,5 @@ def parse_flag(flag: Flag, text: str, where: str) -> Value:
 
 
 def is_switch(flag: Flag) -> bool:
-    """Whether the flag stands alone for true, as in Go."""
+    """Returns whether the flag is a boolean, which needs no value."""
     return flag.kind == SWITCH

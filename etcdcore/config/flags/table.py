@@ -1,8 +1,9 @@
-"""The table: every flag of etcd 3.6 with its kind, its default, what becomes of it here, and what it means.
+"""The table of every etcd 3.6 flag, with its type, default, help text and effect in etcdcore.
 
-Three things can become of a flag. It *works*: `field` names the setting of `ServerConfig` that it fills. It is *idle*:
-what it asks for holds anyway, or tunes a part of etcd that this server has no counterpart of; `reason` says why, and
-goes to the log when it is set. Or it is *refused* unless it has its default: `reason` says why and what to do instead.
+A flag has one of three effects:
+- `WORKS`: it sets the `ServerConfig` field that `field` names.
+- `NO_EFFECT`: its behaviour is always on, or it tunes a part of etcd that etcdcore lacks. Setting it logs `reason`.
+- `REFUSED`: any value but the default is an error. `reason` explains why, and what to do instead.
 """
 
 from dataclasses import dataclass, replace
@@ -12,32 +13,32 @@ from etcdcore.config.flags.values import DURATION, GATES, LIST, ORIGINS, SIGNED,
 from etcdcore.masking import Masker
 
 WORKS: Final = "works"
-IDLE: Final = "idle"
+NO_EFFECT: Final = "no effect"
 REFUSED: Final = "refused"
 
 
 @dataclass(frozen=True, slots=True)
 class Flag:
-    """One flag. `name` without dashes in front; `default` as it would be written."""
+    """One flag. `name` has no leading dashes, and `default` is written as on a command line."""
 
     name: str
     kind: str
     default: str
     meaning: str
-    fate: str = WORKS
+    effect: str = WORKS
     field: str = ""
     """A field of ServerConfig, or of its `client_tls` or `peer_tls` as in `client_tls.cert_file`."""
     reason: str = ""
     choices: tuple[str, ...] = ()
-    """All values there are, for a flag whose wrong value is a usage error."""
+    """The allowed values, if any other value is a usage error."""
     renamed: str = ""
-    """The flag that has taken the place of this deprecated one, or `feature-gates:<name>`."""
+    """For a deprecated flag, the name of its successor or `feature-gates:<name>`."""
     is_secret: bool = False
     """Whether the value is masked wherever it would be shown."""
 
     @property
     def variable(self) -> str:
-        """The environment variable."""
+        """The name of the flag's environment variable."""
         return "ETCD_" + self.name.upper().replace("-", "_")
 
 
@@ -45,8 +46,8 @@ def _works(name: str, kind: str, default: str, field: str, meaning: str) -> Flag
     return Flag(name, kind, default, meaning, WORKS, field or name.replace("-", "_"))
 
 
-def _idle(name: str, kind: str, default: str, meaning: str, reason: str) -> Flag:
-    return Flag(name, kind, default, meaning, IDLE, "", reason)
+def _no_effect(name: str, kind: str, default: str, meaning: str, reason: str) -> Flag:
+    return Flag(name, kind, default, meaning, NO_EFFECT, "", reason)
 
 
 def _refused(name: str, kind: str, default: str, meaning: str, reason: str) -> Flag:
@@ -59,7 +60,9 @@ def _renamed(name: str, kind: str, default: str, successor: str) -> Flag:
 
 
 _NO_DISCOVERY: Final = "DNS is not asked for members; name them in --initial-cluster, or use --discovery-token"
-_SILENCE: Final = "a connection between members is made anew once nothing was heard there for three election timeouts"
+_PEER_TIMEOUTS: Final = (
+    "a connection between members is made anew once nothing was heard there for three election timeouts"
+)
 _NO_V2_DISCOVERY: Final = (
     "v2 discovery needs a v2 store; use --discovery-token and --discovery-endpoints (an etcd), or leave the flag out"
 )
@@ -86,7 +89,7 @@ _MEMBER: Final = (
         "heartbeat-interval", UNSIGNED, "100", "heartbeat_interval_ms", "Milliseconds between the leader's heartbeats."
     ),
     _works("election-timeout", UNSIGNED, "1000", "election_timeout_ms", "Milliseconds until an election."),
-    _idle(
+    _no_effect(
         "initial-election-tick-advance",
         SWITCH,
         "true",
@@ -98,8 +101,8 @@ _MEMBER: Final = (
     _works(
         "listen-client-http-urls", URLS, "", "", "Where HTTP alone is served; the client URLs then serve gRPC alone."
     ),
-    _idle("max-snapshots", UNSIGNED, "5", "Snapshot files kept.", "at most two snapshot markers are ever kept"),
-    _idle("max-wals", UNSIGNED, "5", "Log files kept.", "no log file is kept longer than a restart may need it"),
+    _no_effect("max-snapshots", UNSIGNED, "5", "Snapshot files kept.", "at most two snapshot markers are ever kept"),
+    _no_effect("max-wals", UNSIGNED, "5", "Log files kept.", "no log file is kept longer than a restart may need it"),
     _refused(
         "memory-mlock",
         SWITCH,
@@ -109,7 +112,7 @@ _MEMBER: Final = (
         "give the machine enough memory, or forbid swapping (vm.swappiness=0)",
     ),
     _works("quota-backend-bytes", SIGNED, "0", "", "Greatest size of the store; 0 is 2 GiB, negative no limit."),
-    _idle(
+    _no_effect(
         "backend-bbolt-freelist-type",
         TEXT,
         "map",
@@ -130,10 +133,10 @@ _MEMBER: Final = (
     ),
     _works("grpc-keepalive-timeout", DURATION, "20s", "grpc_keepalive_timeout_s", "Wait for the answer to a ping."),
     _works("socket-reuse-port", SWITCH, "false", "", "SO_REUSEPORT on the listeners."),
-    _idle("socket-reuse-address", SWITCH, "false", "SO_REUSEADDR on the listeners.", "it is always set"),
+    _no_effect("socket-reuse-address", SWITCH, "false", "SO_REUSEADDR on the listeners.", "it is always set"),
     _works("enable-grpc-gateway", SWITCH, "true", "", "The JSON gateway under /v3/."),
-    _idle("raft-read-timeout", DURATION, "5s", "Read timeout between members.", _SILENCE),
-    _idle("raft-write-timeout", DURATION, "5s", "Write timeout between members.", _SILENCE),
+    _no_effect("raft-read-timeout", DURATION, "5s", "Read timeout between members.", _PEER_TIMEOUTS),
+    _no_effect("raft-write-timeout", DURATION, "5s", "Write timeout between members.", _PEER_TIMEOUTS),
     _works("feature-gates", GATES, "", "", "Feature gates, as in A=true,B=false."),
     _works("grpc-server", TEXT, "own", "", "Ours alone: own (our HTTP/2 server) or grpcio."),
 )
@@ -185,11 +188,11 @@ _CLUSTERING: Final = (
     _refused("discovery-srv", TEXT, "", "DNS domain of the cluster.", _NO_DISCOVERY),
     _refused("discovery-srv-name", TEXT, "", "Part of the DNS name.", _NO_DISCOVERY),
     _works("strict-reconfig-check", SWITCH, "true", "", "Refuse changes that would lose the quorum."),
-    _idle("pre-vote", SWITCH, "true", "Ask before an election.", "it is always asked for"),
+    _no_effect("pre-vote", SWITCH, "true", "Ask before an election.", "it is always asked for"),
     _works("auto-compaction-retention", TEXT, "0", "", "History that is kept; 0 keeps all."),
     _works("auto-compaction-mode", TEXT, "periodic", "", "periodic (a duration; bare numbers are hours) or revision."),
     replace(
-        _idle(
+        _no_effect(
             "v2-deprecation", LIST, "write-only", "Phase of the v2 store's end.", "there has never been a v2 store here"
         ),
         choices=("write-only", "write-only-skip-check", "write-only-drop-data", "gone"),
@@ -199,14 +202,14 @@ _SECURITY: Final = (
     _works("cert-file", TEXT, "", "client_tls.cert_file", "Certificate of the client port."),
     _works("key-file", TEXT, "", "client_tls.key_file", "Key of the client port."),
     _works("client-cert-auth", SWITCH, "false", "client_tls.client_cert_auth", "Clients must show a certificate."),
-    _idle(
+    _no_effect(
         "client-cert-file",
         TEXT,
         "",
         "Certificate of etcd's calls to itself.",
         "the gateway calls the services without a connection",
     ),
-    _idle(
+    _no_effect(
         "client-key-file",
         TEXT,
         "",
@@ -240,7 +243,7 @@ _AUTH: Final = (
     _works("auth-token-ttl", UNSIGNED, "300", "", "Seconds that a simple token lives unused."),
 )
 _MONITORING: Final = (
-    _idle(
+    _no_effect(
         "enable-pprof",
         SWITCH,
         "false",
@@ -271,13 +274,13 @@ _TRACING: Final = (
     _renamed("experimental-enable-distributed-tracing", SWITCH, "false", "enable-distributed-tracing"),
     _refused("enable-distributed-tracing", SWITCH, "false", "Send spans to a collector.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-address", TEXT, "localhost:4317", "distributed-tracing-address"),
-    _idle("distributed-tracing-address", TEXT, "localhost:4317", "Where spans go.", _NO_TRACING),
+    _no_effect("distributed-tracing-address", TEXT, "localhost:4317", "Where spans go.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-service-name", TEXT, "etcd", "distributed-tracing-service-name"),
-    _idle("distributed-tracing-service-name", TEXT, "etcd", "Name in spans.", _NO_TRACING),
+    _no_effect("distributed-tracing-service-name", TEXT, "etcd", "Name in spans.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-instance-id", TEXT, "", "distributed-tracing-instance-id"),
-    _idle("distributed-tracing-instance-id", TEXT, "", "Id in spans.", _NO_TRACING),
+    _no_effect("distributed-tracing-instance-id", TEXT, "", "Id in spans.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-sampling-rate", SIGNED, "0", "distributed-tracing-sampling-rate"),
-    _idle("distributed-tracing-sampling-rate", SIGNED, "0", "Spans taken of a million.", _NO_TRACING),
+    _no_effect("distributed-tracing-sampling-rate", SIGNED, "0", "Spans taken of a million.", _NO_TRACING),
 )
 _EXPERIMENTAL: Final = (
     _renamed("experimental-initial-corrupt-check", SWITCH, "false", "feature-gates:InitialCorruptCheck"),
@@ -298,7 +301,7 @@ _EXPERIMENTAL: Final = (
     _renamed("experimental-compaction-batch-limit", SIGNED, "1000", "compaction-batch-limit"),
     _works("compaction-batch-limit", SIGNED, "1000", "", "Most revisions of one step of a compaction."),
     _renamed("experimental-peer-skip-client-san-verification", SWITCH, "false", "peer-skip-client-san-verification"),
-    _idle(
+    _no_effect(
         "peer-skip-client-san-verification",
         SWITCH,
         "false",
@@ -321,7 +324,7 @@ _EXPERIMENTAL: Final = (
     _renamed(
         "experimental-bootstrap-defrag-threshold-megabytes", UNSIGNED, "0", "bootstrap-defrag-threshold-megabytes"
     ),
-    _idle(
+    _no_effect(
         "bootstrap-defrag-threshold-megabytes",
         UNSIGNED,
         "0",
@@ -339,7 +342,7 @@ _EXPERIMENTAL: Final = (
         "Pause between the steps of a compaction.",
     ),
     _renamed("experimental-downgrade-check-time", DURATION, "5s", "downgrade-check-time"),
-    _idle(
+    _no_effect(
         "downgrade-check-time",
         DURATION,
         "5s",
@@ -363,7 +366,7 @@ _IGNORED_NAMES: Final = (
     "max-retry-attempts", "peer-heartbeat-interval", "peer-election-timeout", "retry-interval", "snapshot", "v", "vv",
 )  # fmt: skip
 IGNORED: Final = tuple(
-    _idle(name, TEXT, "", "Of etcd before version 2.", "etcd ignores it too") for name in _IGNORED_NAMES
+    _no_effect(name, TEXT, "", "Of etcd before version 2.", "etcd ignores it too") for name in _IGNORED_NAMES
 )
 
 SECTIONS: Final = (
@@ -383,7 +386,7 @@ FILE_ONLY: Final = {
     "client-cert-allowed-cn": _works(
         "client-cert-allowed-cn", LIST, "", "client_tls.allowed_cns", "Common names a client may have."
     ),
-    "client-skip-client-san-verification": _idle(
+    "client-skip-client-san-verification": _no_effect(
         "client-skip-client-san-verification",
         SWITCH,
         "false",
@@ -391,9 +394,9 @@ FILE_ONLY: Final = {
         "addresses in clients' certificates are never looked at here",
     ),
 }
-"""Settings that etcd has in a file's client-transport-security and under no flag."""
+"""Settings of the configuration file's `client-transport-security` section that have no flag."""
 KNOWN: Final = FLAGS | FILE_ONLY
 MASKER: Final = Masker({name: flag.is_secret for name, flag in KNOWN.items()})
 
 GATES_REFUSED: Final = {"LeaseCheckpoint": _NO_CHECKPOINTS, "LeaseCheckpointPersist": _NO_CHECKPOINTS}
-"""Feature gates that cannot be switched on; the others change nothing in a cluster of one."""
+"""The feature gates that cannot be enabled, each with the reason."""

@@ -1,9 +1,9 @@
-"""What `etcdcore --help` prints: the subcommands, every flag in groups with the common ones first, and examples."""
+"""Builds the output of `etcdcore --help`: the subcommands, all flags in groups, and examples."""
 
 from typing import Final
 
 from etcdcore.config.flags.command_line import CONFIG_FILE, VERSION
-from etcdcore.config.flags.table import FLAGS, IDLE, REFUSED, SECTIONS, Flag
+from etcdcore.config.flags.table import FLAGS, NO_EFFECT, REFUSED, SECTIONS, Flag
 
 _HEAD: Final = """Usage:
 
@@ -46,7 +46,7 @@ Examples:
 
 
 def usage() -> str:
-    """Every flag once, with its default and meaning, laid out as `etcd --help` lays them out."""
+    """Returns the help text, which lists each flag with its default and meaning in the layout of `etcd --help`."""
     lines = [_HEAD + "\nCommon:", *_entry(CONFIG_FILE), *_entry(VERSION)]
     for name in COMMON:
         lines += _entry(FLAGS[name])
@@ -68,8 +68,8 @@ def _entry(flag: Flag) -> tuple[str, str]:
 
 
 def _remark(flag: Flag) -> str:
-    if flag.fate == REFUSED:
+    if flag.effect == REFUSED:
         return f" Not supported: {flag.reason}."
-    if flag.fate == IDLE:
+    if flag.effect == NO_EFFECT:
         return f" No effect: {flag.reason}."
     return ""

@@ -1,8 +1,11 @@
-"""Values of flags, read as Go's flag package reads them. Pure: text in, value out, or ConfigError."""
+"""Parses flag values as Go's flag package does. Pure."""
 
 from typing import Final
 
-from etcdcore.config.settings import FEATURE_GATES, ConfigError, parse_duration, parse_url
+from etcdcore.config.durations import parse_duration
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import FEATURE_GATES
+from etcdcore.config.urls import parse_url
 
 TEXT: Final = "string"
 SWITCH: Final = "bool"
@@ -10,12 +13,12 @@ UNSIGNED: Final = "uint"
 SIGNED: Final = "int"
 DURATION: Final = "duration"
 LIST: Final = "list"
-"""Comma-separated, without blanks at the ends; empty is no element."""
+"""A comma-separated list. Elements are stripped of spaces, and empty ones are dropped."""
 URLS: Final = "urls"
 ORIGINS: Final = "origins"
-"""`*`, or URLs separated by commas."""
+"""CORS origins: `*`, or comma-separated URLs."""
 GATES: Final = "gates"
-"""`A=true,B=false`."""
+"""Feature gates, written as `A=true,B=false`."""
 
 GATE_GROUPS: Final = ("AllAlpha", "AllBeta")
 
@@ -27,7 +30,7 @@ _INTEGER_MAX: Final = (1 << 64) - 1
 
 
 def parse_value(kind: str, text: str) -> Value:
-    """Raises ConfigError that says what was expected, without the flag's name."""
+    """Parses `text` as a value of this kind. A ConfigError states what was expected, without the flag's name."""
     if kind == SWITCH:
         if text in _TRUE:
             return True
@@ -47,7 +50,7 @@ def parse_value(kind: str, text: str) -> Value:
             for piece in pieces:
                 parse_url(piece)
         if kind == GATES:
-            switched_on(pieces)
+            parse_gates(pieces)
         return pieces
     return text
 
@@ -64,8 +67,8 @@ def _parse_integer(text: str, lowest: int) -> int:
     return value
 
 
-def switched_on(gates: tuple[str, ...]) -> dict[str, bool]:
-    """Feature gates by name. Raises ConfigError on a piece that is not `Name=true` or `Name=false`."""
+def parse_gates(gates: tuple[str, ...]) -> dict[str, bool]:
+    """Parses `Name=true` and `Name=false` items into a dict of feature gates. Raises ConfigError."""
     found: dict[str, bool] = {}
     for gate in gates:
         name, equals, value = gate.partition("=")

@@ -20,7 +20,8 @@ from etcdcore.apply.admin_commands import authenticate
 from etcdcore.apply.results import AuthenticateResult
 from etcdcore.auth.token_options import TokenOptionsError, parse_token_options
 from etcdcore.auth.tokens import LETTERS, PREFIX_LETTERS
-from etcdcore.config.settings import ConfigError, MemberConfig
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import MemberConfig
 from etcdcore.errors import (
     AuthenticationFailed,
     CoreError,

@@ -13,7 +13,8 @@ import struct
 from typing import Final, final
 
 from etcdcore.apply.members import ClusterMember, decode_member, derive_cluster_id, derive_member_id, encode_member
-from etcdcore.config.settings import ConfigError, MemberConfig
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import MemberConfig
 from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId
 

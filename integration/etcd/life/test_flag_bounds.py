@@ -16,7 +16,7 @@ def every_flag(values, without=()):
         f"--{flag.name}={values[flag.kind]}"
         for flag in FLAGS.values()
         if flag.kind in values
-        and flag.fate != REFUSED
+        and flag.effect != REFUSED
         and not flag.renamed
         and flag.name not in (*APART, *OURS_ALONE, *without)
     ]

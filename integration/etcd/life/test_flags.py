@@ -67,7 +67,7 @@ def test_each_flag_with_etcds_default_is_taken_alone(help_of_etcd: dict[str, str
 def test_each_flag_that_is_refused_says_so_in_one_line_when_it_is_given(
     help_of_etcd: dict[str, str | None], tmp_path: Path
 ) -> None:
-    refused = [FLAGS[name] for name in help_of_etcd if FLAGS[name].fate == REFUSED]
+    refused = [FLAGS[name] for name in help_of_etcd if FLAGS[name].effect == REFUSED]
     assert refused
     for flag in refused:
         value = "true" if flag.kind == SWITCH else flag.choices[-1] if flag.choices else "x"

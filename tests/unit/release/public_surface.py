@@ -114,7 +114,7 @@ def command_lines(words, command):
 
 def etcd_flag_lines():
     for flag in (*table.FLAGS.values(), command_line.CONFIG_FILE):
-        refused = " refused" if flag.fate == table.REFUSED else ""
+        refused = " refused" if flag.effect == table.REFUSED else ""
         yield f"etcdcore --{flag.name} ${flag.variable} {flag.kind} default={flag.default!r}{refused}"
     yield f"etcdcore --{command_line.VERSION.name}"
 

@@ -24,5 +24,5 @@ def test_the_page_names_what_the_modules_export():
 
 
 def test_each_lazily_imported_name_is_exported():
-    assert sorted(etcdcore._HOMES) == sorted(etcdcore.__all__)
+    assert sorted(etcdcore._MODULE_OF) == sorted(etcdcore.__all__)
     assert set(etcdcore.__all__) <= set(dir(etcdcore))

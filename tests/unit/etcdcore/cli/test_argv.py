@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdcore.cli.argv import word_first
+from etcdcore.cli.argv import subcommand_first
 
 
 @pytest.mark.parametrize(
@@ -19,4 +19,4 @@ from etcdcore.cli.argv import word_first
     ],
 )
 def test_the_word_comes_first(given: list[str], expected: list[str]) -> None:
-    assert word_first(given) == expected
+    assert subcommand_first(given) == expected

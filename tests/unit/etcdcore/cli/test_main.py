@@ -5,8 +5,9 @@ from pathlib import Path
 import pytest
 
 from etcdcore.cli.main import load_settings, serve
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.command_line import CommandLine
-from etcdcore.config.settings import ETCD_VERSION, ConfigError
+from etcdcore.config.settings import ETCD_VERSION
 
 
 def test_the_version_names_the_etcd_that_it_stands_for(capsys: pytest.CaptureFixture[str]) -> None:

@@ -41,7 +41,7 @@ class ScriptedChannel(Channel):
         self._streams = deque(streams or [])
         self.calls: list[tuple[str, str]] = []
         """Path, and token."""
-        self.turns = 0
+        self.switch_count = 0
 
     async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
         self.calls.append((path.rpartition("/")[2], metadata.get("token", "")))
@@ -56,7 +56,7 @@ class ScriptedChannel(Channel):
         return self._streams.popleft()
 
     def try_another(self) -> None:
-        self.turns += 1
+        self.switch_count += 1
 
     async def close(self) -> None:
         """Nothing is open."""

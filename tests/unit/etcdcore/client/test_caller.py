@@ -46,7 +46,7 @@ async def _write(caller: Caller) -> None:
 def test_a_read_is_tried_again_elsewhere_while_nobody_is_available() -> None:
     channel = ScriptedChannel([unavailable("gone"), unavailable("gone"), FOUND])
     assert asyncio.run(_read(Caller(channel))) == 1
-    assert (len(channel.calls), channel.turns) == (3, 2)
+    assert (len(channel.calls), channel.switch_count) == (3, 2)
 
 
 def test_a_read_gives_up_in_the_end() -> None:
@@ -74,14 +74,14 @@ def test_what_a_learner_refuses_is_asked_of_another_member_also_if_it_is_a_write
     refusal = EtcdError(NotSupportedForLearner.grpc_code, NotSupportedForLearner.text)
     channel = ScriptedChannel([refusal, PUT_DONE])
     asyncio.run(_write(Caller(channel)))
-    assert (len(channel.calls), channel.turns) == (2, 1)
+    assert (len(channel.calls), channel.switch_count) == (2, 1)
     alone = ScriptedChannel([refusal for _ in range(LEARNER_ATTEMPTS_MAX)])
     with pytest.raises(EtcdError, match="learner"):
         asyncio.run(_read(Caller(alone)))
 
 
 def test_a_server_that_does_not_answer_in_time_is_left_once_by_all_who_wait() -> None:
-    """It may answer pings all the same. Of two servers the first would be next again if each call took a turn."""
+    """Such a server may still answer pings. With two endpoints, a switch per call would lead back to it."""
 
     class Silent(ScriptedChannel):
         async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
@@ -94,7 +94,7 @@ def test_a_server_that_does_not_answer_in_time_is_left_once_by_all_who_wait() ->
             isinstance(one, EtcdError)
             for one in await asyncio.gather(_write(caller), _write(caller), return_exceptions=True)
         )
-        assert channel.turns == 1
+        assert channel.switch_count == 1
 
     asyncio.run(story())
 

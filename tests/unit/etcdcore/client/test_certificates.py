@@ -14,7 +14,7 @@ def _read(tls: ClientTls) -> bytes:
 
 
 def test_new_files_are_loaded_once_they_are_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(certificates, "FILES_PAUSE_S", 0.0)
+    monkeypatch.setattr(certificates, "FILE_CHECK_INTERVAL_S", 0.0)
     file = tmp_path / "ca.pem"
     file.write_bytes(b"old")
     held = Certificates(ClientTls(str(file)), _read)

@@ -66,7 +66,7 @@ def test_it_leaves_a_learner_for_another_member() -> None:
     refusal = EtcdError(NotSupportedForLearner.grpc_code, NotSupportedForLearner.text)
     channel = ScriptedChannel(streams=[ScriptedStream([refusal]), ScriptedStream([_created(7), _events(8)])])
     assert asyncio.run(_revisions(Watch(Caller(channel), watch("k"), False), 1)) == [[8]]
-    assert channel.turns == 1
+    assert channel.switch_count == 1
 
 
 def test_fragments_come_as_one_response() -> None:

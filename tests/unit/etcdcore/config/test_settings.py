@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from etcdcore import ConfigError, MemberConfig
-from etcdcore.config.settings import ServerConfig, TlsConfig, parse_url
+from etcdcore.config.settings import ServerConfig, TlsConfig
+from etcdcore.config.urls import parse_url
 
 
 def test_the_defaults_are_valid_and_keep_history_for_an_hour_and_a_million_revisions() -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.config.settings import ConfigError
+from etcdcore.config.errors import ConfigError
 from etcdcore.logs.rotation import RotatingFile, RotationRules, read_rotation_rules
 
 LINE = "x" * 1023 + "\n"

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 import structlog
 
-from etcdcore.config.settings import ConfigError, ServerConfig
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import ServerConfig
 from etcdcore.logs.setup import set_up_logs
 
 

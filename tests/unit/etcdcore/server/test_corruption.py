@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdcore.server.corruption import deviants
+from etcdcore.server.corruption import mismatched_members
 
 
 @pytest.mark.parametrize(
@@ -18,4 +18,4 @@ from etcdcore.server.corruption import deviants
 )
 def test_the_many_are_right_and_without_a_majority_nobody_is_named(hashes: dict[int, int], named: list[int]) -> None:
     """Source: etcd server/etcdserver/corrupt.go, CompactHashCheck."""
-    assert deviants(hashes) == named
+    assert mismatched_members(hashes) == named

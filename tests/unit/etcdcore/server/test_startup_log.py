@@ -4,7 +4,7 @@ import pytest
 
 from etcdcore.config.flags.settings import build_settings
 from etcdcore.logs.fields import duration
-from etcdcore.server.startup_log import starting_line
+from etcdcore.server.startup_log import startup_fields
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ def test_a_duration_is_written_as_in_go(seconds: float, text: str) -> None:
 
 def test_what_was_set_is_shown_and_so_is_what_was_not() -> None:
     settings = build_settings({"name": "x", "max-wals": 7, "feature-gates": ("InitialCorruptCheck=true",)}, [])
-    line = starting_line(settings, "3.11.7", "x86_64", 2, False)
+    line = startup_fields(settings, "3.11.7", "x86_64", 2, False)
     assert (line["max-wals"], line["max-snapshots"], line["snapshot-catchup-entries"]) == (7, 5, 5000)
     assert line["feature-gates"] == "InitialCorruptCheck=true"
     assert line["initial-cluster"] == "x=http://localhost:2380"

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from etcdcore.config.settings import ConfigError, TlsConfig
+from etcdcore.config.errors import ConfigError
+from etcdcore.config.settings import TlsConfig
 from etcdcore.tls.certificates import ServerTls, TlsRefused, self_signed
 from tests.certificates import Authority, Pair
 

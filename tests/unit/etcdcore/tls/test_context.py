@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdcore.tls.context import TellingContext, expect_last_words
+from etcdcore.tls.context import TellingContext, capture_alert
 from tests.certificates import Authority
 
 ALERT = 0x15
@@ -22,7 +22,7 @@ def test_what_openssl_has_left_to_say_is_kept_when_a_handshake_fails(tmp_path: P
     stranger.maximum_version = ssl.TLSVersion.TLSv1_2
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = stranger.wrap_bio(to_client, to_server, server_hostname="localhost")
-    words = expect_last_words()
+    alert = capture_alert()
     server = context.wrap_bio(to_server, to_client, server_side=True)
     with pytest.raises(ssl.SSLError, match="did not return a certificate"):
         for _ in range(4):
@@ -30,8 +30,8 @@ def test_what_openssl_has_left_to_say_is_kept_when_a_handshake_fails(tmp_path: P
                 try:
                     end.do_handshake()
                 except ssl.SSLWantReadError:
-                    assert words.said == b""
-    assert words.said[0] == ALERT
-    to_client.write(words.said)
+                    assert alert.data == b""
+    assert alert.data[0] == ALERT
+    to_client.write(alert.data)
     with pytest.raises(ssl.SSLError, match="ALERT_HANDSHAKE_FAILURE"):
         client.do_handshake()

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from etcdcore import Member, MemberConfig, ServerConfig, start_etcd
 from etcdcore.client import Client, EtcdError
-from etcdcore.config.settings import parse_initial_cluster
+from etcdcore.config.initial_cluster import parse_initial_cluster
 from etcdcore.errors import NoSpace
 from zkbridge.commands.copy import COMMAND
 from zkbridge.keyspace.keys import FORMAT_VERSION

@@ -2,8 +2,8 @@
 
 import pytest
 
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.command_line import UsageError, config_file_of, merge_environment, parse_command_line
-from etcdcore.config.settings import ConfigError
 
 
 def test_one_dash_and_two_equals_sign_and_blank_are_the_same() -> None:

@@ -4,10 +4,11 @@ from pathlib import Path
 
 import pytest
 
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.config_file import read_config_file
 from etcdcore.config.flags.settings import build_settings
 from etcdcore.config.flags.values import Value
-from etcdcore.config.settings import CLIENT_URLS_DEFAULT, ConfigError
+from etcdcore.config.settings import CLIENT_URLS_DEFAULT
 
 
 def _read(tmp_path: Path, text: str, notes: list[str] | None = None) -> dict[str, Value]:

@@ -4,10 +4,11 @@ import dataclasses
 
 import pytest
 
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.settings import Settings, build_settings
 from etcdcore.config.flags.table import FLAGS, REFUSED, WORKS
 from etcdcore.config.flags.values import Value, parse_value
-from etcdcore.config.settings import ConfigError, DiscoveryConfig, ServerConfig, TlsConfig
+from etcdcore.config.settings import DiscoveryConfig, ServerConfig, TlsConfig
 
 
 def _build(**values: Value) -> Settings:
@@ -19,14 +20,14 @@ def test_a_working_flag_fills_a_setting_that_has_the_flags_default(flag: object)
     from etcdcore.config.flags.table import Flag
 
     assert isinstance(flag, Flag)
-    room, _, key = flag.field.rpartition(".")
-    owner = DiscoveryConfig() if room == "discovery" else TlsConfig() if room else ServerConfig()
+    section, _, key = flag.field.rpartition(".")
+    owner = DiscoveryConfig() if section == "discovery" else TlsConfig() if section else ServerConfig()
     assert key in {field.name for field in dataclasses.fields(owner)}
     if flag.name not in ("feature-gates", "initial-cluster", "log-rotation-config-json"):
-        assert getattr(owner if room else build_settings({}, []).config, key) == parse_value(flag.kind, flag.default)
+        assert getattr(owner if section else build_settings({}, []).config, key) == parse_value(flag.kind, flag.default)
 
 
-@pytest.mark.parametrize("flag", [flag.name for flag in FLAGS.values() if flag.fate == REFUSED])
+@pytest.mark.parametrize("flag", [flag.name for flag in FLAGS.values() if flag.effect == REFUSED])
 def test_a_refused_flag_is_taken_with_its_default_and_refused_with_a_reason_otherwise(flag: str) -> None:
     default = parse_value(FLAGS[flag].kind, FLAGS[flag].default)
     build_settings({flag: default}, [])
@@ -58,7 +59,7 @@ def test_every_renamed_flag_leads_to_one_that_is_there() -> None:
         if flag.renamed and not flag.renamed.startswith("feature-gates:"):
             assert FLAGS[flag.renamed].kind == flag.kind, flag.name
         elif flag.renamed:
-            assert flag.fate == WORKS
+            assert flag.effect == WORKS
 
 
 def test_an_old_name_works_and_both_names_together_are_refused() -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.flags.values import (
     DURATION,
     GATES,
@@ -10,10 +11,9 @@ from etcdcore.config.flags.values import (
     SWITCH,
     UNSIGNED,
     Value,
+    parse_gates,
     parse_value,
-    switched_on,
 )
-from etcdcore.config.settings import ConfigError
 
 
 @pytest.mark.parametrize(
@@ -57,4 +57,4 @@ def test_anything_else_is_refused(kind: str, text: str) -> None:
 def test_gates_are_pairs_of_a_name_and_a_switch() -> None:
     gates = parse_value(GATES, "LeaseCheckpoint=true,AllAlpha=false")
     assert isinstance(gates, tuple)
-    assert switched_on(gates) == {"LeaseCheckpoint": True, "AllAlpha": False}
+    assert parse_gates(gates) == {"LeaseCheckpoint": True, "AllAlpha": False}

@@ -7,8 +7,8 @@ from typing import Final
 import pytest
 
 from etcdcore import MemberConfig
+from etcdcore.config.errors import ConfigError
 from etcdcore.config.initial_cluster import InitialMember, JoinedCluster, KnownMember
-from etcdcore.config.settings import ConfigError
 from etcdcore.member.state.identity import new_identity, read_identity
 from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId

@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from etcdcore.client.caller import Caller
 from etcdcore.client.client import Client
-from etcdcore.client.h2_link import SWEEP_S
+from etcdcore.client.h2_link import KEEPALIVE_CHECK_INTERVAL_S
 from etcdcore.errors import CANCELED, INTERNAL, OUT_OF_RANGE, UNAVAILABLE, AuthRevisionOld, NoSpace, RevisionCompacted
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Channel, Stream
@@ -213,7 +213,7 @@ async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
 
 def test_a_member_that_is_cut_off_is_given_up_before_clients_are() -> None:
     """Both are looked at once a second."""
-    assert sum(KEEPALIVE_S) + 2 * SWEEP_S <= AWAY_S
+    assert sum(KEEPALIVE_S) + 2 * KEEPALIVE_CHECK_INTERVAL_S <= AWAY_S
 
 
 def a_write(key: bytes, lane: int = 0) -> GuardedWrite:
