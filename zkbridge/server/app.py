@@ -35,14 +35,16 @@ from zkbridge.server.stopping import unless_stopped
 _log = structlog.get_logger()
 
 DRAIN_TIMEOUT_S: Final = 10.0
-"""How long the end waits for writes in flight; their clients see a closed connection after it."""
+"""How long shutdown waits for the writes in flight. After that, their clients' connections are closed."""
 
 SWITCH_INTERVAL_S: Final = 0.0002
-"""How long the loop may keep the interpreter from the log's thread when that comes back from its sync. Under Python's
-default, 5 ms, a loaded server's groups took 12 ms in the median; so they take 1.4 ms."""
+"""How long the event loop may hold the GIL while the WAL thread, back from a sync, waits for it.
+
+Python's default of 5 ms makes each group commit of a loaded server several times slower.
+"""
 
 GARBAGE_THRESHOLDS: Final = (50_000, 20, 1000)
-"""The tree is millions of objects without cycles: the default thresholds would have the collector walk it all day."""
+"""Makes garbage collections rare. The tree is millions of objects without cycles, so walking it frees nothing."""
 
 
 @final
@@ -153,7 +155,7 @@ def _log_etcd_port(addresses: list[str]) -> None:
 
 
 def _leaves(errors: BaseExceptionGroup[BaseException]) -> list[BaseException]:
-    """What is inside, and inside of groups inside."""
+    """Returns the exceptions in a group, with nested groups flattened."""
     found: list[BaseException] = []
     for error in errors.exceptions:
         found += _leaves(error) if isinstance(error, BaseExceptionGroup) else [error]

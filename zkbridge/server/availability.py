@@ -1,5 +1,7 @@
-"""Whether this server may answer clients. Invariant: it does only while its replica is whole and a store stands behind
-it; ZooKeeper's servers do the same without a quorum."""
+"""Records whether this server may answer clients.
+
+It serves them only while its replica is loaded and its store is reachable, as ZooKeeper does only with a quorum.
+"""
 
 from typing import Final, final
 
@@ -8,9 +10,11 @@ STARTING: Final = "the tree is not loaded yet"
 
 @final
 class Availability:
-    """`reason` why clients are sent away; empty while they are served. `is_read_only`: those who asked for no more than
-    reading are served all the same. `newcomers_reason`: why no session is opened or taken up, though those that are
-    connected are served."""
+    """The reasons for which the server currently refuses clients. An empty reason means that it serves them.
+
+    - `reason` refuses all clients, except read-only ones if `is_read_only` is set.
+    - `new_connections_reason` refuses connect requests only. Connected clients are still served.
+    """
 
     __slots__ = ("_offers_read_only", "is_read_only", "newcomers_reason", "reason")
 
@@ -21,10 +25,10 @@ class Availability:
         self.newcomers_reason = ""
 
     def change(self, reason: str) -> None:
-        """The tree is loaded, and from now on clients are served (no reason), or not."""
+        """Refuses clients for this reason, or serves them if it is empty."""
         self.reason = reason
         self.is_read_only = reason != "" and self._offers_read_only
 
     def change_for_newcomers(self, reason: str) -> None:
-        """Sessions are opened and taken up (no reason), or not; those that are connected are served."""
+        """Refuses connect requests for this reason, or accepts them if it is empty."""
         self.newcomers_reason = reason

@@ -1,9 +1,9 @@
-"""Ends the service of clients at shutdown, so that every write which reaches the store is answered.
+"""Drains the client connections at shutdown, so that every write which reaches the store is answered.
 
-1. No further request is taken. Those that were taken have `FINISH_S` to be answered.
-2. No further write is submitted, and those in flight are awaited. What still waits in a pipeline has no effect.
-3. Busy connections are half-closed, and their clients have `LINGER_S` to read the last answers: closing a socket on
-   which requests still arrive would reset it.
+1. The server accepts no further request. The accepted ones have `FINISH_S` to be answered.
+2. It submits no further write and awaits those in flight. A write that still waits in a pipeline has no effect.
+3. It half-closes the busy connections and gives their clients `LINGER_S` to read the last replies. Closing a socket
+   on which requests still arrive would reset it.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ POLL_S: Final = 0.01
 async def drain(
     connections: OpenConnections, dispatcher: Dispatcher, committer: Committer, feed: RevisionFeed, timeout_s: float
 ) -> None:
-    """The ports are closed already. The caller closes the connections that remain."""
+    """Runs the three steps above. The caller closes the ports before, and the remaining connections afterwards."""
     dispatcher.stop_receiving()
     busy = [client for client in connections.clients if _is_busy(client)]
     try:
@@ -50,7 +50,7 @@ def _is_busy(client: Connection) -> bool:
 
 
 async def _wait(condition: Callable[[], bool], timeout_s: float) -> None:
-    """Returns when the condition holds or the time is over."""
+    """Returns when the condition holds or the timeout has passed."""
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + timeout_s
     while not condition() and loop.time() < deadline_s:  # noqa: ASYNC110  # the hot path sets no event for the shutdown

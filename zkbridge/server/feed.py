@@ -1,11 +1,11 @@
-"""Every revision of the store, into the tree and out to the clients.
+"""Applies each revision of the store to the replica, and notifies the clients.
 
-For each revision, in this order and in one go: the tree changes; the watches that fire are queued on their connections;
-the write that waited for this revision is answered (docs/design.md#the-replica).
+For each revision, without yielding, the feed changes the tree, queues the watch events on their connections, and then
+answers the write that waited for this revision (docs/design.md#the-replica).
 
 Invariants:
-1. Revisions are applied in order, each once; the replica's zxid is the last one, foreign keys' revisions included.
-2. An event is queued before any answer that shows its change.
+1. Revisions are applied in order, each once. The replica's zxid is the last one, even if it changed only foreign keys.
+2. A watch event is queued before any reply that shows its change.
 """
 
 from __future__ import annotations
@@ -68,11 +68,13 @@ class RevisionFeed(RevisionSink):
         return None
 
     def load_again(self) -> None:
-        """The replica is loaded anew, as of now: what was held back is in it."""
+        """Discards the held notifications, because the replica is about to be loaded again at the current revision."""
         self.held = []
 
     def loaded(self, fence_value: bytes) -> None:
-        """The replica is whole: what was held back meanwhile follows. The value is that of the fence key as loaded."""
+        """Delivers the notifications that were held during the load. `fence_value` is the loaded value of the fence
+        key.
+        """
         self._fence_seen(fence_value)
         held, self.held = self.held, None
         for tell in held or []:
@@ -110,7 +112,7 @@ class RevisionFeed(RevisionSink):
         if not is_read_anew and not self._accept_events(revision, events, strange):
             return
         if foreign_keys and not self._has_told_foreign:
-            # The first key alone: whoever writes there may have a whole tree.
+            # Only the first key is logged, since the etcd client may have written very many.
             self._has_told_foreign = True
             _log.warning("foreign_key_left_alone", key=repr(foreign_keys[0]), revision=revision)
         for reason in strange:
@@ -121,17 +123,17 @@ class RevisionFeed(RevisionSink):
         self._parents.add(unsettled)
 
     def _accept_events(self, revision: int, events: list[StoreEvent], strange: list[str]) -> bool:
-        """Returns whether the revision may be applied. `strange` describes the events that do not fit the tree."""
+        """Returns whether the revision may be applied. `anomalies` describes the events that do not fit the tree."""
         return True
 
     def _fence_applied(self, token: WriteToken, revision: int) -> None:
-        """The store has applied this server's take-over."""
+        """Called when the store has applied this server's write of the fence key."""
 
     def _fence_seen(self, value: bytes) -> None:
-        """The fence key has this value, and no take-over of this server put it."""
+        """Called with the fence key's value when it was loaded, or written by another server or an etcd client."""
 
     def _tree_replaced(self, fence_value: bytes) -> None:
-        """The replica has skipped revisions, and now shows the store's current state."""
+        """Called when the replica has skipped revisions and now shows the store's current state."""
 
     def state_read(self, pairs: list[StoreEvent]) -> None:
         if self.held is not None:
@@ -142,7 +144,10 @@ class RevisionFeed(RevisionSink):
         self._replacement.add(pairs)
 
     def state_replaced(self, revision: int) -> None:
-        """Fires watches for the difference. A change that was undone in the skipped revisions fires none."""
+        """Brings the replica to the state that `state_read` delivered, and fires watches for the difference.
+
+        A change that was undone within the skipped revisions fires no watch.
+        """
         if self.held is not None:
             self.held.append(partial(self.state_replaced, revision))
             return
@@ -154,7 +159,7 @@ class RevisionFeed(RevisionSink):
         self._tree_replaced(replacement.fence_value)
 
     def _apply(self, revision: int, changes: list[Change]) -> None:
-        """The tree first, then the events of its watchers."""
+        """Applies the changes to the tree, and then queues their watch events."""
         self._replica.apply(revision, changes)
         self._watches.fire(changes, self._replica, revision)
         self._statistics.note_changes(changes)
@@ -170,7 +175,7 @@ class RevisionFeed(RevisionSink):
         self._connections.flush_dirty()
 
     def ending(self) -> None:
-        """That the store takes no more writes is what was asked for from now on."""
+        """Marks the server as shutting down, so that the store's refusal of writes is not logged as an error."""
         self.is_ending = True
 
     async def wait_decided(self) -> None:

@@ -10,10 +10,10 @@ _WITH_SERVER_LINES: Final = {
     "--initial-advertise-peer-urls": "this server's server.N line",
     "--initial-cluster": "the list of server.N lines",
 }
-"""zkbridge has these flags too, but a zoo.cfg with server.N lines takes their place."""
+"""Flags that zkbridge has too, but that the server.N lines of a zoo.cfg replace."""
 
 
 def with_own_flags(text: str, has_server_lines: bool) -> str:
-    """Flags that have the same name and meaning in both programs stay."""
+    """Replaces etcd's flags in an error text with zkbridge's settings. Flags that both programs share stay."""
     names = _ALWAYS | _WITH_SERVER_LINES if has_server_lines else _ALWAYS
     return _FLAG.sub(lambda found: names.get(found[0], found[0]), text)

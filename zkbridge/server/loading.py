@@ -1,7 +1,7 @@
-"""The first load of the tree, page by page, while the store goes on.
+"""Loads the tree at startup, page by page, while the store keeps applying writes.
 
-The store may forget the revision meanwhile: it was compacted, or a snapshot came that begins later. Then the tree is
-read anew, as of a revision that the store has by then.
+The revision being read can disappear through a compaction or a received snapshot. The load then restarts at a newer
+one.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ _log = structlog.get_logger()
 
 LOAD_PAGE: Final = 10_000
 RETRY_S: Final = 0.1
-"""Until the store is asked once more how far it is."""
+"""The pause before a failed barrier is requested again."""
 
 
 async def load_tree(
     backend: Backend, feed: RevisionFeed, replica: Replica, keyspace: Keyspace, revision: int, stop: asyncio.Event
 ) -> ReplicaLoader | None:
-    """Fills the replica as of `revision`, after which the feed is subscribed. Returns None if `stop` was set first.
+    """Fills the replica as of `revision`, the one at which the feed subscribed. Returns None if `stop` was set first.
 
-    Raises KeyspaceError, BackendError.
+    Raises KeyspaceError or BackendError.
     """
     while True:
         try:
@@ -47,7 +47,7 @@ async def load_tree(
 
 
 async def _catch_up(backend: Backend) -> bool:
-    """The feed hears of all that is committed now: what it has heard of last can be read."""
+    """Waits for a barrier, after which the store's current revision can be read."""
     while True:
         if await reach_barrier(backend):
             return True

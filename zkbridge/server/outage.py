@@ -14,7 +14,7 @@ _log = structlog.get_logger()
 
 @final
 class StoreOutage:
-    """Used by the quorum monitor in an ensemble, and by the store's listener on an external etcd."""
+    """Begins and ends an outage. The quorum monitor calls it in an ensemble, and `EtcdListener` in external mode."""
 
     __slots__ = ("_availability", "_connections")
 

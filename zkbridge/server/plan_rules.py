@@ -7,7 +7,7 @@ from zkbridge.tree.acl import Credentials
 
 @final
 class PlanRules:
-    """Settings that decide what may be planned."""
+    """The settings that limit clients' writes: TTL znodes, quotas and ACL schemes."""
 
     __slots__ = ("acl_schemes", "any_sasl_user", "enforces_quota", "is_ttl_enabled")
 
@@ -20,7 +20,7 @@ class PlanRules:
         self.any_sasl_user: Final = any_sasl_user
 
     def credentials_here(self, told: Credentials) -> Credentials:
-        """Those of another bridge's client, under this server's settings."""
+        """Returns the credentials of a forwarded request with this server's `any_sasl_user` setting applied."""
         if not self.any_sasl_user:
             return told
         return Credentials(told.added, told.is_super, self.any_sasl_user)

@@ -112,7 +112,7 @@ def _unavailable(host: str, port: int, cure: str, error: OSError) -> OSError:
 
 
 def _connections_max(configured: int) -> int:
-    """What the descriptor limit allows, raised as far as it goes; less if the configuration says so."""
+    """Raises the process's file descriptor limit, and returns the connections that it and `configured` allow."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:
         with contextlib.suppress(ValueError, OSError):

@@ -11,15 +11,17 @@ REQUEST_COST: Final = 256
 """The cost of a request in addition to its length."""
 
 STEP_COST: Final = 16 * 1024
-"""The work that one connection may cause without asking: about 60 small requests, or 400 operations of a multi. It is
-also the size of one step of longer work."""
+"""The work that one connection may cause without asking the slicer, and the size of one slice of longer work.
+
+It equals about 60 small requests, or 400 operations of a multi.
+"""
 
 LARGE_REPLY_BYTES: Final = 32 * 1024
-"""One reply of this size in an event-loop iteration is built at once. Further ones ask."""
+"""The size above which a reply is large. In each event-loop iteration, only the first skips the slicer."""
 
 
 def is_long_read(opcode: int) -> bool:
-    """Whether the cost of the read can exceed what the lengths of its request and its reply suggest."""
+    """Returns whether the read can cost more than the lengths of its request and its reply suggest."""
     return (
         opcode == opcodes.GET_EPHEMERALS
         or opcode == opcodes.MULTI_READ

@@ -1,4 +1,4 @@
-"""What to say while a start waits for the store: first look, then tell what was found. Pure."""
+"""Chooses the log line that explains why startup still waits for the store. It does no I/O."""
 
 from typing import Final, NamedTuple
 
@@ -11,7 +11,7 @@ CURE_WAITING: Final = "none is needed if the machine is merely busy; else look a
 
 
 class WaitReport(NamedTuple):
-    """One line of the log."""
+    """The level, event name and fields of one log line about the wait."""
 
     level: str
     event: str
@@ -20,8 +20,11 @@ class WaitReport(NamedTuple):
 
 
 def report_wait(is_out_of_room: bool, why_away: str, is_catching_up: bool = False) -> WaitReport:
-    """After some seconds without a write. An error only if one has failed: waiting may end by itself. `why_away`: why a
-    store that needs others can't be reached."""
+    """Returns the log line for a store that has accepted no write for some seconds.
+
+    It is an error only if a write has failed, since a wait may end by itself. `why_away` is the reason why the store's
+    other members cannot be reached, or empty.
+    """
     if why_away:
         return WaitReport("warning", "store_unreachable", why_away, CURE_AWAY)
     if is_out_of_room:

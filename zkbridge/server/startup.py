@@ -19,11 +19,11 @@ from zkbridge.server.stopping import unless_stopped
 _log = structlog.get_logger()
 
 STORE_CHECK_INTERVAL_S: Final = 2.0
-"""While startup waits for the store, it checks this often why, and logs each new reason."""
+"""How often startup checks why the store is not writable yet. Each new reason is logged."""
 
 
 async def start(mode: Mode, stop: asyncio.Event) -> bool:
-    """Returns True once clients can be served, or False if `stop` was set first."""
+    """Runs the startup sequence. Returns True once clients can be served, or False if `stop` was set first."""
     state = mode.state
     if not await _wait_writable(mode, stop):
         return False
@@ -83,7 +83,7 @@ async def _wait_writable(mode: Mode, stop: asyncio.Event) -> bool:
 
 
 def _free_bytes(directory: Path) -> int:
-    """What an ordinary user may still write there; -1 if nobody knows."""
+    """Returns the disk space available to an unprivileged user in the directory, or -1 if it is unknown."""
     try:
         disk = os.statvfs(directory)
     except OSError:

@@ -1,4 +1,4 @@
-"""What the whole server counts, for `srvr`, `stat`, `mntr` and Prometheus: plain integers where things happen."""
+"""The server-wide counters behind `srvr`, `stat`, `mntr` and Prometheus. Hot paths update them directly."""
 
 from typing import Final, final
 
@@ -10,8 +10,10 @@ from zkbridge.tree.changes import Change, DataSet, ZnodeCreated, ZnodeDeleted
 NOT_MEASURED: Final = -1
 
 NAMESPACES_MAX: Final = 1000
-"""Znodes directly below the root that are counted by name. Clients choose the names, ZooKeeper has no bound: what comes
-later is counted as one."""
+"""The number of top-level znodes that get their own statistics.
+
+Clients choose the names, so further ones are counted together as `OTHER_NAMESPACES`. ZooKeeper has no such limit.
+"""
 NO_PREFIX: Final = "no path begins so"
 OTHER_NAMESPACES: Final = "zkbridge_others"
 STAT_BYTES: Final = 68
@@ -20,7 +22,10 @@ LENGTH_BYTES: Final = 4
 
 @final
 class ResponseSizes:
-    """Bytes of a reply or an event without its length, as in ZooKeeper's BufferStats; -1 before there is one."""
+    """The sizes of replies and watch events without their length prefix, as in ZooKeeper's BufferStats.
+
+    `last`, `lowest` and `highest` are -1 until the first one is sent.
+    """
 
     __slots__ = ("highest", "last", "lowest", "total")
 
@@ -29,11 +34,11 @@ class ResponseSizes:
         self.lowest = NOT_MEASURED
         self.highest = NOT_MEASURED
         self.total = 0
-        """Sums up all since the start; no reset touches it."""
+        """The sum of all sizes since the start. `reset` does not change it."""
 
     def note_frames(self, frames: list[bytes]) -> None:
-        """Replies and events as they leave, each with its length in front."""
-        # Most are as long as the one before, and change no bound.
+        """Records the sizes of outgoing replies and watch events. Each frame includes its length prefix."""
+        # Most frames are as long as the previous one, and change neither bound.
         last: i64 = self.last + LENGTH_BYTES
         total: i64 = 0
         for frame in frames:
@@ -59,19 +64,19 @@ class ResponseSizes:
 
 @final
 class Namespaces:
-    """Bytes of reads or writes by the first name of their path. Source: ZooKeeper DataTree.updateReadStat."""
+    """Counts the bytes of reads or writes by top-level znode. Source: ZooKeeper DataTree.updateReadStat."""
 
     __slots__ = ("_last", "_last_path", "_last_prefix", "summaries")
 
     def __init__(self) -> None:
         self.summaries: Final[dict[str, Summary]] = {}
-        # What comes next is mostly of the same namespace.
+        # Consecutive operations mostly have the same namespace, so the last one is cached.
         self._last_path = NO_PREFIX
         self._last_prefix = NO_PREFIX
         self._last = Summary()
 
     def note(self, path: str, size: int) -> None:
-        """The root itself has no name, and is not counted."""
+        """Records an operation on `path`. Operations on the root are not counted."""
         if path == self._last_path:
             self._last.observe(size + len(path))
             return
@@ -101,16 +106,17 @@ class Namespaces:
         return summary
 
     def reset(self) -> None:
-        """The names stay, as in ZooKeeper."""
+        """Resets the counts but keeps the namespaces, as ZooKeeper does."""
         for summary in self.summaries.values():
             summary.reset()
 
 
 @final
 class ServerStatistics:
-    """Latencies are milliseconds from reading a request to queueing its answer.
+    """The counters and summaries of one server.
 
-    Counts that Prometheus shows never go back; `reset` notes where mntr's begin anew.
+    A latency is the time in milliseconds from reading a request to queueing its reply. Counts that Prometheus shows
+    never decrease; `reset` only records the point from which `mntr` counts.
     """
 
     __slots__ = (
@@ -139,28 +145,28 @@ class ServerStatistics:
         self.connections_refused_count = 0
         self.connection_request_count = 0
         self.sessionless_expired_count = 0
-        # Of TLS; and who came without it where others come with it.
+        # TLS handshakes, and plaintext connections to a server that also serves TLS.
         self.handshakes_failed_count = 0
         self.handshakes_exceeded_count = 0
         self.plain_local_count = 0
         self.plain_remote_count = 0
-        # Of connections that have ended; open ones have their own.
+        # Covers closed connections only. Each open connection has its own count.
         self.received_bytes = 0
-        # Since the last `srst`, but what open connections have sent; so `sent_count` may be below 0.
+        # Packets since the last `srst`. `sent_count` omits the open connections' counts, so it may be negative.
         self.received_count = 0
         self.sent_count = 0
         self.update_latency_ms: Final = Summary(KEPT_FOR_PERCENTILES)
         self.read_latency_ms: Final = Summary(KEPT_FOR_PERCENTILES)
         self.pauses_ms: Final = Summary(KEPT_FOR_PERCENTILES)
-        """By how much the loop came later than it should have, twice a second."""
+        """The event loop's delay in running a timer, sampled twice a second."""
         self.load_ms: Final = Summary()
-        """How long it took to read the tree from the store; once."""
+        """The time that loading the tree took at startup."""
         self.response_sizes: Final = ResponseSizes()
         self.reads: Final = Namespaces()
         self.writes: Final = Namespaces()
 
     def note_changes(self, changes: list[Change]) -> None:
-        """One revision's, by namespace."""
+        """Records one revision's changes in the write statistics of their namespaces."""
         writes = self.writes
         for change in changes:
             if isinstance(change, DataSet):
@@ -173,7 +179,7 @@ class ServerStatistics:
                 writes.note(change.path, 0)
 
     def reset(self, sent_by_open: int) -> None:
-        """`srst`. The open connections have sent so many packets."""
+        """Resets the statistics for `srst`. `sent_by_open` is the packet count of the open connections."""
         self.received_count = 0
         self.sent_count = -sent_by_open
         for summary in (self.update_latency_ms, self.read_latency_ms, self.pauses_ms, self.load_ms):
@@ -182,7 +188,7 @@ class ServerStatistics:
         self.reads.reset()
         self.writes.reset()
 
-    # Of all requests
+    # Latencies of reads and writes together
 
     @property
     def latency_average_ms(self) -> float:

@@ -1,4 +1,4 @@
-"""Waits that a signal or the loss of the quorum ends early."""
+"""Awaits a coroutine unless shutdown or the loss of the quorum comes first."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -12,7 +12,7 @@ _Result = TypeVar("_Result")
 
 
 async def unless_stopped(work: Coroutine[Any, Any, _Result], stop: asyncio.Event) -> _Result | None:
-    """What the work returns, or None if `stop` was set before; then the work is cancelled."""
+    """Returns the result of `work`. If `stop` is set first, cancels `work` and returns None."""
     async with asyncio.TaskGroup() as group:
         working = group.create_task(work, name="awaited start")
         stopping = group.create_task(stop.wait(), name="wait stop")

@@ -1,15 +1,14 @@
-"""One client connection: the socket on one side, the dispatcher on the other.
+"""One client connection, between the socket and the dispatcher.
 
-An asyncio Protocol and not a task with streams: at 300,000 requests a second a wake-up for each read would cost more
-than the request. Each thing still has one owner: the stream owns unfinished bytes, `pipeline` the requests that
-can't be answered yet, `output` the bytes that leave with the next flush.
+It is an asyncio Protocol, not a task with streams, because waking a task for each read costs more than a request. The
+stream holds incomplete frames, `pipeline` the unanswered requests, and `output` the bytes for the next flush.
 
 Invariants:
-1. Nothing reaches the socket but through `output`, in order: an event put there before a reply leaves before it.
-2. A client that does not read its answers is not read either; one that lets OUTPUT_BYTES_MAX of events pile up is cut.
-3. What a client sends can end its own connection, never anything else: `data_received` lets no error of decoding out.
-4. Requests that cost more than one step (`work`) wait in `_backlog`, and are passed on in order as the slicer allows.
-   The socket is not read meanwhile.
+1. All bytes reach the socket through `output`, in order. An event that is queued before a reply is sent before it.
+2. A client that does not read its replies is not read either. It is disconnected at OUTPUT_BYTES_MAX of unsent bytes.
+3. A client's input can end only its own connection: no decoding error escapes from `data_received`.
+4. Requests that cost more than `STEP_COST` together wait in `_backlog`, and are passed on in order as the slicer
+   allows. The socket is not read meanwhile.
 """
 
 from __future__ import annotations
@@ -39,19 +38,21 @@ from zkbridge.watches.table import Watcher
 _log = structlog.get_logger()
 
 OUTPUT_BYTES_MAX: Final = 64 * 1024 * 1024
-"""Unsent bytes past which a connection is cut: its client has stopped reading while its watches fire."""
+"""The unsent bytes above which a connection is aborted. Its client has stopped reading while its watches fire."""
 
 OUTPUT_STEP_BYTES: Final = 256 * 1024
-"""Answers made for one client in one go. A few bytes of request can ask for a megabyte: past this the socket is asked
-whether the peer takes them at all (I2), and the other clients have their turn."""
+"""The bytes of replies that are built for one client before they are flushed and other clients are served.
+
+A small request can produce a megabyte, and the flush shows whether the client reads its replies at all (I2).
+"""
 
 LINGER_S: Final = 1.0
-"""How long a client that was refused is still read, and not heard."""
+"""How long the input of a refused client is still read and discarded before its socket is closed."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ConnectionListener(ABC):
-    """What a connection tells the server."""
+    """Receives the events of client connections."""
 
     @abstractmethod
     def client_connected(self, client: Connection) -> None: ...
@@ -77,9 +78,10 @@ class ConnectionListener(ABC):
 
 @final
 class Connection(Watcher, SessionHolder):
-    """State of one connection. Everything runs on the event loop, which takes it for an `asyncio.Protocol` by its
-    methods: the compiler allows no base of Python's own. `is_secure`: it came in where TLS alone is
-    spoken."""
+    """The state of one client connection. `is_secure` means that it came through the TLS-only port.
+
+    It implements the methods of `asyncio.Protocol` without inheriting from it, which mypyc does not allow.
+    """
 
     __slots__ = (
         "_audience",
@@ -145,57 +147,59 @@ class Connection(Watcher, SessionHolder):
         self.is_connecting = False
         self.is_leaving = False
         self.has_left = False
-        """It was gone before the end of its session, which it had asked for, was planned: ZooKeeper's C client does not
-        wait for the answer."""
+        """Whether the client disconnected after sending a closeSession that was not planned yet.
+
+        ZooKeeper's C client does not wait for the reply.
+        """
         self.is_closing = False
         self.peer_host = ""
         self.peer_port = 0
         self.connected_ms = 0
         self.counts: Final = ConnectionCounts()
 
-    # What becomes of it
+    # State changes
 
     def admitted(self, now_ms: int, credentials: Credentials) -> None:
-        """It may stay. `now_ms`: Unix milliseconds."""
+        """Records that the connection was accepted at the Unix time `now_ms`, with its initial credentials."""
         self.connected_ms = now_ms
         self.credentials = credentials
 
     def authenticated(self, credentials: Credentials) -> None:
-        """What comes behind this has these ids."""
+        """Sets the credentials for the requests that arrive from now on."""
         self.credentials = credentials
 
     def begin_sasl(self, exchange: DigestMd5Exchange) -> None:
-        """Its first SASL packet is here. There is one exchange in a connection's life."""
+        """Stores the SASL exchange that the client's first SASL packet began. A connection has one at most."""
         self.sasl_exchange = exchange
 
     def begin_handshake(self, frames_behind: list[bytes]) -> None:
-        """Its connect request is with the session keeper."""
+        """Records that the connect request is being processed, and keeps the frames that followed it."""
         self.is_connecting = True
         self.early_frames = frames_behind
 
     def hold(self, frames: list[bytes]) -> None:
-        """Most clients wait for their session: only one that does not is read no more until it has it."""
+        """Keeps frames that arrive before the session is established, and stops reading until it is."""
         self.early_frames += frames
         self.throttle()
 
     def attach(self, session: Session, context: PlanContext) -> None:
-        """From now on it speaks for the session."""
+        """Binds the connection to its session."""
         self.session = session
         self.session_id = session.session_id
         self.context = context
 
     def mark_read_only(self) -> None:
-        """Nothing that it asks for may change anything."""
+        """Marks the connection as read-only, so that its writes are refused."""
         self.is_read_only = True
 
     def leave(self) -> None:
-        """It has asked for the end of its session."""
+        """Records that the client has asked to close its session."""
         self.is_leaving = True
 
     # asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport = cast(asyncio.Transport, transport)  # a stream server hands out nothing else
+        self.transport = cast(asyncio.Transport, transport)  # A stream server creates no other kind.
         peer = transport.get_extra_info("peername")
         if isinstance(peer, tuple):
             self.peer_host, self.peer_port = host_of_java(str(peer[0])), int(peer[1])
@@ -220,7 +224,7 @@ class Connection(Watcher, SessionHolder):
         self._end_input()
 
     def _pass_on(self, frames: list[bytes], cost: int) -> None:
-        """Hands frames to the server, now or through the backlog (I4). Raises ProtocolError."""
+        """Passes frames to the listener, now or through the backlog (I4). Raises ProtocolError."""
         if self._backlog is not None:
             self._backlog.extend(frames)
         elif cost > STEP_COST:
@@ -289,7 +293,7 @@ class Connection(Watcher, SessionHolder):
         self._audience.client_writable(self)
 
     def end_turn(self) -> None:
-        """Sends the replies so far, and holds the pipeline until the slicer has time for it."""
+        """Sends the queued replies, and pauses the pipeline until the slicer has time for it."""
         self.flush()
         if not self.is_peer_full and not self.is_closing:
             self.is_peer_full = True
@@ -297,33 +301,33 @@ class Connection(Watcher, SessionHolder):
             current_slicer().defer(self._begin_turn)
 
     def has_time(self) -> bool:
-        """Whether the slicer has time for a step of long work. If it has none, the turn ends."""
+        """Returns whether the slicer has time for a slice of long work. If it has none, calls `end_slice`."""
         if current_slicer().has_time():
             return True
         self.end_turn()
         return False
 
     def _begin_turn(self) -> None:
-        if self._is_turn_over:  # else the socket has filled up meanwhile, and will say when it takes more
+        if self._is_turn_over:  # Otherwise the socket has filled up, and the transport calls `resume_writing`.
             self._is_turn_over = False
             self.resume_writing()
 
     def established(self) -> None:
-        """The session exists: what came behind the handshake may go on."""
+        """Processes the frames that followed the connect request, now that the session exists."""
         self._audience.session_established(self)
         frames, self.early_frames = self.early_frames, []
         self.resume_if_drained()
         if self._backlog is not None:
             self._backlog.extendleft(reversed(frames))
         elif frames:
-            # The caller is the feed of the store, which no client's bytes may end (I3).
+            # The caller is the revision feed, which a client's input must not interrupt (I3).
             try:
                 self._pass_on(frames, sum([REQUEST_COST + len(frame) for frame in frames]))
             except ProtocolError as error:
                 self.end_violated(error)
 
     def end_violated(self, error: ProtocolError) -> None:
-        """Says why, and closes."""
+        """Logs the protocol error and closes the connection."""
         event = "client_sent_away" if isinstance(error, ClientSentAway) else "client_protocol_violated"
         _log.info(event, peer=self.peer, session_id=hex_of(self.session_id), reason=str(error))
         self.close()
@@ -331,14 +335,14 @@ class Connection(Watcher, SessionHolder):
     # Output
 
     def send(self, frame: bytes) -> None:
-        """Queues an event, or an answer that is made outside of `data_received`; it leaves with the next flush (I1)."""
+        """Queues a watch event, or a reply built outside `data_received`, for the next flush (I1)."""
         output = self.output
         if not output:
             self._dirty.append(self)
         output.append(frame)
 
     def flush(self) -> None:
-        """Hands what is queued to the socket in one write."""
+        """Writes the queued output to the socket in one call."""
         output = self.output
         transport = self.transport
         if not output or transport is None:
@@ -350,7 +354,7 @@ class Connection(Watcher, SessionHolder):
         if self._is_greeted:
             self._response_sizes.note_frames(output)
         elif self.session is not None:
-            # Replies and events count, not the answer to the handshake nor a four-letter word's, as in ZooKeeper.
+            # As in ZooKeeper, the connect response and the replies to four-letter words are not counted.
             self._is_greeted = True
             self._response_sizes.note_frames(output[1:])
         data = output[0] if len(output) == 1 else b"".join(output)
@@ -360,7 +364,7 @@ class Connection(Watcher, SessionHolder):
             _log.warning("client_output_overflowed", peer=self.peer, session_id=hex_of(self.session_id))
             self.abort()
 
-    # Flow and end
+    # Flow control and closing
 
     def throttle(self) -> None:
         if not self._is_throttled and self.transport is not None and not self.transport.is_closing():
@@ -373,7 +377,7 @@ class Connection(Watcher, SessionHolder):
         self.throttle()
 
     def resume_if_drained(self) -> None:
-        """Reads on once answers have gone out and the peer takes them (I2)."""
+        """Resumes reading if the pipeline has drained and the client reads its replies (I2)."""
         if (
             self._is_throttled
             and not self.is_peer_full
@@ -387,7 +391,7 @@ class Connection(Watcher, SessionHolder):
             self.transport.resume_reading()
 
     def close(self) -> None:
-        """Sends what is queued, then ends the connection."""
+        """Sends the queued output, and then closes the connection."""
         if self.is_closing:
             return
         self._end_output()
@@ -400,8 +404,11 @@ class Connection(Watcher, SessionHolder):
         self.pipeline.clear()
 
     def close_refused(self) -> None:
-        """As `close`, of a client that may not know yet and goes on sending: what meets a closed socket is answered
-        with a reset, over which Java's client, writing between the two reads of a frame, loses the answer."""
+        """Sends the queued output and half-closes the connection, for a client that may still be sending.
+
+        Data that arrives at a closed socket causes a reset. The Java client, which can write between the two reads of a
+        frame, would then lose the last reply.
+        """
         transport = self.transport
         if self.is_closing or transport is None or transport.is_closing() or not transport.can_write_eof():
             self.close()
@@ -409,7 +416,7 @@ class Connection(Watcher, SessionHolder):
         self._end_output()
         try:
             transport.write_eof()
-        except OSError:  # asyncio's own loop, of a client that is gone; uvloop's leaves it to connection_lost
+        except OSError:  # asyncio's loop raises this if the client is gone; uvloop calls connection_lost.
             transport.abort()
             return
         if self._is_throttled:
@@ -418,7 +425,7 @@ class Connection(Watcher, SessionHolder):
         asyncio.get_running_loop().call_later(LINGER_S, transport.close)
 
     def abort(self) -> None:
-        """Ends the connection at once and silently; what is queued is lost."""
+        """Closes the connection at once, and discards the queued output."""
         self.is_closing = True
         self.pipeline.clear()
         self.output.clear()
@@ -427,7 +434,7 @@ class Connection(Watcher, SessionHolder):
 
     @property
     def is_reading(self) -> bool:
-        """False while the socket is not read (I2)."""
+        """False while reading from the socket is paused (I2)."""
         return not self._is_throttled
 
     @property

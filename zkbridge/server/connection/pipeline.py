@@ -1,20 +1,17 @@
-"""What a connection waits for: the requests that can't be answered yet, in the order in which they came; and how much
-of that the server takes on before sockets have to wait.
+"""The queue of a connection's unanswered requests, and the limits at which the server stops reading sockets.
 
-Kinds of an entry, and when it may leave the head of the queue:
-
-| kind | is | leaves |
+| kind of entry | what it is | when it leaves the head of the queue |
 |---|---|---|
-| IN_FLIGHT | a write whose plan is with the store | when its revision is applied |
-| REFUSED | an error about a view with plans in flight | when those are applied; planned anew if one was not |
-| READ | a read, ping or watch request behind one of these | at once when it is the head |
-| UNPLANNED | a write that can't be planned yet (STALL), or one behind such | when it can be planned |
-| BARRIER | a sync, or a reconfig while the members change | when the store says so |
+| IN_FLIGHT | a write that was submitted | when its revision is applied |
+| REFUSED | an error computed on plans in flight | when those are applied; it is planned again if one fails |
+| READ | a read, ping or watch request behind another entry | at once |
+| UNPLANNED | a write that cannot be planned yet, or one behind it | when it can be planned |
+| BARRIER | a sync, or a reconfig while the members change | when the store completes it |
 
 Invariants:
-1. What every pipeline holds is counted in the `Intake` that they share, from `append` until `popleft` or `clear`.
-2. A connection that waits for nothing is always read, so nobody's unanswered requests shut another one out.
-3. No write is planned while a barrier stands before it: what is read in between must not show it.
+1. The shared `Intake` counts each entry from `append` until `popleft` or `clear`.
+2. A connection with an empty pipeline is always read, so other clients' requests cannot lock it out.
+3. No write is planned while a barrier is ahead of it, because a read between the two must not see the write.
 """
 
 from __future__ import annotations
@@ -29,17 +26,19 @@ from zkbridge.commit.committer import Committer
 from zkbridge.tree.acl import Credentials
 
 PENDING_REQUESTS_MAX: Final = 1000
-"""Unanswered requests of one connection past which its socket is not read, whoever it is that they wait for."""
+"""The number of unanswered requests at which the server stops reading a connection."""
 
 HELD_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Bytes of one connection's unanswered requests past which its socket is not read: several of the longest requests, and
-small enough that many clients who never read their answers can't fill the memory."""
+"""The bytes of unanswered requests above which the server stops reading a connection.
+
+It holds several of the longest requests, yet many clients that never read their replies cannot fill the memory.
+"""
 
 HELD_BYTES_OF_SERVER_MAX: Final = 256 * 1024 * 1024
-"""The same of all connections together; past it those that wait for anything are not read."""
+"""The bytes of all unanswered requests above which only connections with an empty pipeline are read."""
 
 ENTRY_BYTES: Final = 256
-"""What an entry takes beside its frame, about: a thousand tiny requests are not free either."""
+"""The approximate memory of an entry without its frame, so that tiny requests count too."""
 
 IN_FLIGHT: Final = 0
 REFUSED: Final = 1
@@ -53,10 +52,12 @@ BARRIER: Final = 4
 class Pending:
     """One unanswered request.
 
-    `credentials`: the ids that the connection had when the request came. `code` and `body` count for REFUSED (the code
-    is 0 for a refused multi, whose body carries the codes); `is_ready` for IN_FLIGHT, REFUSED and BARRIER;
-    `is_held`: a write that took effect waits for `release`; `awaited_key` for UNPLANNED: a key that it needs, and
-    that another write may have in flight. `is_awaited`: a plan in flight has it planned again once that is decided.
+    - `credentials` are those that the connection had when the request arrived.
+    - `code` and `body` are the reply. A failed multi has the code 0, and its body contains the errors.
+    - `is_ready` means that an IN_FLIGHT, REFUSED or BARRIER entry can be answered.
+    - `is_held` delays the reply to a successful write until `release`.
+    - `awaited_key` is a key that an UNPLANNED entry needs and that a write in flight may change.
+    - `is_awaited` means that the entry is already scheduled to be planned again when a plan in flight is decided.
     """
 
     __slots__ = (
@@ -91,48 +92,48 @@ class Pending:
         self.is_awaited = False
 
     def mark_submitted(self) -> None:
-        """Its plan is with the store."""
+        """Marks the write as in flight."""
         self.kind = IN_FLIGHT
         self.is_ready = False
 
     def mark_unplanned(self) -> None:
-        """The pipeline that it stands in counts it: see `Pipeline.plan_later`."""
+        """Marks the write as waiting to be planned. Use `Pipeline.plan_later`, which also counts it."""
         self.kind = UNPLANNED
 
     def await_key(self, key: bytes) -> None:
-        """Planning it again comes to nothing as long as a write of this key is in flight."""
+        """Records that planning this write is useless while a write of `key` is in flight."""
         self.awaited_key = key
 
     def begin_wait(self) -> bool:
-        """Whether somebody has to see to it that this is planned again: once is enough, however often it is tried."""
+        """Marks the entry as waiting. Returns True if it was not, so the caller has to schedule its retry."""
         is_first = not self.is_awaited
         self.is_awaited = True
         return is_first
 
     def end_wait(self) -> None:
-        """What it waited for is decided."""
+        """Clears the mark of `begin_wait`, since the awaited plan is decided."""
         self.is_awaited = False
 
     def keep_body(self, body: bytes) -> None:
-        """What a barrier is answered with once it is reached."""
+        """Stores the reply that a sync gets when its barrier is reached."""
         self.body = body
 
     def mark_ready(self, body: bytes) -> None:
-        """It may be answered when its turn comes."""
+        """Stores the reply, which is sent when the entry is at the head of its pipeline and not held."""
         self.body = body
         self.is_ready = not self.is_held
 
     def hold(self) -> None:
-        """What it has asked for is more than its write."""
+        """Delays the reply until `release`, for a request that has more to do after its write."""
         self.is_held = True
 
     def release(self) -> None:
-        """The rest has taken effect, too."""
+        """Lets a held reply be sent."""
         self.is_held = False
         self.is_ready = True
 
     def mark_refused(self, code: int, body: bytes, *, is_ready: bool) -> None:
-        """`is_ready`: the refusal waits for nothing."""
+        """Stores a reply that changes nothing. `is_ready` is False while it depends on plans in flight."""
         self.kind = REFUSED
         self.code = code
         self.body = body
@@ -141,10 +142,11 @@ class Pending:
 
 @final
 class Intake:
-    """How much unanswered work the whole server has taken on. Past a bound, a connection that waits for some of it is
-    not read until its requests are answered or the server is below the bound again, as in ZooKeeper's
-    `shouldThrottle`. In process is what is with the store: requests that wait for their own client don't count, lest
-    one that does not read its answers slow down the others."""
+    """Tracks the whole server's unanswered requests, for throttling as in ZooKeeper's `shouldThrottle`.
+
+    While `is_full`, a connection is read only if its pipeline is empty. The request limit counts only writes in flight,
+    so that a client which does not read its replies cannot slow down the others.
+    """
 
     __slots__ = ("_committer", "_requests_max", "held_bytes")
 
@@ -154,11 +156,11 @@ class Intake:
         self.held_bytes = 0
 
     def hold(self, size: int) -> None:
-        """Bytes of a request that waits."""
+        """Counts the bytes of a request that enters a pipeline."""
         self.held_bytes += size
 
     def release(self, size: int) -> None:
-        """It waits no more."""
+        """Subtracts the bytes of requests that leave a pipeline."""
         self.held_bytes -= size
 
     @property
@@ -168,10 +170,10 @@ class Intake:
 
 @final
 class Pipeline:
-    """One connection's unanswered requests, oldest first. `entries` is for looking; changes go through the methods.
+    """One connection's unanswered requests, oldest first. Callers may read `entries`, but change it only by methods.
 
-    `unplanned_count`: those that wait to be planned; a write behind them waits, too. `barrier_count`: barriers that are
-    not reached yet.
+    `unplanned_count` counts the writes that wait to be planned, and `barrier_count` the barriers not yet reached. A new
+    write waits unless both are 0.
     """
 
     __slots__ = ("_intake", "_is_draining", "barrier_count", "entries", "held_bytes", "unplanned_count")
@@ -201,25 +203,28 @@ class Pipeline:
         return pending
 
     def plan_later(self, pending: Pending) -> None:
-        """An entry of this pipeline has to wait, or has to be planned once more."""
+        """Marks an entry of this pipeline as waiting to be planned, or planned again."""
         pending.mark_unplanned()
         self.unplanned_count += 1
 
     def begin_barrier(self) -> None:
-        """Writes behind the newest entry wait until `end_barrier`."""
+        """Makes the writes behind the newest entry wait until `end_barrier`."""
         self.barrier_count += 1
 
     def end_barrier(self) -> None:
-        """It is reached."""
+        """Records that a barrier was reached, so that the writes behind it can be planned."""
         self.barrier_count -= 1
 
     def begin_planning(self) -> None:
-        """The oldest entry is one that waited, and is planned now."""
+        """Records that a waiting write is being planned now."""
         self.unplanned_count -= 1
 
     def pass_barriers(self, decided: Pending) -> None:
-        """The replica shows what became of this write. It was asked for behind the barriers that stand before it, so
-        what was committed when they were asked for is there, too: they are reached."""
+        """Marks the barriers ahead of a decided write as reached.
+
+        The write was submitted after them, so the replica now has everything that was committed when they were
+        requested.
+        """
         entries = self.entries
         if entries and entries[0].kind == BARRIER:
             for entry in entries:
@@ -229,7 +234,7 @@ class Pipeline:
                     entry.mark_ready(entry.body)
 
     def begin_drain(self) -> bool:
-        """False if somebody further up in the stack drains it already."""
+        """Marks the pipeline as being drained. Returns False if a caller further up the stack already drains it."""
         if self._is_draining:
             return False
         self._is_draining = True
@@ -245,26 +250,26 @@ class Pipeline:
 
     @property
     def waits_for_store(self) -> bool:
-        """Whether the next answer is that of a write or a sync which is not decided yet."""
+        """True if the oldest entry is a write or a sync that is not decided yet."""
         return bool(self.entries) and self.entries[0].kind != READ and not self.entries[0].is_ready
 
     @property
     def waits_to_close(self) -> bool:
-        """Whether the client has asked for the end of its session, and that could not be planned yet."""
+        """True if the newest entry is a closeSession that could not be planned yet."""
         if not self.entries:
             return False
         newest = self.entries[-1]
         return newest.opcode == opcodes.CLOSE_SESSION and newest.kind == UNPLANNED
 
     def has_to_wait(self) -> bool:
-        """Whether the connection has enough to wait for: its socket is not read any further."""
+        """Returns whether the connection or the server is at a limit, so that the socket must not be read."""
         count = len(self.entries)
         if not count:
             return False  # I2
         return count >= PENDING_REQUESTS_MAX or self.held_bytes > HELD_BYTES_MAX or self._intake.is_full
 
     def may_go_on(self) -> bool:
-        """Whether a socket that was not read may be read again: half the bounds, so that it does not flutter."""
+        """Returns whether a paused socket may be read again. It uses half the limits, to avoid flapping."""
         count = len(self.entries)
         if not count:
             return True  # I2

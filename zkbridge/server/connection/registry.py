@@ -1,8 +1,8 @@
-"""The open connections: who they are, how many come from where, and whose output waits for the next flush.
+"""Tracks the open connections, their number per client address, and which of them have output to flush.
 
 Invariants:
-1. A connection is in `clients` from its first byte's chance to come until its socket is gone.
-2. Whoever has output queued outside of its own `data_received` stands in `dirty`, once for each time it was empty.
+1. A connection is in `clients` from before its first byte until its socket is closed.
+2. A connection is added to `dirty` whenever `Connection.send` queues a frame on its empty output.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from zkbridge.server.statistics import ServerStatistics
 
 @final
 class OpenConnections:
-    """Owner of the connections; the listener adds and removes. `port`: where plain ones come in, -1 for nowhere."""
+    """The open client connections, which the listener adds and removes. `port` is the plaintext port, or -1."""
 
     __slots__ = ("_host_counts", "_statistics", "clients", "dirty", "port")
 
@@ -27,11 +27,11 @@ class OpenConnections:
         self.port = -1
 
     def opened_at(self, port: int) -> None:
-        """Clients come in at this port from now on."""
+        """Records the number of the plaintext client port."""
         self.port = port
 
     def add(self, client: Connection) -> int:
-        """Returns how many others are open from the same address."""
+        """Registers a connection, and returns how many others are open from the same address."""
         host = client.peer_host
         host_count = self._host_counts.get(host, 0)
         self._host_counts[host] = host_count + 1
@@ -39,7 +39,7 @@ class OpenConnections:
         return host_count
 
     def remove(self, client: Connection) -> bool:
-        """False if it was not there. What it has sent and received stays in the sums."""
+        """Removes a connection and adds its traffic to the server's totals. Returns False if it was not registered."""
         if client not in self.clients:
             return False
         del self.clients[client]
@@ -54,7 +54,7 @@ class OpenConnections:
         return True
 
     def flush_dirty(self) -> None:
-        """Queued answers and events go out, one write a connection."""
+        """Sends the queued replies and watch events, with one write for each connection."""
         dirty = self.dirty
         if not dirty:
             return
@@ -65,21 +65,21 @@ class OpenConnections:
             client.resume_if_drained()
 
     def close(self) -> None:
-        """Sends each what is queued for it and ends it."""
+        """Closes every connection after sending its queued output."""
         for client in list(self.clients):
             client.close()
 
     def cut(self) -> None:
-        """Ends each at once."""
+        """Aborts every connection, and discards its queued output."""
         for client in list(self.clients):
             client.abort()
 
     @property
     def received_bytes(self) -> int:
-        """Since the start, from open connections too."""
+        """The bytes received since the start, on open and closed connections."""
         return self._statistics.received_bytes + sum([client.counts.received_bytes for client in self.clients])
 
     @property
     def sent_count(self) -> int:
-        """Packets sent so far, by open connections too."""
+        """The packets sent since the last `srst`, on open and closed connections."""
         return self._statistics.sent_count + sum([client.counts.sent_count for client in self.clients])

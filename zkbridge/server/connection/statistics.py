@@ -1,16 +1,19 @@
-"""What one connection has done so far, for `cons`, `stat` and the sums of the server. Source: ZooKeeper ServerCnxn."""
+"""The counters of one connection, for `cons`, `stat` and the server's totals. Source: ZooKeeper ServerCnxn."""
 
 from __future__ import annotations
 
 from typing import Final, final
 
 NO_OPCODE: Final = 0
-"""Stands for a connection that has asked nothing yet; no request has it."""
+"""The `last_opcode` of a connection that has sent no request yet."""
 
 
 @final
 class ConnectionCounts:
-    """Latencies are milliseconds from reading a request to queueing its answer; `last_response_ms` is monotonic."""
+    """One connection's traffic, latencies and last operation.
+
+    A latency is the time in milliseconds from reading a request to queueing its reply. `last_response_ms` is monotonic.
+    """
 
     __slots__ = (
         "last_latency_ms",
@@ -41,34 +44,34 @@ class ConnectionCounts:
         self.received_bytes += count
 
     def note_received(self, count: int) -> None:
-        """Frames, and four-letter words."""
+        """Counts received frames or four-letter words."""
         self.received_count += count
 
     def note_sent(self, count: int) -> None:
         self.sent_count += count
 
     def note_answered(self, xid: int, opcode: int, zxid: int, now_ms: int) -> None:
-        """The last request of a batch."""
+        """Records the last request of a batch as the connection's last operation."""
         if xid >= 0:
-            self.last_xid = xid  # a ping's and its like leave that of the last real operation, as in ZooKeeper
+            self.last_xid = xid  # As in ZooKeeper, special xids such as a ping's are not recorded.
         self.last_opcode = opcode
         self.last_zxid = zxid
         self.last_response_ms = now_ms
 
     def note_applied(self, zxid: int, latency_ms: int) -> None:
-        """An answer that waited for the store."""
+        """Records the zxid and latency of a reply that waited for the store."""
         self.last_zxid = zxid
         self.note_latency(latency_ms)
 
     def note_latency(self, latency_ms: int) -> None:
-        """One answered request, or several that took no time to speak of."""
+        """Records the latency of one request, or of a batch of fast reads."""
         self.last_latency_ms = latency_ms
         self.latency_total_ms += latency_ms
         if latency_ms > self.latency_max_ms:
             self.latency_max_ms = latency_ms
 
     def reset(self) -> None:
-        """`crst`: all but the bytes, which no word shows."""
+        """Resets the counters for `crst`, except the received bytes, which no four-letter word shows."""
         self.received_count = 0
         self.sent_count = 0
         self.last_opcode = NO_OPCODE

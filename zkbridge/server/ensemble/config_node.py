@@ -1,7 +1,7 @@
-"""Who the members are, as /zookeeper/config has it. Where the writer is, the record is kept true.
+"""Keeps /zookeeper/config in line with the members of the store's cluster.
 
-The store's members are the truth. A record may differ from them when a change was cut short, or came by another door
-(`etcdctl member add`).
+The store's members are authoritative. The znode can differ from them after an interrupted reconfig, or after a change
+through etcd's API (`etcdctl member add`).
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ from zkbridge.tree.paths import CONFIG_PATH
 from zkbridge.tree.replica import Replica
 
 LOOKS: Final = 3
-"""So often a record must be seen to be wrong: a request that is on its way will mend it by itself."""
+"""The number of checks that must find the znode wrong before it is rewritten. A reconfig in flight may yet fix it."""
 
 
 @final
 class MembershipRecord:
-    """`first_lines`: as the configuration file has them.
+    """Compares /zookeeper/config with the store's members, and corrects it on the writer.
 
-    `is_enabled`: `reconfigEnabled`. Without it a record is made only when the members are not those of the file.
+    `first_lines` are the configuration file's `server.N` lines. `is_enabled` is `reconfigEnabled`: without it, the
+    znode is written only if the members differ from the file's.
     """
 
     def __init__(
@@ -51,17 +52,18 @@ class MembershipRecord:
         self._is_enabled: Final = is_enabled
         self._wrong_looks = 0
         self._numbers: Final[dict[int, int]] = {}
-        """The number of the line in which each member was last shown, by member id."""
+        """The server id under which each member was last listed, by member id."""
         self._last_lines: Final = {line.server_id: line for line in first_lines}
-        """The last line of each number. A member that is replaced is missing for a while, and gets its line back."""
+        """The last line of each server id. A member that is being replaced is missing for a while, and then reuses it.
+        """
 
     def is_true(self) -> bool:
-        """Whether the record shows the members as they are, with their roles and quorum ports."""
+        """Returns whether the znode lists the current members, with their roles and quorum ports."""
         shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
         return lines_of(self._ensemble.members(), shown) == shown
 
     def look(self) -> None:
-        """To be called now and then. Where the writer is, writes the members down if the record differs from them."""
+        """Rewrites the znode if it differs from the members and this server is the writer. Call it periodically."""
         config = self._replica.znodes[CONFIG_PATH]
         shown = read_config(config.data)
         members = self._ensemble.members()
@@ -75,7 +77,7 @@ class MembershipRecord:
             self._wrong_looks = 0
             return
         if not shown.lines and (config.data or b"").startswith(encode_lines(lines) + b"version="):
-            return  # A member has a URL that no line can hold; to write it again would not help.
+            return  # A member's URL does not fit a server.N line, so writing the znode again would not help.
         self._wrong_looks += 1
         if self._wrong_looks >= LOOKS or not is_made:
             self._wrong_looks = 0

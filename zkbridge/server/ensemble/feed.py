@@ -44,7 +44,7 @@ class EnsembleFeed(EmbeddedFeed):
         self._own_head = head_of_asker(member_id)
 
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Takes the same steps as the leader did, and answers the request if it came from this server."""
+        """Applies a write that the leader planned, and answers the request if this server forwarded it."""
         if self.held is not None:
             self.held.append(partial(self.decision_applied, revision, events, note))
             return

@@ -1,6 +1,6 @@
-"""The desks of a bridge in an ensemble: while its member leads it plans by itself, else the writer's bridge is asked.
+"""Forwards writes and session requests to the leader, or handles them locally while this server's member leads.
 
-Invariant: a connection's writes are placed in order, and answered by what this bridge's own member applies.
+Invariant: a connection's writes are submitted in order, and each is answered when this server's own member applies it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _log = structlog.get_logger()
 
 @final
 class EnsembleWriteHandler(WriteHandler):
-    """Where clients' writes go."""
+    """Plans a client's write locally on the leader, and forwards it to the leader on any other server."""
 
     __slots__ = ("_backend", "_committer", "_link", "_overlay", "_owners", "_permit", "_planning", "_table")
 
@@ -67,7 +67,7 @@ class EnsembleWriteHandler(WriteHandler):
                 return True
             return self._planning.place(owner, client, pending)
         if self._committer.in_flight_count:
-            # Planned here before another bridge became the writer, and perhaps the same client's: first things first.
+            # Writes planned here as the former leader are still in flight. They may be this client's, so they go first.
             client.pipeline.plan_later(pending)
             if pending.begin_wait():
                 self._committer.follow(ClientWaiter(owner, client, pending))
@@ -77,7 +77,7 @@ class EnsembleWriteHandler(WriteHandler):
         return True
 
     def _has_left(self, session_id: int) -> bool:
-        """Whether a plan in flight gives the session to another bridge: its connection here is over."""
+        """Returns whether the overlay shows that the session has moved, or is moving, to another server."""
         holder = self._overlay.session_holder(session_id)
         return holder is not None and holder != self._owners.own
 
@@ -87,7 +87,7 @@ class EnsembleWriteHandler(WriteHandler):
 
 @final
 class _ForwardedWrite(ForwardedRequest):
-    """A client's write; its request stands in the connection's pipeline until it can be answered."""
+    """A client's write that was forwarded. Its request stays in the connection's pipeline until it is answered."""
 
     __slots__ = ("_client", "_owner", "_pending", "_table")
 
@@ -108,7 +108,7 @@ class _ForwardedWrite(ForwardedRequest):
     def decided(self, outcome: Plan | Answer) -> None:
         client = self._client
         if isinstance(outcome, Answer):
-            self._reopen()  # It is another bridge's by now.
+            self._reopen()  # The leader refused, so the session stays open. It may have moved to another server.
         if client.is_closing:
             return
         if isinstance(outcome, Plan):
@@ -131,19 +131,19 @@ class _ForwardedWrite(ForwardedRequest):
         client = self._client
         self._reopen()
         if not client.is_closing:
-            # ZooKeeper's word for a write whose fate nobody knows is a closed connection.
+            # ZooKeeper reports a write with an unknown outcome by closing the connection.
             _log.info("write_fate_unknown", peer=client.peer, reason="the member has skipped a part of the log")
             client.abort()
 
     def _reopen(self) -> None:
-        """A session that this was to end lives on."""
+        """Marks the session as open again if this request was its close, which has not taken effect."""
         if self._pending.opcode == opcodes.CLOSE_SESSION:
             self._table.reopened(self._client.session_id, monotonic_ms())
 
 
 @final
 class EnsembleSessionOpener(SessionOpener):
-    """Where sessions are written down."""
+    """Opens and moves sessions locally on the leader, and through the leader on any other server."""
 
     __slots__ = ("_link", "_overlay", "_owners", "_permit", "_planning", "_table")
 
@@ -165,7 +165,7 @@ class EnsembleSessionOpener(SessionOpener):
 
     @property
     def can_open(self) -> bool:
-        # What the writer is asked waits for the next one if there is none.
+        # A forwarded request waits for the next writer if there is none now.
         return self._planning.can_open if self._permit.may_write else True
 
     def open(self, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes) -> None:
@@ -188,7 +188,7 @@ class EnsembleSessionOpener(SessionOpener):
         ):
             returning.attach_here()
         else:
-            # Behind what the writer was asked for: the client shall see what its last connection wanted.
+            # This is ordered behind the forwarded requests, so the client sees the writes of its previous connection.
             self._link.ask(_ForwardedAttaching(self, returning, timeout_ms))
 
     def forward_close(self, session_id: int) -> None:
@@ -198,7 +198,7 @@ class EnsembleSessionOpener(SessionOpener):
 
 @final
 class _ForwardedClose(ForwardedRequest):
-    """The end of a session whose client has not waited for it. If it comes to nothing, the session expires."""
+    """A forwarded close whose client has already disconnected. If it fails, the session expires later."""
 
     __slots__ = ("_session_id", "_table")
 
@@ -216,7 +216,7 @@ class _ForwardedClose(ForwardedRequest):
 
     def decided(self, outcome: Plan | Answer) -> None:
         if isinstance(outcome, Answer):
-            self.lost()  # It is another bridge's by now.
+            self.lost()  # The leader refused. The session may have moved to another server.
 
     def returned(self) -> None:
         self.lost()
@@ -230,7 +230,7 @@ class _ForwardedClose(ForwardedRequest):
 
 @final
 class _ForwardedOpening(ForwardedRequest):
-    """A new session: the applicant sees it in the replica."""
+    """A forwarded request to open a session. The applicant learns of success when the replica shows the session."""
 
     __slots__ = ("_applicant", "_desk", "_password", "_session_id", "_timeout_ms")
 
@@ -266,7 +266,7 @@ class _ForwardedOpening(ForwardedRequest):
 
 @final
 class _ForwardedAttaching(ForwardedRequest):
-    """A session that comes to this bridge: decided either way, the replica shows whose it is."""
+    """A forwarded request to move a session to this server. Whatever the outcome, the replica then shows the owner."""
 
     __slots__ = ("_desk", "_returning", "_timeout_ms")
 

@@ -1,11 +1,11 @@
-"""The writer's side of forwarded requests: planned like those of its own clients, decided in the log for all to read.
+"""Plans, on the leader, the requests that the other servers forward to it.
 
-The writer answers nothing here. Every outcome is a transaction's note, that of an error too: so whoever asked learns
-it from its own member, also when this writer is gone by then.
+The leader sends no replies. It stores each outcome, errors included, as the note of a transaction. The forwarding
+server reads the note from its own member's log, even if this leader has died by then.
 
 Invariants:
-1. A request is taken once: numbers of one bridge only grow while this role is held.
-2. The requests of one session are planned in the order in which they came.
+1. Each request is accepted once: while the writer role is held, the request numbers of a server only increase.
+2. The requests of one session are planned in the order in which they arrived.
 """
 
 from __future__ import annotations
@@ -43,10 +43,10 @@ from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
 
 CONTEXTS_KEPT_MAX: Final = 10_000
-"""Sessions of other bridges whose context is not made anew for each write."""
+"""The number of plan contexts that are cached for the sessions of other servers."""
 
 IN_FLIGHT_MAX: Final = 20_000
-"""Plans in flight past which other bridges' requests wait. The store takes some 260,000 and drops what goes beyond."""
+"""Forwarded requests wait while this many plans are in flight. The store drops commands beyond about 260,000."""
 
 SMALL_REQUEST_BYTES: Final = 1024
 SMALL_IN_FLIGHT_MAX: Final = 1024
@@ -55,7 +55,7 @@ SMALL_IN_FLIGHT_MAX: Final = 1024
 
 @final
 class _AskingBridge:
-    """Another bridge from one start of its process to the next. `name` is what its sessions' records call it."""
+    """One run of another server's process, which forwards requests. Its sessions' records contain `name`."""
 
     __slots__ = ("_last_number", "member_id", "name", "nonce")
 
@@ -66,7 +66,7 @@ class _AskingBridge:
         self._last_number = 0
 
     def take(self, number: int) -> bool:
-        """False if the request came before (I1)."""
+        """Records the request number. Returns False if the request is a duplicate (I1)."""
         if number <= self._last_number:
             return False
         self._last_number = number
@@ -75,7 +75,7 @@ class _AskingBridge:
 
 @final
 class ForwardedWrites(WriterTask):
-    """Owner of what other bridges have asked for and is not on its way to the store yet."""
+    """Plans forwarded requests, and queues those that cannot be submitted to the store yet."""
 
     def __init__(
         self,
@@ -99,13 +99,13 @@ class ForwardedWrites(WriterTask):
         self._early: list[tuple[int, NumberedMessage, int]] = []
         self._bridges: Final[dict[tuple[int, int], _AskingBridge]] = {}
         self._asking = _AskingBridge(0, 0)
-        """The one whose request came last: the next one is mostly of the same."""
+        """The server that sent the latest request. The next request mostly comes from the same one."""
         self._contexts: Final[dict[int, PlanContext]] = {}
         self._queues: Final[dict[int, _SessionQueue]] = {}
 
     @property
     def waiting_count(self) -> int:
-        """Requests that can't be planned yet."""
+        """The number of forwarded requests that cannot be planned yet."""
         return sum([len(queue.waiting) + len(queue.refused) for queue in self._queues.values()])
 
     def writer_began(self) -> None:
@@ -115,7 +115,7 @@ class ForwardedWrites(WriterTask):
             self.receive(member_id, message, received_ms)
 
     def writer_ended(self) -> None:
-        """Whoever asked asks the next writer."""
+        """Drops all queued requests. Their servers send them again to the next writer."""
         self._is_writer = False
         self._early.clear()
         self._bridges.clear()
@@ -124,13 +124,15 @@ class ForwardedWrites(WriterTask):
         self._queues.clear()
 
     def writes_resumed(self) -> None:
-        """What found no room is planned now."""
+        """Plans the requests that waited for disk space."""
         for session_id in list(self._queues):
             self.place_waiting(session_id)
 
     def receive(self, member_id: int, message: NumberedMessage, received_ms: int) -> None:
-        """A request of the bridge beside that member, sent under this writer's fence; one that came before is passed
-        over. What comes before the fence is applied here waits for that."""
+        """Plans or queues a request that the server of `member_id` sent under this writer's fence.
+
+        A duplicate is ignored. A request that arrives before the fence is applied here waits until it is.
+        """
         if not self._is_writer:
             self._early.append((member_id, message, received_ms))
             return
@@ -155,7 +157,7 @@ class ForwardedWrites(WriterTask):
     # Planning
 
     def _place(self, request: _Request) -> bool:
-        """False if it has to wait; then somebody calls `place_waiting`."""
+        """Plans and submits a request. Returns False if it has to wait for a later call of `submit_waiting`."""
         committer = self._committer
         if not committer.can_submit or committer.in_flight_count >= IN_FLIGHT_MAX:
             self.wait(request.session_id)
@@ -172,7 +174,7 @@ class ForwardedWrites(WriterTask):
         elif isinstance(message, OpenSession):
             context = server_context(self._keyspace, wall_ms())
             if self._overlay.is_session_open(message.session_id):
-                outcome = SYSTEM_ERROR  # Two bridges gave out one id: the client comes again and gets another.
+                outcome = SYSTEM_ERROR  # Two servers chose the same id. The client reconnects and gets another.
             else:
                 self._backend.grant_lease(message.session_id, lease_ttl_s(message.timeout_ms, LEASE_SLACK_MS))
                 outcome = plan_open_session(
@@ -233,10 +235,10 @@ class ForwardedWrites(WriterTask):
         )
         return context
 
-    # What came back, and what waited
+    # Refused and waiting requests
 
     def refused(self, request: _Request) -> None:
-        """It took no effect, and stands before all that its session has asked for since."""
+        """Queues a request that took no effect, ahead of the later requests of its session."""
         if self._is_writer:
             queue = self._queues.get(request.session_id)
             if queue is None:
@@ -244,13 +246,15 @@ class ForwardedWrites(WriterTask):
             queue.refused.append(request)
 
     def wait(self, session_id: int) -> None:
-        """`place_waiting` follows when the plans in flight are decided. Without any, the store has no room or there is
-        no fence: then it follows when that changes."""
+        """Arranges a call of `submit_waiting` for when the plans in flight are decided.
+
+        If none is in flight, the disk is full or the fence is not held, and the call comes when that changes.
+        """
         if self._committer.in_flight_count:
             self._committer.follow(_Waiting(self, session_id))
 
     def place_waiting(self, session_id: int) -> None:
-        """The session's requests may be planned."""
+        """Plans the session's queued requests in order, until one has to wait."""
         queue = self._queues.get(session_id)
         if queue is None:
             return
@@ -261,13 +265,13 @@ class ForwardedWrites(WriterTask):
                 return
             waiting.popleft()
             if queue.refused:
-                return  # It came back at once: the store has no room. I2
+                return  # The store refused it at once, since the disk is full (I2).
         del self._queues[session_id]
 
 
 @final
 class _SessionQueue:
-    """What one session has asked for and waits: `refused` came back from the store, `waiting` came after it."""
+    """The queued requests of one session: first those that the store `refused`, then the `waiting` ones."""
 
     __slots__ = ("refused", "waiting")
 
@@ -282,7 +286,7 @@ class _SessionQueue:
 
 @final
 class _Request(PendingWrite):
-    """One forwarded request; once applied, its note has told everybody."""
+    """One forwarded request. It needs no reply when it is applied, because its note reaches every server."""
 
     __slots__ = ("_writes", "bridge", "message", "received_ms", "session_id")
 
@@ -305,7 +309,10 @@ class _Request(PendingWrite):
         self._writes.place_waiting(self.session_id)
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        """The store has no room, or too much to do, or another leader: it waits, or the next writer is asked."""
+        """Queues the request again if it certainly took no effect. Otherwise its server asks the next writer.
+
+        The store drops a write when its disk is full, when it is overloaded, or when the leader changes.
+        """
         if is_decided:
             self._writes.refused(self)
             self._writes.wait(self.session_id)
@@ -313,7 +320,7 @@ class _Request(PendingWrite):
 
 @final
 class _Waiting(PendingWrite):
-    """A session whose oldest request can't be planned before the plans in flight are decided."""
+    """Resumes a session's queued requests when the plans in flight are decided."""
 
     __slots__ = ("_session_id", "_writes")
 

@@ -1,12 +1,12 @@
-"""In an ensemble, a session with very many ephemerals ends by its lease.
+"""Ends a session with very many ephemerals by revoking its lease.
 
-The plan of a close names each ephemeral. If making and sending it takes an election timeout, the leader is replaced,
-and the next one fares no better. A lease's revocation is a small log entry that deletes the same keys in one revision.
-Its work comes after its commit, so no change of leader undoes it. The parents' pzxid is written down right behind it.
+A planned close lists every ephemeral. If building and replicating it takes an election timeout, the leader is deposed,
+and the same happens to the next one. A lease revocation is a small log entry that deletes the same keys in one
+revision. Its work comes after its commit, so a change of leader cannot undo it. The parents' pzxid is repaired next.
 
 Invariants:
-1. Nothing is planned until the replica shows the revocation: the overlay does not know of it.
-2. A writer revokes a lease once. If the session is still there afterwards, its close is planned.
+1. Nothing is planned until the replica shows the revocation, because the overlay does not include it.
+2. A writer revokes a lease once. If the session still exists afterwards, its close is planned.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from zkbridge.types import hex_of
 _log = structlog.get_logger()
 
 PLANNED_EPHEMERALS_MAX: Final = 20_000
-"""A fifth of what the plain build could not plan and send within the default election timeout."""
+"""The most ephemerals in a planned close: a fifth of what costs the plain build a default election timeout."""
 PLANNED_PATHS_LENGTH_MAX: Final = 1024 * 1024
-"""The characters of their paths together."""
+"""The greatest total length of the ephemerals' paths in a planned close, in characters."""
 
 
 @final
@@ -44,14 +44,17 @@ class LeaseClosePolicy(ClosePolicy):
         self._revoked: Final[set[int]] = set()
 
     def share_of(self, session_id: int) -> float:
-        """How much of what one turn may plan its close takes; above 1 it is large. 0 where there is no election."""
+        """Returns the size of the session's close relative to the limits above. More than 1 means that it is large.
+
+        It returns 0 on the only member of a cluster, which cannot lose an election.
+        """
         paths = self._overlay.replica.ephemerals.get(session_id)
         if paths is None or not self._backend.has_other_members():
             return 0.0
         return max(len(paths) / PLANNED_EPHEMERALS_MAX, paths.total_length() / PLANNED_PATHS_LENGTH_MAX)
 
     def revoke_if_large(self, session_id: int) -> bool:
-        """True: its lease is being revoked, and the caller asks again when the committer takes plans."""
+        """Revokes the lease of a large session and returns True. The caller retries when it can plan again."""
         if self.share_of(session_id) <= 1 or not self._overlay.is_session_open(session_id):
             return False
         if session_id in self._revoked:  # I2
@@ -62,9 +65,9 @@ class LeaseClosePolicy(ClosePolicy):
         return True
 
     def session_closed(self, session_id: int) -> None:
-        """The replica shows that it is over."""
+        """Forgets the revocation, since the replica shows that the session has ended."""
         self._revoked.discard(session_id)
 
     def writer_ended(self) -> None:
-        """A revocation on its way may be lost with the role."""
+        """Forgets all revocations, since those in flight may be lost with the writer role."""
         self._revoked.clear()

@@ -1,13 +1,13 @@
-"""The way to the writer's bridge: what was asked of it and is not decided yet, in order.
+"""Sends forwarded requests to the writer, and keeps them in order until the log shows their outcomes.
 
-    ask 7, 8, 9 -> writer A              decided 7 (in the log)      A dies; 8 and 9 may be in its log or not
-    fence of writer B applied here       8 was decided meanwhile     9 can't be any more: it is sent to B
+Example: this server sends requests 7, 8 and 9 to writer A, which dies. The log then shows the outcomes of 7 and 8,
+followed by the fence of writer B. A can no longer decide 9, so the link sends it to B.
 
 Invariants:
-1. Each request ends in one of `decided`, `returned`, `lost`.
-2. A writer's decisions are fenced. So once another writer's fence is applied here, what was not decided by then never
-   will be by the former one, and is sent anew, in order.
-3. A writer takes each number once, so after a broken connection everything undecided is sent again.
+1. Each request ends with one call of `decided`, `returned` or `lost`.
+2. A writer's decisions are fenced. Once the next writer's fence is applied here, the former writer decides nothing
+   more, so the undecided requests are sent again, in order.
+3. A writer accepts each request number once, so all undecided requests are sent again after a broken connection.
 """
 
 from __future__ import annotations
@@ -26,58 +26,65 @@ from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.writer.role import WriterTask
 
 SEND_BYTES: Final = 256 * 1024
-"""Requests go out in pieces of about so much, that others on the connection have their turn."""
+"""The approximate size of one batch of requests, so that other traffic on the peer connection is not starved."""
 RETRY_S: Final = 0.01
-"""Until a connection that took nothing is tried again."""
+"""The pause before a failed send is retried."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ForwardedRequest(ABC):
-    """Who waits for the writer's decision. The rest is the link's: `data` is what the writer is asked, under `number`;
-    `was_sent`: some writer may have it."""
+    """A request that waits for the writer's decision. A subclass encodes it and handles its outcome.
+
+    The link sets the fields: `data` is the encoded message, `number` identifies it, and `was_sent` means that a writer
+    may
+    have received it.
+    """
 
     __slots__ = ("asked_ms", "data", "number", "was_sent")
 
     def mark_requested(self, nonce: int, number: int, now_ms: int) -> None:
-        """It has a number, and waits to be sent."""
+        """Gives the request its number and encodes it for sending."""
         self.asked_ms = now_ms
         self.number = number
         self.data = self.encode(nonce, number)
         self.was_sent = False
 
     def mark_sent(self) -> None:
-        """It is on its way."""
+        """Records that a writer may have received the request."""
         self.was_sent = True
 
     @property
     @abstractmethod
     def is_wanted(self) -> bool:
-        """Whether anybody still waits: what its connection's end has overtaken is not sent again."""
+        """False if the client has disconnected, in which case the request is not sent again."""
 
     @abstractmethod
     def encode(self, nonce: int, number: int) -> bytes:
-        """What the writer is asked: a numbered message of `bridge_messages`."""
+        """Returns the request as a numbered message of `commit.bridge_messages`."""
 
     @abstractmethod
     def decided(self, outcome: Plan | Answer) -> None:
-        """This bridge's replica shows what became of it."""
+        """Called with the request's outcome when this server's replica has applied it."""
 
     @abstractmethod
     def returned(self) -> None:
-        """No other bridge will decide it: this one is the writer now. `resubmit` follows when all have heard."""
+        """Called when this server has become the writer, so no other one will decide the request.
+
+        The link calls `returned` on all undecided requests, and then `resubmit` on each.
+        """
 
     @abstractmethod
     def resubmit(self) -> None:
-        """It may be planned here."""
+        """Plans the request on this server, after `returned`."""
 
     @abstractmethod
     def lost(self) -> None:
-        """Nobody can tell what became of it."""
+        """Called when the request's outcome will never be known."""
 
 
 @final
 class WriterLink(WriterTask):
-    """`writer_id` is the member beside which the writer is, 0 as long as no fence was seen."""
+    """This server's queue of requests to the writer. `writer_id` is the writer's member id, or 0 before any fence."""
 
     def __init__(self, ensemble: Ensemble, nonce: int) -> None:
         self._ensemble: Final = ensemble
@@ -95,30 +102,30 @@ class WriterLink(WriterTask):
         return len(self._undecided)
 
     def lag_ms(self) -> int:
-        """For how long the oldest undecided request has waited."""
+        """Returns how long the oldest undecided request has waited."""
         for asked in self._undecided.values():
             return monotonic_ms() - asked.asked_ms
         return 0
 
     def ask(self, request: ForwardedRequest) -> None:
-        """It goes out with this turn's others, or as soon as there is a writer."""
+        """Queues a request. It is sent at the end of this event-loop iteration, or as soon as there is a writer."""
         self._flush_later(0.0)
         number = self._number = self._number + 1
         request.mark_requested(self._nonce, number, self._turn_ms)
         self._undecided[number] = request
         self._unsent.append(request)
 
-    # What the log says
+    # Events from the log
 
     def fence_seen(self, value: bytes, writer_id: int) -> None:
-        """A fence was applied here; one with the value of the last one is the same writer's."""
+        """Sends the undecided requests to the new writer if the applied fence differs from the previous one."""
         if value != self._fence_value:
             self._fence_value = value
             self.writer_id = writer_id
             self._send_anew()  # I2
 
     def decided(self, decision: Decision) -> None:
-        """If the request was asked here, it is over."""
+        """Completes the decided request, if this server forwarded it."""
         origin = decision.origin
         if origin.nonce == self._nonce and origin.member_id == self._ensemble.member_id:
             request = self._undecided.pop(origin.number, None)
@@ -126,7 +133,7 @@ class WriterLink(WriterTask):
                 request.decided(decision.outcome)
 
     def writer_began(self) -> None:
-        """This bridge's own fence is applied, so nobody else decides what is left: it is planned here."""
+        """Resubmits the undecided requests locally. This server's fence is applied, so no other server decides them."""
         self.writer_id = self._ensemble.member_id
         taken = self._take_all()
         for request in taken:
@@ -138,7 +145,10 @@ class WriterLink(WriterTask):
         pass
 
     def lose_all(self) -> None:
-        """The log was skipped here, and with it perhaps some decisions. What nobody was asked yet stays."""
+        """Reports all sent requests as lost, because a snapshot has replaced log entries that may have decided them.
+
+        Requests that were never sent stay queued.
+        """
         taken = self._take_all()
         for request in taken:
             if not request.was_sent:
@@ -146,7 +156,7 @@ class WriterLink(WriterTask):
         for request in taken:
             if request.was_sent:
                 request.lost()
-        self._send_anew()  # but for what the same clients asked for after something that is lost
+        self._send_anew()  # This skips the later requests of the clients that were just disconnected.
 
     def _take_all(self) -> list[ForwardedRequest]:
         taken = list(self._undecided.values())
@@ -157,7 +167,7 @@ class WriterLink(WriterTask):
     # Sending
 
     def connection_lost(self, member_id: int) -> None:
-        """What was on its way there may be lost."""
+        """Sends the undecided requests again if the broken connection led to the writer."""
         if member_id == self.writer_id:
             self._send_anew()  # I3
 
@@ -167,7 +177,7 @@ class WriterLink(WriterTask):
             if request.is_wanted:
                 self._unsent.append(request)
             else:
-                # The session may be another bridge's by now, or come back to this one.
+                # The session may have moved to another server, or its client may reconnect to this one.
                 del self._undecided[number]
                 request.lost()
         self._flush_later(0.0)

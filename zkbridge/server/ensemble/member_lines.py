@@ -1,8 +1,8 @@
-"""The members of the store's cluster as ZooKeeper's `server.N` lines.
+"""Converts the members of the store's cluster to ZooKeeper's `server.N` lines.
 
-A member is found in a line by host and quorum port, which its peer URL has, or else by its number. What the store does
-not know, the election port and the clients' address, stays as the line has it; a member that came by another door, say
-`etcdctl member add`, gets a line of its own.
+A member matches a line by the host and quorum port in its peer URL, or else by its server id. The store does not know
+the election port and the client address, so they are kept from the line. A member that was added through etcd's API
+(`etcdctl member add`) gets a new line.
 """
 
 import re
@@ -15,15 +15,15 @@ from zkbridge.backend.interface import EnsembleMember
 from zkbridge.protocol.server_lines import ServerLine
 
 ELECTION_PORT_OFFSET: Final = 1000
-"""Nobody listens on an election port here. ZooKeeper's lines have one, by custom 3888 beside 2888."""
+"""The distance of a new line's election port from its quorum port, as in the usual 2888:3888. It is never opened."""
 
 
 def lines_of(
     members: Sequence[EnsembleMember], known: Sequence[ServerLine], numbers: Mapping[int, int] | None = None
 ) -> tuple[ServerLine, ...]:
-    """Returns one line a member, in the order of their numbers. Of two known lines that fit, the first counts.
+    """Returns one line for each member, ordered by server id. If two known lines match a member, the first is used.
 
-    `numbers` has the number that each member id had before, for members whose names don't tell it.
+    `numbers` maps member ids to their previous server ids, for members whose names do not contain one.
     """
     lines: dict[int, ServerLine] = {}
     strangers: list[EnsembleMember] = []
@@ -44,23 +44,26 @@ def lines_of(
 
 
 def line_of(member: EnsembleMember, lines: Sequence[ServerLine]) -> ServerLine | None:
-    """The member's line, if it has one."""
+    """Returns the line that has one of the member's peer addresses, or None."""
     places = {(host.lower(), port) for host, port, _ in _places(member)}
     return next((line for line in lines if places & quorum_places(line)), None)
 
 
 def quorum_places(line: ServerLine) -> set[tuple[str, int]]:
-    """Its hosts and quorum ports. The case of a host's name means nothing."""
+    """Returns the line's pairs of host, in lower case, and quorum port."""
     return {(host.lower(), port) for host, port, _ in line.addresses}
 
 
 def member_of(line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
-    """The member that the line is of, if there is one."""
+    """Returns the member that has one of the line's addresses, or None."""
     return next((member for member in members if line_of(member, [line]) is not None), None)
 
 
 def _new_line(server_id: int, member: EnsembleMember, before: ServerLine | None) -> ServerLine:
-    """A member that has moved keeps its clients' address, and its election port unless that is its quorum port now."""
+    """Builds the line of a new or moved member.
+
+    A moved member keeps its client address, and its election port unless that is now its quorum port.
+    """
     if before is None:
         return ServerLine(server_id, tuple(_places(member)), member.is_learner, None)
     kept = before.addresses[0][2]

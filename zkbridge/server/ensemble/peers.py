@@ -40,7 +40,7 @@ class PeerMessages(EnsembleListener):
         try:
             messages = decode_messages(data)
         except MessageFormatError as error:
-            # A bridge of a later version: what it asks is undecided until a writer understands it.
+            # The sender has a later version. Its requests stay undecided until a writer understands them.
             _log.error("bridge_message_unreadable", member_id=f"{member_id:x}", reason=str(error))
             return
         is_for_us = False

@@ -1,30 +1,32 @@
-"""For how long clients are served without a leader, or far behind it.
+"""Disconnects clients when this member has no quorum, no leader, or lags far behind the leader.
 
-    in election timeouts                 newcomers are sent on    clients are cut
-    no majority is heard                 within 1                 within 3          from the last message
-    a majority is heard, nobody leads    after 1                  after 5           from when the leader is missed
+ZooKeeper disconnects every client at every change of leader. This server waits, counted in election timeouts:
 
-A member that hears no majority also refuses writes and syncs within one. It cuts the clients that wait for them, since
-nobody here knows whether they will take effect. Only beside a dead voter it waits the three: then a single busy peer
-silences the majority, and the death of a leader must cost no client of the others its connection.
+| situation | refuses new connections | disconnects clients | counted from |
+|---|---|---|---|
+| no contact with a majority | within 1 | within 3 | the last message |
+| a majority, but no leader | after 1 | after 5 | the loss of the leader |
+| a leader, but this member lags | after 5 | after 5 | the heartbeat with the commit index |
 
-Clients are taken again when there is a leader, and all that it knew is applied here.
+New connections are refused early, since they lose nothing by trying another server. Some clients (go-zookeeper) would
+wait for their first reply much longer than their session lasts.
 
-A member that hears its leader and can't follow cuts clients after five too: its disk is stuck or full, or it awaits a
-snapshot. Heartbeats say what is committed, and a look in each election timeout remembers it: what was known so many
-looks ago has to be applied here by now. Looks and not seconds, since to a process that was stopped a long pause is one.
+Without a majority, the server also disconnects, within one timeout, the clients that wait for a write or a sync, whose
+outcome it cannot know. If a voter is dead, it waits all three: one busy peer then interrupts the majority, and a
+leader's death must not disconnect the clients of the other servers.
 
-So no read is older than nine election timeouts: the five, two until a member finds that its leader is gone, and two
-more if that leader had lost its majority and had to find out first.
+A member lags when its disk is stuck or full, or while it awaits a snapshot. The monitor samples the leader's commit
+index once per election timeout, and the index of five samples ago must be applied by now. It counts samples, not
+seconds, so that a long pause of this process counts only once.
 
-Who comes meanwhile has nothing to lose here, and is sent on to the other servers after one election timeout. Some
-clients (go-zookeeper) would wait for the answer to their first request much longer than their session lasts.
+No read is therefore older than nine election timeouts: those five, two until a member notices that its leader is gone,
+and two more if that leader had lost its majority and had to notice that first.
 
-A member that is cut off from the majority acknowledges no write in any case. Its reads grow old, and its clients'
-sessions run out on the other side, which hears nothing of them. So a client is also cut when the writer has not heard
-of it for its session's whole timeout: from then on the session may be over.
+Clients are accepted again when there is a leader and this member has applied everything that the leader had committed.
 
-ZooKeeper's servers cut every client at every change of leader.
+A member without a majority never acknowledges a write, but the leader on the other side of the partition expires its
+clients' sessions. So a client is also disconnected when the writer has acknowledged no report of session activity for
+the session's whole timeout.
 """
 
 from __future__ import annotations
@@ -44,15 +46,18 @@ from zkbridge.server.sessions.touches import TouchReporter
 _log = structlog.get_logger()
 
 PATIENCE_ELECTIONS: Final = 5
-"""Election timeouts: room for a split vote and another election."""
+"""Election timeouts until clients are disconnected without a leader: enough for a split vote and a new election."""
 NEWCOMERS_ELECTIONS: Final = 1
-"""The same for connections without a session, and for writes if no majority is heard."""
+"""Election timeouts until new connections are refused, and writes too if there is no majority."""
 CUT_OFF_ELECTIONS: Final = 3
-"""Election timeouts without a majority. When the leader dies, one busy peer looks like a cut link: it gets so long."""
+"""Election timeouts until clients are disconnected without a majority.
+
+After a leader's death, one busy peer looks like a partition, and this gives it time to answer.
+"""
 CONTACT_LOOKS: Final = 10
-"""The contact with the majority is looked at so often in an election timeout."""
+"""How often per election timeout the contact with the majority is checked."""
 ASK_AGAIN_S: Final = 0.1
-"""Until the new leader is asked once more how far it is."""
+"""The pause before a dropped barrier is requested again."""
 NO_LEADER: Final = "no leader is known: this member is cut off from the majority, or there is none"
 CUT_OFF: Final = "no majority of the members answers: this member is cut off from them, or they do not run"
 BEHIND: Final = "this member can't keep up with its leader: its disk is full or too slow, or the network is too slow"
@@ -83,11 +88,12 @@ class QuorumMonitor(LeadershipListener):
         self._election_s: Final = election_timeout_ms / 1000
         self._pause_s: Final = tick_ms / 2000
         self._newcomers: asyncio.TimerHandle | None = None
-        """Runs out when they are sent on."""
+        """The timer after which new connections are refused."""
         self._patience: asyncio.TimerHandle | None = None
-        """Runs out when clients are cut. A leader is not enough to end it: this member has to catch up as well."""
+        """The timer after which clients are disconnected. It stops only when this member has caught up with a leader.
+        """
         self._committed: Final[deque[int]] = deque(maxlen=PATIENCE_ELECTIONS)
-        """What was known to be committed at the last looks, the oldest first."""
+        """The commit index at each of the latest checks, oldest first."""
         self._has_leader = True
         self._is_away = False
 
@@ -108,7 +114,7 @@ class QuorumMonitor(LeadershipListener):
                 self._be_patient(PATIENCE_ELECTIONS)
 
     def _be_patient(self, elections: int) -> None:
-        """Waits one election timeout at a time, so that a pause of this process uses up only one."""
+        """Counts down one election timeout at a time, so that a pause of this process uses up only one."""
         if elections:
             self._patience = asyncio.get_running_loop().call_later(self._election_s, self._be_patient, elections - 1)
         else:
@@ -126,16 +132,16 @@ class QuorumMonitor(LeadershipListener):
         self._outage.begin(reason)
 
     def ask(self) -> None:
-        """The leader says up to where this member has to come before all is as it was."""
+        """Requests a barrier, to learn when this member has caught up with the leader after an interruption."""
         if self._has_leader and (self._patience is not None or self._is_away):
             self._backend.request_barrier(_Return(self))
 
     def reached(self) -> None:
-        """This member has what the leader had when it was asked."""
+        """Ends the countdown or the outage, since this member has reached the barrier of `request_catch_up`."""
         if not self._has_leader:
             return
         if self._committed and self._ensemble.log_positions()[0] < self._committed[-1]:
-            self.ask()  # That was long ago.
+            self.ask()  # The barrier is too old: the member is behind again.
             return
         self.end()
         if self._is_away:
@@ -143,14 +149,14 @@ class QuorumMonitor(LeadershipListener):
             self._outage.end()
 
     def end(self) -> None:
-        """Nobody waits for a leader any more."""
+        """Cancels the timers that run while there is no leader."""
         for timer in (self._newcomers, self._patience):
             if timer is not None:
                 timer.cancel()
         self._newcomers = self._patience = None
 
     async def serve_contact(self) -> None:
-        """Long-lived: sees that this member hears a majority. It acts two looks early, since timers run late."""
+        """Checks periodically that a majority is in contact. It acts two checks early, since timers run late."""
         look_ms = self._election_ms / CONTACT_LOOKS
         while True:
             await asyncio.sleep(look_ms / 1000)
@@ -177,12 +183,12 @@ class QuorumMonitor(LeadershipListener):
             client.abort()
 
     async def serve_lag(self) -> None:
-        """Long-lived: sees that this member follows. It costs nobody a message."""
+        """Checks once per election timeout that this member keeps up with the leader. It sends no messages."""
         committed = self._committed
         while True:
             await asyncio.sleep(self._election_s)
             if not self._backend.has_other_members():
-                committed.clear()  # What is not applied here was told to nobody.
+                committed.clear()  # Without other members, no client has seen what is not applied here.
                 continue
             applied, known = self._ensemble.log_positions()
             if len(committed) == PATIENCE_ELECTIONS and applied < committed[0] and not self._is_away:
@@ -191,7 +197,7 @@ class QuorumMonitor(LeadershipListener):
             committed.append(known)
 
     async def serve(self) -> None:
-        """Cuts clients whose sessions may be over, twice a tick."""
+        """Twice a tick, disconnects the clients whose sessions the leader may have expired."""
         while True:
             await asyncio.sleep(self._pause_s)
             silence_ms = self._heard.silence_ms()
@@ -203,7 +209,7 @@ class QuorumMonitor(LeadershipListener):
 
 @final
 class _Return(BarrierToken):
-    """On its way to the leader and back."""
+    """A barrier that notifies the monitor when this member has caught up with the leader."""
 
     __slots__ = ("_reach",)
 

@@ -1,15 +1,15 @@
-"""reconfig: the members of the ensemble change, then their record in /zookeeper/config.
+"""Handles ZooKeeper's reconfig request: changes the store's members, and then their record in /zookeeper/config.
 
-    request -> judged here, on what this server shows -> members added, promoted, removed, by the store's leader
-            -> the record, by the writer like any write, which also answers
+1. This server validates the request against its own replica.
+2. It asks the store's leader to add, promote and remove members.
+3. The request becomes an ordinary write of /zookeeper/config, which also produces the reply.
+4. If this server is to leave, it is removed last, since a removed member receives no more writes.
 
-A server that is itself to leave goes last, behind the record: once it is no member it hears of no write any more.
+The store's members are authoritative, and `config_node` corrects a record that differs. A request waits for that
+correction, because its changes are added to the record's lines and could bring back a member that has just left.
 
-The store's members are the truth; `config_node` mends a record that says something else. A request waits for
-that, since its lines are added to the record's: it would bring back a member that has just left.
-
-Differs: the changes of one request come one after the other, where ZooKeeper makes one new configuration of them. So
-what can be known of the outcome is checked before the first: a refusal takes back no change that was made.
+Differs: ZooKeeper applies a request's changes atomically, whereas here they happen one by one and a refusal undoes
+none. So everything that can be checked is checked before the first change.
 """
 
 from __future__ import annotations
@@ -43,20 +43,22 @@ _Result = TypeVar("_Result")
 
 _BODY: Final = 8
 HEAL_S: Final = 10.0
-"""For so long members are waited for that are not there or don't keep up. The store's leader trusts nobody who has been
-there for less than 5 s."""
+"""How long a change is retried while members are down or lag.
+
+The store's leader counts a member as healthy only after 5 s of contact.
+"""
 HEAL_PAUSE_S: Final = 0.2
 LOOK_S: Final = 1.0
-"""Between two looks at the record."""
+"""The interval between two checks of /zookeeper/config."""
 KNOCK_S: Final = 2.0
-"""A server that is to join counts as running if its quorum port takes a connection within this time."""
+"""A joining server counts as running if its quorum port accepts a connection within this time."""
 LEAVE_PAUSE_S: Final = 0.01
-"""Between two looks whether the record is written."""
+"""How often a leaving server checks whether /zookeeper/config has been written."""
 
 
 @final
 class Reconfiguration(Reconfigurer):
-    """One request at a time."""
+    """Carries out reconfig requests, one at a time."""
 
     def __init__(
         self,
@@ -83,7 +85,7 @@ class Reconfiguration(Reconfigurer):
         self._came.set()
 
     async def serve(self) -> None:
-        """Long-lived: obeys requests, and looks after the record."""
+        """Carries out each reconfig request, and checks /zookeeper/config while there is none."""
         while True:
             try:
                 async with asyncio.timeout(LOOK_S):
@@ -130,7 +132,7 @@ class Reconfiguration(Reconfigurer):
                 await self._leave(request)
 
     async def _wait_for_true_record(self) -> None:
-        """Raises ConfigRefused if no writer mends it in time."""
+        """Waits until /zookeeper/config lists the store's members. Raises ConfigRefused if that takes too long."""
         deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
         while not self._record.is_true():
             if monotonic_ms() > deadline_ms:
@@ -139,7 +141,7 @@ class Reconfiguration(Reconfigurer):
             self._record.look()
 
     async def _leave(self, request: _Request) -> None:
-        """This server goes, and the client whose wish it was hears of it, once the record is written without it."""
+        """Removes this server's own member once /zookeeper/config is written without it, then answers the client."""
         client, pending = request.client, request.pending
         while not (pending.body or pending.kind == REFUSED or client.is_closing):  # noqa: ASYNC110  # rare
             await asyncio.sleep(LEAVE_PAUSE_S)
@@ -170,11 +172,13 @@ class Reconfiguration(Reconfigurer):
             request.client.flush()
 
     async def _change_members(self, wanted: Sequence[ServerLine], named: Sequence[ServerLine] | None) -> bool:
-        """Who comes before who goes, so that there are never fewer than in the end.
+        """Adds members before removing any, so that there are never fewer than at the end.
 
-        Raises ConfigRefused before the first change, MembershipRefused at any.
-        `named`: who leaves; None: whoever is not wanted. True: this server is to leave, and has not. Others may be
-        adding a member meanwhile, by a door of their own: it leaves only if somebody means it.
+        `named` lists the servers to remove, and None removes every member that is not `wanted`. An incremental request
+        so leaves alone a member that is being added through etcd's API at the same time.
+
+        Returns True if this server is to leave, which the caller has to do. Raises ConfigRefused before the first
+        change, and MembershipRefused at any change.
         """
         ensemble = self._ensemble
         members = ensemble.members()
@@ -199,7 +203,7 @@ class Reconfiguration(Reconfigurer):
                 await ensemble.promote_member(member.member_id)
         await self._remove(others)
         if is_leaving:
-            # Any wait has to come before the record is written, or the writer would write this server back.
+            # Any wait must come before the record is written, or the writer would add this server to it again.
             ensemble.check_removal(ensemble.member_id)
         return is_leaving
 
@@ -224,7 +228,7 @@ class Reconfiguration(Reconfigurer):
             raise ConfigRefused(NEW_CONFIG_NO_QUORUM, f"the new participants have no majority: start {names}")
 
     def _member_of(self, line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
-        """Whom the line is about, who may have been elsewhere up to now."""
+        """Returns the line's member, found by the line's addresses or by the recorded ones of its server id."""
         member = member_of(line, members)
         if member is not None:
             return member
@@ -232,7 +236,7 @@ class Reconfiguration(Reconfigurer):
         return None if before is None else member_of(before, members)
 
     def _has_other_places(self, line: ServerLine) -> bool:
-        """Whether the request gives the server other hosts or quorum ports than the record does."""
+        """Returns whether the request gives the server other hosts or quorum ports than /zookeeper/config does."""
         before = self._shown_line(line.server_id)
         return before is not None and quorum_places(before) != quorum_places(line)
 
@@ -244,8 +248,8 @@ class Reconfiguration(Reconfigurer):
         try:
             await self._ensemble.add_member(urls, line.is_observer)
         except MembershipRefused as refused:
-            # The store lets nobody in beside a member that is away. If that one leaves, it may go first, and then the
-            # new one may come; none of the others may go at such a time.
+            # The store adds no member while another is down. If that one is to leave, removing it first unblocks the
+            # addition. The store refuses to remove any other member at such a time.
             if refused.may_heal and not refused.is_undecided:
                 await self._remove(leaving)
             raise
@@ -259,9 +263,9 @@ class Reconfiguration(Reconfigurer):
 
 
 async def _is_listening(line: ServerLine) -> bool:
-    """Whether one of the server's quorum ports takes a connection."""
+    """Returns whether one of the server's quorum ports accepts a connection."""
     for host, port, _ in line.addresses:
-        with suppress(OSError, UnicodeError):  # a timeout is the first, and a host that is no name the second
+        with suppress(OSError, UnicodeError):  # A timeout is an OSError, an invalid host name a UnicodeError.
             async with asyncio.timeout(KNOCK_S):
                 _, writer = await asyncio.open_connection(host, port)
             writer.close()
@@ -278,13 +282,16 @@ def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLi
 
 
 def _disconnect(client: Connection, refused: MembershipRefused) -> None:
-    """Reports an unknown outcome as ZooKeeper does. Any error code would tell the client that nothing has changed."""
+    """Reports an unknown outcome by disconnecting, as ZooKeeper does. An error code would mean that nothing changed."""
     _log.warning("reconfig_left_undecided", peer=client.peer, reason=str(refused))
     client.abort()
 
 
 async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:
-    """What it comes to. Raises MembershipRefused if that does not heal in time, undecided if any attempt was."""
+    """Returns the result of `change`, retrying temporary refusals for up to `RETRY_TIMEOUT_S`.
+
+    Otherwise raises MembershipRefused, which is marked as undecided if any attempt was.
+    """
     deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
     is_undecided = False
     while True:
@@ -299,7 +306,7 @@ async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:
 
 @final
 class _Request:
-    """Whose it is."""
+    """A reconfig request and the connection that sent it."""
 
     __slots__ = ("client", "owner", "pending")
 

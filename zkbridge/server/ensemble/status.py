@@ -1,4 +1,4 @@
-"""This server as one of an ensemble, for the words, the metrics and the AdminServer: gathered when somebody asks."""
+"""Collects the ensemble's status on demand, for the four-letter words, the metrics and the AdminServer."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from zkbridge.tree.replica import Replica
 
 @final
 class QuorumView(LeadershipListener):
-    """Keeps nothing but since when this member leads."""
+    """Builds a `QuorumStatus` from the live state. It stores only the time at which this member became the leader."""
 
     def __init__(
         self,
@@ -41,14 +41,14 @@ class QuorumView(LeadershipListener):
         self._leads_since_ms = -1
 
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """`is_writer`: this member leads, and has all that came before."""
+        """Records when this member began to lead. `is_writer` means that it has also applied the log."""
         if not is_writer:
             self._leads_since_ms = -1
         elif self._leads_since_ms < 0:
             self._leads_since_ms = monotonic_ms()
 
     def membership(self) -> Membership:
-        """As /zookeeper/config has it, or the file as long as nothing is there."""
+        """Returns the membership in /zookeeper/config, or the configuration file's while that znode is empty."""
         shown = read_config(self._replica.znodes[CONFIG_PATH].data)
         peer = self._config.quorum_peer
         return shown if shown.lines or peer is None else peer.membership

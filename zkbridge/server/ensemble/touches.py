@@ -58,7 +58,7 @@ class EnsembleTouchReporter(EmbeddedTouchReporter):
         return 0 if self._permit.may_write else monotonic_ms() - self._noted_ms
 
     def noted(self, answer: TouchesAcknowledged) -> None:
-        """The leader has acknowledged a report."""
+        """Records that the leader has acknowledged a report, and stops repeating that report's sessions."""
         stamp = answer.stamp
         self._noted_ms = max(self._noted_ms, stamp)
         self._unnoted = {session_id: since_ms for session_id, since_ms in self._unnoted.items() if since_ms > stamp}

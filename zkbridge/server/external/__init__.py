@@ -1,4 +1,4 @@
 """The external mode: any number of servers write to one etcd cluster that runs elsewhere.
 
-Start with `mode`. Only `app` imports this package.
+In reading order: `mode`, `open`, `writes`, `feed`, `role`. Only `app` imports this package.
 """

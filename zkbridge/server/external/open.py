@@ -1,4 +1,4 @@
-"""From the settings to a store that is a cluster of its own."""
+"""Creates the backend for an external etcd from the settings."""
 
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.external.store import EtcdBackend, connect_external
@@ -6,7 +6,7 @@ from zkbridge.config.external_etcd import ExternalEtcd
 
 
 def open_external(settings: ExternalEtcd, prefix: str) -> EtcdBackend:
-    """Connects when it is served. Raises BackendError over certificates that can't be read."""
+    """Returns a backend that connects once it is served. Raises BackendError if a certificate cannot be read."""
     return connect_external(
         settings.endpoints,
         settings.user,

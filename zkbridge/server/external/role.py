@@ -1,4 +1,4 @@
-"""The writer's role on a store with many writers: every bridge has it once it has a name and its replica is loaded."""
+"""The writer role on an external etcd. Every server has it once it has loaded its replica and claimed a name."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zkbridge.server.writer.role import WriterRole, WriterTask
 
 @final
 class ExternalRole(WriterRole):
-    """There is no fence."""
+    """Lets this server write whenever etcd is reachable. There is no fence, since all servers write."""
 
     def __init__(
         self,

@@ -1,14 +1,15 @@
-"""Plans clients' writes for a store with many writers: on what is applied, never on what is in flight.
+"""Plans clients' writes for an external etcd. Plans read the replica only, never the writes in flight.
 
-The head of a pipeline is planned as soon as nobody in flight writes what it reads. The writes right behind it follow
-at once if they have nothing to do with each other; the store keeps their order. All else waits until it is the head:
+The head of a pipeline is planned as soon as no write in flight changes a key that it reads. The writes directly
+behind it are submitted at once if they are independent, and the store keeps their order. Any other request waits until
+it is the head. For example, in `set /a, set /b, set /b, get /b, set /c`:
 
-    set /a, set /b, set /b, get /b, set /c      the first two go together, the second set of /b when those are applied,
-                                                set /c when the get is answered, lest that sees what was written later
+- The first two writes are submitted together, and the second `set /b` when they are applied.
+- `set /c` is submitted when `get /b` is answered, so that the read cannot see a later write.
 
 Invariants:
-1. All that stands before a write in flight in its pipeline is a write in flight, too.
-2. An answer about the view (an error, a check) is only given for the head, and confirmed by the store first.
+1. Every entry ahead of a write in flight in its pipeline is also a write in flight.
+2. A reply that changes nothing (an error, a check) is given only to the head, and only after the store confirms it.
 """
 
 from __future__ import annotations
@@ -28,12 +29,12 @@ from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.table import SessionTable
 
 _PATH: Final = 12
-"""Where a create's path begins: behind xid, opcode and the path's length."""
+"""The offset of the path in a create request: after the xid, the opcode and the path's length."""
 
 
 @final
 class ExternalWriteHandler(WriteHandler):
-    """Hands plans to the external committer."""
+    """Plans clients' writes and submits them to the external committer."""
 
     __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
 
@@ -58,7 +59,7 @@ class ExternalWriteHandler(WriteHandler):
             self._waiting.append(client)
             return False
         if entries[0] is not pending:
-            # It has just come, so it is the last.
+            # The request has just arrived, so it is the last entry.
             if entries[-2].kind == IN_FLIGHT and self._send(owner, client, pending, is_head=False):  # I1
                 return True
             pipeline.plan_later(pending)
@@ -71,7 +72,7 @@ class ExternalWriteHandler(WriteHandler):
         return True
 
     def _send_followers(self, owner: PipelineOwner, client: Connection) -> None:
-        """The head has just been sent; what came while it waited goes along."""
+        """Submits the independent writes that queued up behind the head, which has just been submitted."""
         pipeline = client.pipeline
         for pending in list(pipeline.entries)[1:]:
             if pending.kind != UNPLANNED:
@@ -82,7 +83,10 @@ class ExternalWriteHandler(WriteHandler):
                 break
 
     def _send(self, owner: PipelineOwner, client: Connection, pending: Pending, is_head: bool) -> bool:
-        """False if it has to wait. The head is then woken when it may be tried again."""
+        """Plans and submits one write. Returns False if it conflicts with a write in flight or has to be the head.
+
+        A head that has to wait is resubmitted when the conflicting write is decided.
+        """
         context = client.context
         assert context is not None
         if not pending.awaited_key and pending.opcode in CREATES:
@@ -129,8 +133,10 @@ class ExternalWriteHandler(WriteHandler):
 
 
 def _parent_of_create(frame: bytes) -> bytes:
-    """Creates mostly wait for a sibling, and this tells so without a plan. For a malformed request it may be any path:
-    that one waits in vain, and is refused by its planner."""
+    """Returns the parent path of a create request without planning it, to detect a conflict with a sibling cheaply.
+
+    For a malformed request the result is arbitrary. That request may wait needlessly before its planner refuses it.
+    """
     if len(frame) < _PATH:
         return b"/"
     path = frame[_PATH : _PATH + read_int(frame, _PATH - 4)]

@@ -1,18 +1,17 @@
-"""Requests of connections with a session: to the replica or to the planner, and their answers back in order.
+"""Routes the requests of established sessions to the replica or the write handler, and sends the replies in order.
 
-A read with nothing before it is answered in the call that brought it. A write is planned, submitted, and answered when
-its revision is applied. What can't be answered yet stands in the connection's pipeline; see `pipeline` for when each
-kind of entry leaves it.
+A read on an empty pipeline is answered immediately. A write is planned, submitted, and answered when its revision is
+applied. A request that cannot be answered yet waits in the connection's pipeline (see `connection.pipeline`).
 
 Invariants:
-1. A connection's answers leave in the order of its requests, but for auth and SASL, which are answered at once as in
+1. A connection's replies are sent in the order of its requests, except that auth and SASL are answered at once, as in
    ZooKeeper.
-2. An error about a view with plans in flight is answered when those have taken effect. If one has not, the request is
-   planned anew (docs/design.md#writes-in-flight).
-3. A request runs with the ids that its connection had when the request came.
-4. Requests wait in the pipeline while the peer does not take its answers, and while the slicer has no time for long
-   work: a long read, more than one step of answers, more than one step of writes that waited, or a large reply after
-   the first one of an event-loop iteration.
+2. An error that was computed on plans in flight is sent when those have taken effect. If one fails, the request is
+   planned again (docs/design.md#writes-in-flight).
+3. A request runs with the credentials that its connection had when the request arrived.
+4. Requests wait in the pipeline while the client does not read its replies, and while the slicer has no time for long
+   work: a long read, more than one slice of replies or of waiting writes, or a large reply after the first one of an
+   event-loop iteration.
 """
 
 from __future__ import annotations
@@ -62,7 +61,7 @@ _log = structlog.get_logger()
 
 READS_UNTIMED_MAX: Final = 16
 BYTES_UNTIMED_MAX: Final = 32 * 1024
-"""Reads that come together, up to so many and so much, take less than a millisecond."""
+"""A batch of reads within both limits takes less than a millisecond, so its latency is recorded as 0."""
 
 _BODY: Final = 8
 _UNKNOWN_OPCODE_ZXID: Final = -1
@@ -71,7 +70,7 @@ _OUT_OF_ORDER_ZXID: Final = 0
 
 @final
 class Dispatcher(PipelineOwner, WriterTask):
-    """Owner of every connection's pipeline."""
+    """Handles each request of a connection that has a session, and answers from the connection's pipeline."""
 
     def __init__(
         self,
@@ -101,19 +100,19 @@ class Dispatcher(PipelineOwner, WriterTask):
         self._update_latency_ms: Final = statistics.update_latency_ms
         self._refusal_reason: str | None = None
         self._has_large_reply = False
-        """Whether this event-loop iteration has built one. Until then, no read pays for an estimate."""
+        """Whether this event-loop iteration has built a large reply. Until it has, reply sizes are not estimated."""
         self._is_receiving = True
         self._is_submitting = True
 
-    # Requests in
+    # Incoming requests
 
     def receive(self, client: Connection, frames: list[bytes]) -> None:
-        """Frames of a connection whose session exists. Raises ProtocolError on one without a whole header."""
+        """Handles the frames of a connection that has a session. Raises ProtocolError for an incomplete header."""
         now_ms = monotonic_ms()
         session = client.session
         assert session is not None
         if session.is_closing or not self._is_receiving:
-            return  # Dropped without a reply, as in ZooKeeper; the connection ends with its session, or the server.
+            return  # Dropped without a reply, as in ZooKeeper. The connection is about to be closed.
         if self._is_enforcing and not is_let_in(client.credentials, self._auth_rules):
             self._receive_unknown(client, frames)
             return
@@ -175,7 +174,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                         return
         client.counts.note_answered(xid, opcode, replica.zxid, now_ms)
         if read_count:
-            # A clock would cost a small read a tenth of its time, to say 0.
+            # Reading the clock would add a tenth to the time of a small read, only to measure 0.
             latency_ms = 0
             if (
                 read_count > READS_UNTIMED_MAX
@@ -189,8 +188,10 @@ class Dispatcher(PipelineOwner, WriterTask):
             self._keeper.touch(session, now_ms)
 
     def _receive_unknown(self, client: Connection, frames: list[bytes]) -> None:
-        """Frames of a client that must show an identity first: it may try to, and anything else ends its connection.
-        Even a ping does, as in ZooKeeper."""
+        """Handles the frames of a client that has to authenticate first (`enforce.auth.schemes`).
+
+        Any request but auth or SASL closes the connection. Even a ping does, as in ZooKeeper.
+        """
         for index, frame in enumerate(frames):
             try:
                 xid = read_int(frame, 0)
@@ -231,14 +232,14 @@ class Dispatcher(PipelineOwner, WriterTask):
             self._sync(client, xid, frame, now_ms)
         else:
             pending = Pending(REFUSED, xid, opcode, frame, client.credentials, now_ms)
-            # ZooKeeper knows createSession as its own request, finds no timeout in it, and goes on.
+            # ZooKeeper knows the createSession opcode, fails to decode its timeout, and keeps the connection.
             code = MARSHALLING_ERROR if opcode == opcodes.CREATE_SESSION else UNIMPLEMENTED
             pending.mark_refused(code, b"", is_ready=True)
             client.pipeline.append(pending)
             self.drain(client)
 
     def _refuse_read_only(self, client: Connection, pending: Pending) -> None:
-        """A session that is this connection's alone may end; the others are the majority's."""
+        """Refuses a write or sync of a read-only client. Only closing a connection-local session succeeds."""
         client.pipeline.append(pending)
         if pending.opcode == opcodes.CLOSE_SESSION and not self._keeper.knows(client.session_id):
             pending.mark_submitted()
@@ -263,7 +264,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         try:
             packet = AuthPacket.decode(frame, _BODY)
         except JuteError as error:
-            # ZooKeeper decodes these two where it reads the socket, so they end as a bad frame does.
+            # ZooKeeper decodes auth and SASL packets as it reads the socket, so a bad one closes the connection.
             raise ProtocolError(f"auth packet: {error}") from error
         if is_of_other_ensemble(packet.scheme, packet.auth, self._auth_rules):
             _log.info("client_of_other_ensemble", peer=client.peer)
@@ -279,7 +280,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         client.output.append(encode_reply(xid, _OUT_OF_ORDER_ZXID, b""))
 
     def _place(self, client: Connection, pending: Pending) -> bool:
-        """Has an UNPLANNED entry of the client's pipeline decided. False if it has to wait."""
+        """Passes an UNPLANNED entry to the write handler, or refuses it. Returns False if it has to wait."""
         if self._refusal_reason is not None:
             pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self.drain(client)
@@ -289,10 +290,10 @@ class Dispatcher(PipelineOwner, WriterTask):
             return False
         return self._desk.place(self, client, pending)
 
-    # Answers out
+    # Outgoing replies
 
     def drain(self, client: Connection) -> None:
-        """Answers what can be answered at the head of the client's pipeline."""
+        """Sends the replies that are ready at the head of the client's pipeline, and plans the writes that reach it."""
         pipeline = client.pipeline
         entries = pipeline.entries
         if not pipeline.begin_drain():
@@ -330,7 +331,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         pipeline.end_drain()
 
     def resubmit(self, client: Connection) -> None:
-        """Those behind the head too: they need not wait for it to be answered, as when they came."""
+        """Drains the pipeline, and then submits the waiting writes behind its head without awaiting its reply."""
         self.drain(client)
         pipeline = client.pipeline
         if not (pipeline.unplanned_count and self._desk.takes_any) or client.is_closing:
@@ -351,7 +352,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             self.drain(client)
 
     def _answer_read(self, client: Connection, pending: Pending) -> int:
-        """Returns the size of the answer."""
+        """Answers a read that waited in the pipeline, and returns the size of the reply's body."""
         try:
             answer = self._readers[pending.opcode](client, pending.frame, pending.credentials)
         except JuteError:
@@ -378,7 +379,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         return len(answer)
 
     def _must_wait(self, client: Connection, opcode: int, frame: bytes) -> bool:
-        """Whether the read is long work for which the slicer has no time. The client's turn has ended then (I4)."""
+        """Returns True, and ends the client's slice, if the read is long and the slicer has no time for it (I4)."""
         is_long = is_long_read(opcode) or (
             self._has_large_reply and self._reads.estimate_reply_bytes(opcode, frame) > LARGE_REPLY_BYTES
         )
@@ -400,7 +401,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             client.send(encode_error(pending.xid, _UNKNOWN_OPCODE_ZXID, UNIMPLEMENTED))
             client.close_refused()
         elif pending.opcode == opcodes.CLOSE_SESSION and client.is_leaving:
-            # A session that has ended in another way meanwhile is over, as its client wanted.
+            # If the session has meanwhile ended in another way, its close counts as a success.
             code = 0 if pending.code == SESSION_EXPIRED else pending.code
             client.send(encode_error(pending.xid, self._replica.zxid, code))
             client.close()
@@ -420,14 +421,14 @@ class Dispatcher(PipelineOwner, WriterTask):
         if pending.opcode == opcodes.CLOSE_SESSION:
             client.close()
 
-    # When writes go on
+    # Changes in whether writes are accepted
 
     def writer_began(self) -> None:
-        """Those whose writes waited for that are planned."""
+        """Submits the writes that waited for this server to become the writer."""
         self._place_waiting()
 
     def writer_ended(self) -> None:
-        """Their writes go to the next writer."""
+        """Resubmits the waiting writes, so that they go to the next writer."""
         self._place_waiting()
 
     def _place_waiting(self) -> None:
@@ -435,18 +436,18 @@ class Dispatcher(PipelineOwner, WriterTask):
             self.resubmit(client)
 
     def stop_receiving(self) -> None:
-        """The server shuts down: requests that arrive from now on are dropped."""
+        """Drops the requests that arrive from now on, because the server is shutting down."""
         self._is_receiving = False
 
     def stop_submitting(self) -> None:
-        """The server shuts down: writes that are not in flight stay in their pipelines."""
+        """Leaves unsubmitted writes in their pipelines from now on, because the server is shutting down."""
         self._is_submitting = False
 
     def write_state_changed(self, reason: str | None) -> None:
-        """Writes are refused for this reason from now on; None: they go through again."""
+        """Refuses writes for this reason from now on, or accepts them again if it is None."""
         self._refusal_reason = reason
 
     @property
     def refusal_reason(self) -> str | None:
-        """Why no write can be taken now, None if they can."""
+        """The reason why writes are refused, or None if they are accepted."""
         return self._refusal_reason

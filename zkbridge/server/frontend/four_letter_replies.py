@@ -1,4 +1,4 @@
-"""Sends the replies to four-letter words. A listing is made piece by piece, as the slicer and the client allow."""
+"""Sends the replies to four-letter words. A long listing is built in pieces, as the slicer and the client allow."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zkbridge.server.connection.connection import Connection
 
 @final
 class WordReplies:
-    """The listings that are not sent to their end yet, by connection."""
+    """Sends replies to four-letter words, and holds each connection's unfinished listing."""
 
     __slots__ = ("_listings",)
 
@@ -38,5 +38,5 @@ class WordReplies:
                 client.flush()
 
     def forget(self, client: Connection) -> None:
-        """The connection has closed."""
+        """Drops the unfinished listing of a connection that has closed."""
         self._listings.pop(client, None)

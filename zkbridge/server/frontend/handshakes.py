@@ -1,13 +1,11 @@
-"""Connect requests are taken in turn, so that a storm of them does not hold up the clients who are connected.
+"""Limits the rate of connect requests, so that a reconnect storm does not delay the connected clients.
 
-When a server dies, all its clients come to the others at once, and each of them costs the writer a write.
-
-    40 come in one turn of the loop       all are taken at once
-    5,000 come                            `BURST_MAX` are taken at once, then `SLICE_MAX` after each `PAUSE_S`
+When a server dies, all its clients reconnect to the others at once, and each costs the writer a write. Up to
+`BURST_MAX` requests are processed immediately. The rest wait, and `SLICE_MAX` are processed after each `PAUSE_S`.
 
 Invariants:
-1. Requests are taken in the order in which they came.
-2. An open connection has one request here at most, and a closed one has none.
+1. Requests are processed in the order in which they arrived.
+2. An open connection has at most one waiting request, and a closed one has none.
 """
 
 from __future__ import annotations
@@ -25,12 +23,15 @@ from zkbridge.server.sessions.tracker import SessionTracker
 BURST_MAX: Final = 64
 SLICE_MAX: Final = 16
 PAUSE_S: Final = 0.002
-"""A slice takes about half as long. So 10,000 clients are back within the shortest session timeout, 4 s."""
+"""The pause between slices, about twice a slice's duration.
+
+At this rate 10,000 clients reconnect within the shortest session timeout, 4 s.
+"""
 
 
 @final
 class Handshakes:
-    """Owner of the connect requests that wait."""
+    """Queues connect requests and passes them to the session tracker at a limited rate."""
 
     def __init__(self, keeper: SessionTracker, dispatcher: Dispatcher, connections: OpenConnections) -> None:
         self._keeper: Final = keeper
@@ -38,17 +39,17 @@ class Handshakes:
         self._connections: Final = connections
         self._waiting: Final[OrderedDict[Connection, bytes]] = OrderedDict()
         self._taken_count = 0
-        """Counts the requests taken since the last pause ended. A pause runs unless this is 0."""
+        """The requests processed since the last pause ended. The pause timer runs unless this is 0."""
 
     def receive(self, client: Connection, frame: bytes) -> None:
-        """The first frame of a connection. Raises ProtocolError if it is taken at once and refused."""
+        """Processes or queues a connect request. Raises ProtocolError if it is processed at once and refused."""
         if self._waiting or self._taken_count >= BURST_MAX:
             self._waiting[client] = frame
         else:
             self._take(client, frame)
 
     def forget(self, client: Connection) -> None:
-        """The connection is gone."""
+        """Drops the waiting request of a connection that has closed."""
         self._waiting.pop(client, None)
 
     def _take(self, client: Connection, frame: bytes) -> None:

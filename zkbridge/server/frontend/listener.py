@@ -1,4 +1,4 @@
-"""The client port: who may connect, to whom a connection's frames go, and the end of those that never speak.
+"""The client port: admits connections, routes their frames, and closes those that never establish a session.
 
 Invariants:
 1. At most `connections_max` connections are open, at most `connections_of_host_max` from one address (0: no limit).
@@ -41,7 +41,7 @@ class FourLetterHandler(ABC):
 
     @abstractmethod
     def answer(self, word: str, mask: bytes, is_secure: bool) -> bytes | Iterator[bytes]:
-        """`is_secure`: who asks came in where TLS alone is spoken, and hears of connections there."""
+        """Returns the reply to a word. On the TLS-only port (`is_secure`), it lists that port's clients."""
 
     @abstractmethod
     def allows(self, word: str) -> bool: ...
@@ -49,26 +49,26 @@ class FourLetterHandler(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SecureClients(ABC):
-    """Knows who a client is that came by TLS."""
+    """The listener's view of TLS: the identities in client certificates, and the state of the TLS ports."""
 
     @abstractmethod
     def credentials_of(self, client: Connection, credentials: Credentials) -> Credentials:
-        """Those of a new client, and what its certificate proves if it has shown one. Plain clients are asked too."""
+        """Returns `credentials` plus the identity in the client's certificate, if any. Called for every new client."""
 
     @property
     @abstractmethod
     def port(self) -> int:
-        """Where TLS alone is spoken; -1 for nowhere."""
+        """The number of the TLS-only port, or -1 if there is none."""
 
     @property
     @abstractmethod
     def waiting_count(self) -> int:
-        """Connections whose handshake is not done."""
+        """The number of connections whose TLS handshake is in progress."""
 
 
 @final
 class Listener(ConnectionListener):
-    """Owner of the client port."""
+    """Accepts client connections, and routes their frames to the handshake queue or the dispatcher."""
 
     def __init__(
         self,
@@ -110,7 +110,7 @@ class Listener(ConnectionListener):
     # The socket
 
     async def listen(self, host: str, port: int, backlog: int) -> tuple[str, int]:
-        """Opens the port. Raises OSError if it can't be had. Returns the address in use (port 0 picks a free one)."""
+        """Opens the port and returns its address. Port 0 picks a free one. Raises OSError."""
         loop = asyncio.get_running_loop()
         server = await loop.create_server(
             cast(Callable[[], asyncio.Protocol], self.make_client),
@@ -119,7 +119,7 @@ class Listener(ConnectionListener):
             backlog=backlog if backlog > 0 else BACKLOG,
         )
         self._server = server
-        # A list in uvloop, where asyncio and the types have a tuple: compiled code is strict about that.
+        # uvloop has a list here, but asyncio and the stubs have a tuple, and compiled code checks the type.
         sockets = cast(Any, server).sockets
         address = sockets[0].getsockname()
         return str(address[0]), int(address[1])
@@ -130,7 +130,7 @@ class Listener(ConnectionListener):
         )
 
     def make_secure_client(self) -> Connection:
-        """For who has shaken hands where TLS alone is spoken."""
+        """Creates the connection for a client of the TLS-only port."""
         return Connection(
             self,
             self._connections.dirty,
@@ -141,11 +141,11 @@ class Listener(ConnectionListener):
         )
 
     def stop_accepting(self) -> None:
-        """Connections that are open stay so."""
+        """Closes the listening socket. Open connections stay open."""
         if self._server is not None:
             self._server.close()
 
-    # What connections tell
+    # ConnectionListener
 
     def client_connected(self, client: Connection) -> None:
         # TCP_NODELAY is on: uvloop and asyncio set it on every TCP connection themselves.
@@ -186,8 +186,8 @@ class Listener(ConnectionListener):
 
     def four_letter_word_received(self, client: Connection, word: str, mask: bytes) -> None:
         if word == "stmk" and len(mask) < MASK_BYTES and self._desk.allows(word):
-            return  # The mask is still to come; a word that is refused is refused without it.
-        # Counted before it is answered, and read no more: so `srvr` and `stat` show themselves in ZooKeeper.
+            return  # The mask has not arrived yet. A word that is not allowed is refused without it.
+        # The word is counted and reading stops before the reply, since ZooKeeper's `srvr` and `stat` show that state.
         self._statistics.received_count += 1
         client.counts.note_received(1)
         client.stop_reading()
@@ -197,7 +197,7 @@ class Listener(ConnectionListener):
         self._connections.flush_dirty()
 
     def client_writable(self, client: Connection) -> None:
-        """The peer takes answers again: those that waited for it are made."""
+        """Builds the replies that waited because the client was not reading or the slicer had no time."""
         if client.session is not None:
             self._dispatcher.resubmit(client)
         else:
@@ -225,21 +225,21 @@ class Listener(ConnectionListener):
                 return
             self._watches.sweep()
 
-    # Time
+    # Timeouts
 
     def close_silent(self, now_ms: int) -> None:
         """Ends connections that have been open for too long without a session."""
         limit_ms = now_ms - self._sessionless_timeout_ms
         for client, since_ms in list(self._sessionless.items()):
             if since_ms > limit_ms:
-                break  # in order of arrival
+                break  # The entries are in order of arrival.
             del self._sessionless[client]
             self._statistics.sessionless_expired_count += 1
             _log.info("client_never_spoke", peer=client.peer, timeout_ms=self._sessionless_timeout_ms)
             client.abort()
 
     async def serve(self) -> None:
-        """Polls for connections that never speak."""
+        """Once a second, closes the connections that have been without a session for too long."""
         while True:
             await asyncio.sleep(1)
             self.close_silent(monotonic_ms())

@@ -1,8 +1,8 @@
-"""Requests that change nothing in the tree: decode, answer from the replica, register the watch in the same step.
+"""Answers the requests that do not change the tree from the replica, and registers their watches.
 
-Each handler takes the connection, the request's frame and the ids that the connection had when the request came, and
-returns the reply's body or an error code. None awaits, so no change falls between the data that a client is given and
-the watch that it is given with it (docs/zookeeper-protocol.md#order). All raise JuteError on a short request.
+Each handler takes the connection, the request's frame and the credentials that the connection had when the request
+arrived. It returns the reply's body or an error code, and raises JuteError for a short request. No handler awaits, so
+no change can fall between a read and the watch that it sets (docs/zookeeper-protocol.md#order).
 """
 
 from __future__ import annotations
@@ -41,14 +41,14 @@ from zkbridge.watches.resume import resume_watches
 from zkbridge.watches.table import WatchTable
 
 _BODY: Final = 8
-"""Offset of a request's record behind its header."""
+"""The offset of a request's body, after its header."""
 
 _EMPTY: Final = b""
 _ADD_WATCH_DONE: Final = bytes(4)
 _ADD_WATCH_PERSISTENT: Final = 0
 _ADD_WATCH_RECURSIVE: Final = 1
 _NEVER_WATCHED: Final = "no path"
-"""What a null path is looked up as: a watcher type that is none is still found out first."""
+"""Replaces a null path in a lookup of watches, so that an invalid watcher type is still reported first."""
 
 COUNT_BYTES: Final = 4
 _ELEMENT_BYTES: Final = 32
@@ -56,7 +56,7 @@ _ELEMENT_BYTES: Final = 32
 
 
 def bytes_of_names(answer: bytes) -> int:
-    """What ZooKeeper counts of a list of names: those alone, without their lengths."""
+    """Returns the bytes of the names in an encoded list without their length prefixes, as ZooKeeper counts them."""
     return len(answer) - COUNT_BYTES - COUNT_BYTES * read_int(answer, 0)
 
 
@@ -65,7 +65,7 @@ ReadHandler = Callable[[Connection, bytes, Credentials], bytes | int | RefusedAn
 
 @final
 class ReadRequests:
-    """One handler for each opcode, found in `handlers`."""
+    """The handlers of all read requests. `handlers` maps each opcode to its method."""
 
     __slots__ = ("_namespaces", "_replica", "_watches", "handlers")
 
@@ -182,8 +182,8 @@ class ReadRequests:
         try:
             request = MultiReadRequest.decode(frame, _BODY)
         except JuteError:
-            # ZooKeeper decodes both lists with one decoder. A multi of writes passes it and is refused while results
-            # are made; anything else, two kinds in one list too, does not pass: then JuteError goes out from here.
+            # ZooKeeper has one decoder for multi and multiRead. A list of writes decodes, and fails when the results
+            # are built. Any other list, including a mixed one, does not decode, so the next line raises JuteError.
             MultiRequest.decode(frame, _BODY)
             return RefusedAnswer(MARSHALLING_ERROR, reads.NO_RESULTS)
         code, body = reads.read_multi(self._replica, request, credentials)
@@ -191,7 +191,10 @@ class ReadRequests:
         return body if code == OK else RefusedAnswer(code, body)
 
     def _note_multi(self, request: MultiReadRequest, credentials: Credentials) -> None:
-        """By namespace, as if each had come by itself; looked up again, since the results are one piece by now."""
+        """Records each read of a multiRead in the namespace statistics.
+
+        It looks up the znodes again, because the results are already encoded.
+        """
         for _, operation in request.operations:
             path = operation.path
             if path is None:
@@ -250,7 +253,7 @@ class ReadRequests:
         if request.mode not in (_ADD_WATCH_PERSISTENT, _ADD_WATCH_RECURSIVE):
             return MARSHALLING_ERROR
         if request.path is None:
-            return _ADD_WATCH_DONE  # as in ZooKeeper; nothing could ever fire it, so it is not kept
+            return _ADD_WATCH_DONE  # As in ZooKeeper. The watch could never fire, so it is not stored.
         self._watches.add_persistent(request.path, client, request.mode == _ADD_WATCH_RECURSIVE)
         return _ADD_WATCH_DONE
 

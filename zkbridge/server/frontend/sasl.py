@@ -1,4 +1,4 @@
-"""SASL packets of clients with a session: `zkbridge.sasl` has the exchange; what becomes of the client is decided here.
+"""Handles a client's SASL packets, and authenticates or disconnects it. `zkbridge.sasl` has the exchange itself.
 
 Source: ZooKeeper ZooKeeperServer.processSasl.
 """
@@ -25,23 +25,25 @@ _log = structlog.get_logger()
 NONCE_BYTES: Final = 30
 _BODY: Final = 8
 _ZXID: Final = 0
-"""Answers that are made out of order carry this."""
+"""The zxid in SASL replies, which are sent out of order."""
 
 
 @final
 class SaslHandler:
-    """Owner of the users' passwords. Without users every packet is answered with a null token, and the connection goes
-    on (docs/zookeeper-protocol.md#acls)."""
+    """Authenticates clients against the configured users' passwords.
+
+    Without users, every packet gets a null token and the connection stays open (docs/zookeeper-protocol.md#acls).
+    """
 
     def __init__(self, settings: SaslSettings | None, auth_rules: AuthRules) -> None:
-        """Raises ConfigError, which names the users' file and the cure."""
+        """Reads the users' file. Raises ConfigError, which names the file and the remedy."""
         self._passwords: Final = None if settings is None else read_users(settings)
         self._auth_rules: Final = auth_rules
         self._is_enforced: Final = "sasl" in auth_rules.enforced_schemes
         self._keeps_refused: Final = settings is not None and settings.keeps_refused and not self._is_enforced
 
     def receive(self, client: Connection, xid: int, frame: bytes) -> None:
-        """Answers at once, before what the client has asked for earlier. Raises ProtocolError."""
+        """Answers a SASL packet at once, ahead of the client's earlier requests. Raises ProtocolError."""
         try:
             token = GetSASLRequest.decode(frame, _BODY).token
         except JuteError as error:

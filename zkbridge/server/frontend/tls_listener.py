@@ -1,8 +1,7 @@
-"""Clients that come by TLS: on a port of their own, or on that of plain clients, told apart by the first byte.
+"""Accepts TLS clients, on a TLS-only port or on the plaintext port, where the first byte distinguishes them.
 
-The port is the one that etcd's clients have (`etcdcore.SecurePort`): who says nothing, is slow, or speaks garbage costs
-a socket and some time, and is cut. A connection reaches the listener once its handshake is done; from then on it is one
-like all others.
+It uses `etcdcore.SecurePort`, as etcd's client port does. A client that is silent, slow or sends garbage holds only a
+socket until it is disconnected. After its TLS handshake, a connection is passed to the listener like any other.
 
 Source: ZooKeeper NettyServerCnxnFactory (CnxnChannelHandler, DualModeSslHandler, CertificateVerifier).
 """
@@ -28,16 +27,16 @@ from zkbridge.tls.port_tls import PortTls
 _log = structlog.get_logger()
 
 LINES_MAX: Final = 10
-"""Handshakes that fail in one second and have a line of their own; the others are only counted."""
+"""The number of failed handshakes that are logged each second. Further ones are only counted."""
 _NO_SUCH_FAMILY: Final = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
 
 
 @final
 class TlsListener(SecureClients):
-    """Owner of the ports that speak TLS, from `open` to `close`."""
+    """Owns the ports that accept TLS, from `open` to `close`."""
 
     def __init__(self, settings: TlsSettings, auth_rules: AuthRules, statistics: ServerStatistics) -> None:
-        """Raises ConfigError, which names the file and the cure."""
+        """Loads the certificates. Raises ConfigError, which names the file and the remedy."""
         self._settings: Final = settings
         self._auth_rules: Final = auth_rules
         self._statistics: Final = statistics
@@ -69,7 +68,7 @@ class TlsListener(SecureClients):
         return sum(port.waiting_count for port in self._ports)
 
     async def open(self, group: asyncio.TaskGroup, listener: Listener, backlog: int) -> str:
-        """Opens the port that speaks TLS alone; returns where it is. Raises OSError if it can't be had."""
+        """Opens the TLS-only port and returns its address. Raises OSError."""
         settings = self._settings
         assert settings.port is not None, "there is such a port"
         host, self._port = await self._serve(group, listener, settings.host, settings.port, backlog, is_mixed=False)
@@ -78,7 +77,7 @@ class TlsListener(SecureClients):
     async def open_mixed(
         self, group: asyncio.TaskGroup, listener: Listener, host: str, port: int, backlog: int
     ) -> tuple[str, int]:
-        """Opens the port of plain clients, which takes others too. Raises OSError if it can't be had."""
+        """Opens a port for both plaintext and TLS clients, and returns its address. Raises OSError."""
         return await self._serve(group, listener, host, port, backlog, is_mixed=True)
 
     async def _serve(
@@ -105,22 +104,24 @@ class TlsListener(SecureClients):
         return str(address[0]), int(address[1])
 
     def close(self) -> None:
-        """No further clients; those who are through stay."""
+        """Closes the ports. Connections that have finished their handshake stay open."""
         while self._ports:
             self._ports.pop().close()
 
 
 async def _listening_sockets(host: str, port: int, backlog: int) -> list[socket.socket]:
-    """One for each address of the host; without a host one for each family, so that an address of IPv4 shows as such.
-    Raises OSError."""
+    """Returns a listening socket for each address of the host. Raises OSError.
+
+    Without a host there is one socket for each address family, so that IPv4 clients are not shown with IPv6 addresses.
+    """
     found = await asyncio.get_running_loop().getaddrinfo(
         host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
     )
     sockets: list[socket.socket] = []
     failed: OSError | None = None
-    # IPv4 first, whose address is the one that is told.
+    # IPv4 comes first, because the first socket's address is the one that is logged.
     for family, address in sorted({(one[0], one[4][0]) for one in found}):
-        # A port that the system chose is the same for each.
+        # If the system chose the port, all sockets use the same one.
         chosen = port or (sockets[0].getsockname()[1] if sockets else 0)
         try:
             sockets.append(socket.create_server((str(address), chosen), family=family, backlog=backlog))
@@ -138,7 +139,7 @@ async def _listening_sockets(host: str, port: int, backlog: int) -> list[socket.
 
 @final
 class _Witness(HandshakeWitness):
-    """Counts what fails, and tells of it, though not of a crowd one by one."""
+    """Counts failed TLS handshakes, and logs up to `LINES_MAX` of them each second."""
 
     def __init__(self, statistics: ServerStatistics) -> None:
         self._statistics: Final = statistics

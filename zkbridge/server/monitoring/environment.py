@@ -1,6 +1,6 @@
-"""What `envi` and the AdminServer tell of the process: ZooKeeper's names, with what stands for each here.
+"""Describes the process for `envi` and the AdminServer, under ZooKeeper's property names.
 
-Monitors look for some of Java's names, so they are all there: `java.version` is the version of the Python that runs.
+Monitoring tools expect some of Java's names, so all are present. For example, `java.version` is Python's version.
 """
 
 import getpass
@@ -18,7 +18,7 @@ MEBIBYTE: Final = 1 << 20
 
 
 def environment_of_process() -> Sequence[tuple[str, str]]:
-    """Behind the version, in ZooKeeper's order; ours at the end."""
+    """Returns the properties that follow `zookeeper.version`, in ZooKeeper's order, and then zkbridge's own."""
     home = os.environ.get("HOME", "?")
     total_mb, free_mb = _machine_memory_mb()
     return [
@@ -49,11 +49,11 @@ def _user_name() -> str:
     try:
         return getpass.getuser()
     except (KeyError, OSError):
-        return "?"  # as in Java, of a user that the system has no name for
+        return "?"  # Java reports the same for a user id without a name.
 
 
 def _machine_memory_mb() -> tuple[int, int]:
-    """The machine's memory: all, and what is free."""
+    """Returns the machine's total and free memory."""
     page = os.sysconf("SC_PAGE_SIZE")
     return os.sysconf("SC_PHYS_PAGES") * page // MEBIBYTE, os.sysconf("SC_AVPHYS_PAGES") * page // MEBIBYTE
 

@@ -1,4 +1,4 @@
-"""Where the four-letter words get their facts: the live server behind `protocol.four_letter`'s ABC."""
+"""Supplies the running server's status to the four-letter words and the AdminServer."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ from zkbridge.tree.acl import Acl
 from zkbridge.tree.paths import CONFIG_PATH
 
 STANDALONE_SERVER_ID: Final = 0
-"""What `conf` says. ZooKeeper alone says so too, though its sessions' ids are of server 1."""
+"""The server id that `conf` shows without an ensemble. ZooKeeper shows 0 too, though its session ids begin with 1."""
 
 
 @final
 class LiveFourLetterHandler(FourLetterHandler):
-    """Answers from the live facts. A class of its own: one class cannot have two compiled bases."""
+    """Answers four-letter words from a `LiveStatus`. It is separate since a class cannot have two compiled bases."""
 
     def __init__(self, facts: LiveStatus, whitelist: frozenset[str]) -> None:
         self._facts: Final = facts
@@ -49,7 +49,7 @@ class LiveFourLetterHandler(FourLetterHandler):
 
 @final
 class LiveStatus(AdminStatus):
-    """Reads the rooms when a word asks; keeps nothing."""
+    """Reads the server's current state for each monitoring request."""
 
     def __init__(self, mode: Mode, secure_clients: SecureClients | None) -> None:
         state = mode.state
@@ -207,7 +207,7 @@ class LiveStatus(AdminStatus):
 
     def reset_connections(self) -> None:
         for client in self._connections.clients:
-            self._statistics.sent_count += client.counts.sent_count  # the server's own count goes on
+            self._statistics.sent_count += client.counts.sent_count  # `crst` does not reset the server's total.
             client.counts.reset()
 
     def reset_server(self) -> None:
@@ -222,7 +222,7 @@ class LiveStatus(AdminStatus):
 
 
 def _distinct(lists: list[list[str]]) -> Iterator[str]:
-    """Each path once. Few are in two lists: only a persistent watch may stand beside one of another kind."""
+    """Yields each path once. Duplicates are rare: only a persistent watch can share a path with another kind."""
     first, *others = lists
     yield from first
     if any(others):
@@ -265,5 +265,5 @@ def _bytes_below(directory: Path) -> int:
             try:
                 total += os.stat(os.path.join(folder, name)).st_size
             except FileNotFoundError:
-                continue  # a log segment that was released meanwhile
+                continue  # A WAL segment was deleted meanwhile.
     return total

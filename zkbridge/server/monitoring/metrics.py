@@ -1,7 +1,7 @@
-"""Everything that the server measures, gathered when somebody asks: ZooKeeper's metrics and our own.
+"""Collects ZooKeeper's metrics and zkbridge's own on demand.
 
-Counters are read where they are counted. What `srst` resets is subtracted here, so that Prometheus, which gets them as
-they are, never sees one go back.
+The counters themselves are never reset, so Prometheus never sees one decrease. For `mntr`, this module subtracts their
+values at the last `srst`.
 """
 
 from __future__ import annotations
@@ -58,13 +58,13 @@ NEVER_HAPPENS: Final = (
     "throttled_ops",
     "unrecoverable_error_count",
 )
-"""Counters of things that this server does not do, so that 0 is the truth and an alert on them stays quiet."""
+"""ZooKeeper's counters of events that cannot occur in this server. They are exported as 0 for existing alerts."""
 _NEVER: Final = "Always 0: this does not happen here."
 
 
 @final
 class Meters:
-    """Keeps nothing but what the counters were at the last `srst`."""
+    """Builds the lists of metrics from the live state, and remembers the counters' values at the last `srst`."""
 
     def __init__(
         self,
@@ -94,7 +94,7 @@ class Meters:
         self._initialized: Final = Summary()
 
     def reset(self) -> None:
-        """`srst`, but for what `ServerStatistics` resets itself."""
+        """Resets for `srst` the metrics that `ServerStatistics` does not hold."""
         self._counted_before = {name: count for name, count, _ in self._counters()}
         self._exceeded_before = dict(self._replica.quotas.exceeded)
         watches = self._watches
@@ -106,7 +106,7 @@ class Meters:
         self._backend.reset_facts()
 
     def _note_start(self) -> None:
-        """Once: how the start went."""
+        """Records the durations of startup, the first time that the store reports them."""
         facts = self._backend.facts()
         if facts is not None and not self._opened.count:
             self._opened.observe(facts.open_ms)
@@ -114,10 +114,10 @@ class Meters:
             self._initialized.observe(facts.open_ms + self._statistics.load_ms.highest)
 
     def _counters(self) -> list[tuple[str, int, str]]:
-        """Name, count since the start, what it is."""
+        """Returns the name, the count since the start and the help text of each counter."""
         statistics = self._statistics
         event_bytes = self._watches.event_bytes
-        # Events for connections that ended before they were sent are no loss to what replies have taken so far.
+        # Events for a connection that closed are counted but never sent, which must not make this counter decrease.
         self._reply_bytes = max(self._reply_bytes, statistics.response_sizes.total - event_bytes)
         return [
             ("connection_rejected", statistics.connections_refused_count, "Connections refused by a limit."),
@@ -141,7 +141,7 @@ class Meters:
         ]
 
     def zookeeper_metrics(self) -> list[Metric]:
-        """ZooKeeper's counters and summaries that have a meaning here."""
+        """Returns those of ZooKeeper's counters and summaries that apply to this server."""
         statistics, watches = self._statistics, self._watches
         before = self._counted_before
         metrics: list[Metric] = [
@@ -179,13 +179,13 @@ class Meters:
             ),
             SummarySet("read_per_namespace", statistics.reads.summaries, "Bytes of reads by top-level znode."),
             SummarySet("write_per_namespace", statistics.writes.summaries, "Bytes of writes by top-level znode."),
-            # A number, since monitors take words for nothing or for a fault.
+            # This is a number, since monitoring tools ignore text values or treat them as errors.
             gauge("zkbridge_compiled", int(is_compiled()), "1 for the compiled build, 0 for the plain one."),
         ]
         return metrics
 
     def _quota_metrics(self) -> list[Metric]:
-        """Limits and use of all quotas below each top-level znode, and what was refused because of them."""
+        """Returns the quotas' limits, usage and refused writes for each top-level znode."""
         figures = namespace_figures(self._replica.znodes)
         exceeded = self._replica.quotas.exceeded
         before = self._exceeded_before
@@ -245,7 +245,7 @@ class Meters:
         return metrics
 
     def own_metrics(self) -> list[prometheus.Family]:
-        """The bridge's, and those of the store under etcd's names."""
+        """Returns zkbridge's own metrics, and the embedded store's under etcd's names."""
         committer, connections = self._committer, self._connections
         clients = connections.clients
         build = "compiled" if is_compiled() else "plain"

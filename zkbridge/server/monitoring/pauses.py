@@ -1,7 +1,7 @@
-"""Pauses of the whole server, as clients feel them: how much later than it should the loop comes to a timer.
+"""Measures pauses of the server as the delay with which the event loop runs a timer.
 
-ZooKeeper's JvmPauseMonitor asks the same of its threads. Whatever holds the loop up is in it: a garbage collection, a
-long answer, a machine that gives its processor to others, a process that was stopped.
+ZooKeeper's JvmPauseMonitor does the same with a thread. The delay includes garbage collections, long requests, a busy
+machine and a stopped process.
 """
 
 import asyncio
@@ -11,11 +11,11 @@ from zkbridge.server.clock import monotonic_ms
 from zkbridge.summary import Summary
 
 SLEEP_MS: Final = 500
-"""As ZooKeeper's `jvm.pause.sleep.time.ms`."""
+"""The sampling interval, equal to the default of ZooKeeper's `jvm.pause.sleep.time.ms`."""
 
 
 async def note_pauses(pauses_ms: Summary) -> None:
-    """Long-lived: one note for each sleep, most of them 0 or 1."""
+    """Sleeps repeatedly, and records by how much each sleep overran."""
     while True:
         began_ms = monotonic_ms()
         await asyncio.sleep(SLEEP_MS / 1000)

@@ -5,7 +5,7 @@ from mypy_extensions import mypyc_attr
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ClosePolicy:
-    """Has every close planned, whatever its size. The ensemble mode overrides that in `ensemble.lease_close`."""
+    """The default policy, which plans every close whatever its size. `ensemble.lease_close` overrides it."""
 
     def share_of(self, session_id: int) -> float:
         """Returns the share of one event-loop iteration's budget that planning this close takes. 0 means no limit."""
@@ -16,7 +16,7 @@ class ClosePolicy:
         return False
 
     def session_closed(self, session_id: int) -> None:
-        """The replica shows that the session has ended."""
+        """Called when the replica shows that the session has ended."""
 
     def writer_ended(self) -> None:
-        """This server is no longer the writer."""
+        """Called when this server stops being the writer."""

@@ -5,10 +5,10 @@ keys, in one revision. A mode's `ClosePolicy` may end a session in another way.
 
 Invariants:
 1. The lease of a session whose close is planned is revoked after that transaction.
-2. A close that was not written is tried again, until the replica shows that the session is over, another bridge is the
-   writer, or another one ends the session: its client has come back there.
-3. A write that had to wait for another one, or lost a race, is planned anew when its turn comes, as clients' are. With
-   the next tick it would find others before it again, and of many that write one parent one would go in a tick.
+2. A failed close is retried until the replica shows that the session has ended, another server is the writer, or the
+   client has reconnected to another server, which then expires the session.
+3. A close that waited for another write, or lost a race, is planned again at once, as a client's write is. If it waited
+   for the next tick, only one of many closes that change the same parent would succeed in each tick.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from zkbridge.tree.overlay import Overlay
 
 @final
 class SessionExpirer(WriterTask):
-    """`expired_count`: sessions that were silent for too long, since the start."""
+    """Plans and retries the closes of sessions. `expired_count` counts the expired sessions since the start."""
 
     def __init__(
         self,
@@ -58,7 +58,7 @@ class SessionExpirer(WriterTask):
     # The role
 
     def writer_began(self) -> None:
-        """What another writer had begun is found again: the table knows it."""
+        """Starts expiring sessions. The session table still has those that the previous writer failed to close."""
         self.is_writer = True
 
     def writer_ended(self) -> None:
@@ -71,19 +71,22 @@ class SessionExpirer(WriterTask):
     # Sessions
 
     def session_closed(self, session_id: int) -> None:
-        """The replica shows that it is over."""
+        """Forgets a session that the replica shows as ended, and revokes its lease if this server is the writer."""
         self._unwritten.pop(session_id, None)
         self._policy.session_closed(session_id)
         if self.is_writer:
             self._backend.revoke_lease(session_id)  # I1
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """The store's backstop has run out for these. Sessions end by the table's word all the same: a client may have
-        come back with a longer timeout than its lease was granted for."""
+        """Returns the expired leases that belong to open sessions, which the store must not revoke.
+
+        Only the session table expires sessions, since a client may have reconnected with a timeout longer than its
+        lease.
+        """
         return [lease_id for lease_id in lease_ids if self._table.get(lease_id) is not None]
 
     def expire(self, now_ms: int) -> None:
-        """Closes the sessions that were silent for too long. What is too much for one turn waits for the next look."""
+        """Closes the sessions that have timed out. Closes that exceed one call's budget wait for the next call."""
         for session in self._table.expired(now_ms, self._backend.expiry_delay_ms()):
             if self._ends(session.session_id):
                 self.expired_count += 1
@@ -98,13 +101,13 @@ class SessionExpirer(WriterTask):
                 self.write_close(session_id)
 
     def _ends(self, session_id: int) -> bool:
-        """Whether that is for this bridge to do."""
+        """Returns whether this server is responsible for expiring the session."""
         record = self._overlay.replica.sessions.get(session_id)
         return record is None or self._owners.ends(record.bridge)
 
     def write_close(self, session_id: int) -> None:
-        """Closes the session if that is still to be done."""
-        # Asked for each: a store that takes no writes drops the first at once, and nothing may follow it.
+        """Plans and submits the session's close, if it is still due."""
+        # This is checked for each close: a store that accepts no writes drops the first at once, and none may follow.
         if session_id not in self._unwritten or not self._committer.can_submit:
             return
         if not self._ends(session_id):  # I2
@@ -118,11 +121,11 @@ class SessionExpirer(WriterTask):
             del self._unwritten[session_id]
             self._committer.submit(plan, _Close(self, session_id))
         else:
-            # Another plan in flight closes it, and may come to nothing.
+            # Another plan in flight closes the session, but that plan may fail.
             self._committer.forget_view()
 
     def bridges_changed(self, live: frozenset[str]) -> None:
-        """The sessions of those that are gone have a whole timeout to come to another bridge."""
+        """Gives each session of a server that has died a full timeout, so that its client can reconnect elsewhere."""
         gone = self._owners.see(live)
         if gone:
             now_ms = monotonic_ms()
@@ -131,14 +134,16 @@ class SessionExpirer(WriterTask):
                     self._table.changed(record.session_id, record.timeout_ms, record.password, now_ms)
 
     def client_left(self, session_id: int) -> None:
-        """It had asked for the end of its session, and did not wait until that was planned."""
+        """Closes a session whose client sent closeSession and disconnected before that was planned."""
         if self.is_writer and self._table.closing(session_id) is not None:
             self._unwritten[session_id] = None
             self.write_close(session_id)
 
     def close_failed(self, plan: Plan) -> None:
-        """If it was the close of a session, it is tried again: closing one twice does no harm. Where another bridge
-        writes by now, the session lives on: its client may have come back there."""
+        """Schedules a retry if the failed plan was a session's close. Closing a session twice does no harm.
+
+        If another server is the writer by now, the session stays open, since its client may have reconnected there.
+        """
         if plan.opcode != opcodes.CLOSE_SESSION or self._table.get(plan.session_id) is None:
             return
         if self.is_writer:
@@ -149,7 +154,7 @@ class SessionExpirer(WriterTask):
 
 @final
 class _Close(PendingWrite):
-    """The end of a session that nobody asked for, or whose client has not waited for it."""
+    """Receives the outcome of a close for which no client waits."""
 
     __slots__ = ("_closer", "_session_id")
 

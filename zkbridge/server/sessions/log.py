@@ -1,18 +1,18 @@
-"""What an operator reads of sessions: opened, reattached, left by their connection, expired, closed.
+"""Logs the life of sessions: opened, reattached, disconnected, expired, closed.
 
-So that an id in an application's log is found in ours, each has a line. So that thousands of short sessions a second
-cost nothing and bury nothing, only the first LINES_MAX of a kind in a second do, and then one line has the sums.
+Each event gets a line, so that an operator can find a session id from an application's log. To keep thousands of short
+sessions cheap, only the first LINES_MAX events of a kind are logged each second, and one more line has the totals.
 
     session_opened session_id=0x1000… peer=10.0.0.7:41212 timeout_ms=30000
     session_disconnected session_id=0x1000… peer=10.0.0.7:41212
     session_expired session_id=0x1000… peer=10.0.0.7:41212 timeout_ms=30000 ephemerals=2
     sessions_summed_up opened=4012 closed=3998 lines_max=10
 
-`peer` is the connection that the session had last; "" if it has had none since this server's start.
+`peer` is the address of the session's last connection, or "" if it has had none since this server started.
 
 Invariants:
 1. A kind has at most LINES_MAX lines between two ticks, and a tick writes one line at most.
-2. Nothing of a client's data and no password gets here.
+2. Clients' data and passwords are never logged.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from zkbridge.types import hex_of
 _log = structlog.get_logger()
 
 LINES_MAX: Final = 10
-"""Lines of one kind in a second: enough to see how many clients a server has that come and go by hand."""
+"""The lines that are logged each second for each kind of event."""
 
 TICK_S: Final = 1.0
 
 
 @final
 class SessionLog:
-    """Counts, and writes what is few."""
+    """Counts session events, and logs the first `LINES_MAX` of each kind in each second."""
 
     __slots__ = ("_closed", "_disconnected", "_expired", "_opened", "_reattached", "_refused")
 
@@ -47,45 +47,45 @@ class SessionLog:
         self._closed = 0
 
     def opened(self, session_id: int, peer: str, timeout_ms: int) -> None:
-        """A new session, whose client has its answer or will find it gone."""
+        """Logs a new session."""
         self._opened += 1
         if self._opened <= LINES_MAX:
             _log.info("session_opened", session_id=hex_of(session_id), peer=peer, timeout_ms=timeout_ms)
 
     def only_counts_opened(self) -> bool:
-        """Whether a session opened now has no line. It is counted then, and nobody has to make up what to say."""
+        """Counts an opened session and returns True if it is past the limit, so that the caller need not format it."""
         if self._opened < LINES_MAX:
             return False
         self._opened += 1
         return True
 
     def only_counts_closed(self) -> bool:
-        """The same of one that was closed."""
+        """Counts a closed session and returns True if it is past the limit, so that the caller need not format it."""
         if self._closed < LINES_MAX:
             return False
         self._closed += 1
         return True
 
     def reattached(self, session_id: int, peer: str, timeout_ms: int) -> None:
-        """Its client came back on another connection."""
+        """Logs that a client has reconnected to its session."""
         self._reattached += 1
         if self._reattached <= LINES_MAX:
             _log.info("session_reattached", session_id=hex_of(session_id), peer=peer, timeout_ms=timeout_ms)
 
     def reattach_refused(self, session_id: int, peer: str) -> None:
-        """A client asked for a session that is over, or had the wrong password."""
+        """Logs that a client tried to reconnect to a session that has ended, or with the wrong password."""
         self._refused += 1
         if self._refused <= LINES_MAX:
             _log.info("session_reattach_refused", session_id=hex_of(session_id), peer=peer)
 
     def disconnected(self, session_id: int, peer: str) -> None:
-        """Its connection is gone; the session waits for its client until it expires."""
+        """Logs that a session has lost its connection. The session stays open until it expires."""
         self._disconnected += 1
         if self._disconnected <= LINES_MAX:
             _log.info("session_disconnected", session_id=hex_of(session_id), peer=peer)
 
     def expired(self, session_id: int, peer: str, timeout_ms: int, ephemeral_count: int) -> None:
-        """Its client was silent for too long, and it is over."""
+        """Logs that a session has expired."""
         self._expired += 1
         if self._expired <= LINES_MAX:
             _log.info(
@@ -97,13 +97,13 @@ class SessionLog:
             )
 
     def closed(self, session_id: int, peer: str, ephemeral_count: int) -> None:
-        """Its client, or a foreign hand, ended it."""
+        """Logs that a session was closed by its client or by a foreign write."""
         self._closed += 1
         if self._closed <= LINES_MAX:
             _log.info("session_closed", session_id=hex_of(session_id), peer=peer, ephemerals=ephemeral_count)
 
     def tick(self) -> None:
-        """Begins a new second; what had no lines of its own in the last one is summed up, all of its kind included."""
+        """Logs the total of each kind of event that exceeded the limit in the last second, and resets the counts."""
         many: dict[str, int] = {}
         for kind, count in (
             ("opened", self._opened),
@@ -121,7 +121,7 @@ class SessionLog:
             _log.info("sessions_summed_up", lines_max=LINES_MAX, **many)
 
     async def serve(self) -> None:
-        """Ticks once a second, and once more at the end."""
+        """Calls `tick` once a second, and once more at shutdown."""
         try:
             while True:
                 await asyncio.sleep(TICK_S)

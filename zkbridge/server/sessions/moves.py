@@ -1,11 +1,11 @@
-"""Clients who come with a session that another bridge holds, or that this one has not heard of yet.
+"""Moves a session to this server when its client reconnects here.
 
-    client -> here: attach     the session's key is put with our name, if nobody has touched it since
-    replica shows it           here: the client is answered; there: the old connection is cut
+This server writes its own name into the session's key, unless the key has changed meanwhile. When that write is
+applied, this server answers the client, and the previous server closes the old connection.
 
 Invariants:
-1. A client is answered when the replica shows that its session is ours, so nothing of the old connection follows.
-2. A session is unknown only if the store says so: the replica has caught up with a barrier before a client hears it.
+1. The client is answered only when the replica shows the move, so no request of the old connection follows.
+2. A session is reported as unknown only after the replica has caught up with a barrier.
 """
 
 from __future__ import annotations
@@ -34,16 +34,16 @@ _log = structlog.get_logger()
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Attacher(ABC):
-    """Who answers a client whose session is here."""
+    """Answers the connect request of a reconnecting client."""
 
     @abstractmethod
     def attach_here(self, client: Connection, request: ConnectRequest) -> None:
-        """The session is ours, or it is refused for good."""
+        """Attaches the client to its session, which is now this server's, or answers that the session has expired."""
 
 
 @final
 class ReturningClient:
-    """A client who comes with a session, until it is answered."""
+    """A client that reconnects to its session and has not been answered yet."""
 
     __slots__ = ("_attacher", "client", "request")
 
@@ -53,7 +53,7 @@ class ReturningClient:
         self.request: Final = request
 
     def attach_here(self) -> None:
-        """See `Attacher`. A client who has gone meanwhile leaves its session as it is."""
+        """Has the attacher answer the client, unless the client has disconnected meanwhile."""
         if not self.client.is_closing:
             self._attacher.attach_here(self.client, self.request)
 
@@ -79,7 +79,7 @@ class SessionMoves:
         self._owners: Final = owners
 
     def fetch(self, returning: ReturningClient) -> None:
-        """`attach_here` follows, at once if the session is here already."""
+        """Moves the client's session to this server if necessary, and then calls `returning.attach_here`."""
         record = self._overlay.replica.sessions.get(returning.request.session_id)
         if record is not None and record.bridge == self._owners.own:
             returning.attach_here()
@@ -89,7 +89,7 @@ class SessionMoves:
             self.take_over(returning)
 
     def take_over(self, returning: ReturningClient) -> None:
-        """The replica is as new as the client's question."""
+        """Submits the write that moves the session here. The replica must have it, or have passed a barrier."""
         client, request = returning.client, returning.request
         if client.is_closing:
             return
@@ -98,7 +98,7 @@ class SessionMoves:
             returning.attach_here()
             return
         if not self._committer.can_submit:
-            client.abort()  # It comes again, here or elsewhere.
+            client.abort()  # The client retries, here or on another server.
             return
         timeout_ms = self._table.negotiate(request.time_out)
         context = server_context(self._keyspace, wall_ms())
@@ -107,12 +107,12 @@ class SessionMoves:
             self._table.heard_elsewhere(request.session_id, monotonic_ms())
             self._committer.submit(plan, _Move(self, returning))
         else:
-            client.abort()  # A plan in flight ends the session. When the client comes again, that is decided.
+            client.abort()  # A plan in flight closes the session. It is decided when the client retries.
 
 
 @final
 class _Asked(BarrierToken):
-    """An attach to a session that the replica did not show."""
+    """A barrier that resumes a reconnect to a session which the replica did not have."""
 
     __slots__ = ("_moves", "_returning")
 
@@ -132,7 +132,7 @@ class _Asked(BarrierToken):
 
 @final
 class _Move(PendingWrite):
-    """The session's key, on its way with our name."""
+    """Receives the outcome of the write that moves a session to this server."""
 
     __slots__ = ("_moves", "_returning")
 

@@ -1,5 +1,4 @@
-"""Where sessions are written down when clients open them or come back with one: the interface that the keeper sees,
-and the desk that plans them here."""
+"""Writes new and moved sessions to the store: the `SessionOpener` interface, and its local implementation."""
 
 from __future__ import annotations
 
@@ -19,51 +18,51 @@ from zkbridge.sessions.owners import SessionOwners
 from zkbridge.tree.overlay import Overlay
 
 LEASE_SLACK_MS: Final = 15_000
-"""How much longer than its session a lease lives: renewals are batched by ticks and a restart has to fit in."""
+"""How much longer than its session a lease lives. It covers the batching of renewals and a restart."""
 
 
 def lease_ttl_s(timeout_ms: int, slack_ms: int) -> int:
-    """Whole seconds, rounded up, for a session's lease."""
+    """Returns the TTL of a session's lease in seconds, rounded up."""
     return (timeout_ms + slack_ms + 999) // 1000
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SessionApplicant(Attacher):
-    """Who asks for sessions in the name of clients. Sees in the replica that a new one is there."""
+    """Requests sessions for clients. It learns that one is open when the replica applies it."""
 
     __slots__ = ()
 
     @abstractmethod
     def opening_failed(self, session_id: int) -> None:
-        """The new session was not written, or nobody knows: its client has to come again."""
+        """Called when the new session was not written, or its outcome is unknown. The client has to reconnect."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SessionOpener(ABC):
-    """Has sessions written down."""
+    """Writes sessions to the store, directly or through the leader."""
 
     __slots__ = ()
 
     @property
     @abstractmethod
     def can_open(self) -> bool:
-        """Whether a new session can be written, now or once the writer has changed."""
+        """True if a new session can be written now, or can wait for the next writer."""
 
     @abstractmethod
     def open(self, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes) -> None:
-        """A new session of this bridge."""
+        """Opens a new session that belongs to this server."""
 
     @abstractmethod
     def fetch(self, returning: ReturningClient) -> None:
-        """`attach_here` follows once the replica shows that the session is this bridge's, or that it is none."""
+        """Moves a session to this server. Calls `attach_here` when the replica shows the move or its refusal."""
 
     def forward_close(self, session_id: int) -> None:  # noqa: B027  # only an ensemble has a writer elsewhere
-        """Its client has asked for the end and left before that was placed. Tells the writer, if that is another."""
+        """Forwards to the writer, if that is another server, a close whose client left before it was submitted."""
 
 
 @final
 class LocalSessionOpener(SessionOpener):
-    """Plans them here. Invariant: a lease is granted before the transaction that opens its session."""
+    """Plans the writes of sessions on this server. It grants a session's lease before it submits the opening."""
 
     __slots__ = ("_backend", "_committer", "_keyspace", "_lease_slack_ms", "_moves", "_overlay", "_owners")
 
@@ -91,8 +90,8 @@ class LocalSessionOpener(SessionOpener):
         return self._committer.can_submit
 
     def open(self, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes) -> None:
-        # An opening that the last writer did not decide comes when this one begins, which may fail at once for want of
-        # room; or another bridge gave out this id. The client comes again and gets the next one.
+        # A new writer resubmits undecided openings, and may find its disk full. Or another server has used this id. In
+        # both cases the client reconnects and gets the next id.
         if not self._committer.can_submit or self._overlay.is_session_open(session_id):
             applicant.opening_failed(session_id)
             return
@@ -107,7 +106,7 @@ class LocalSessionOpener(SessionOpener):
 
 @final
 class _Opening(PendingWrite):
-    """A new session on its way. Its client gets its answer when the replica shows the session."""
+    """Reports a failed opening to the applicant. On success, the client is answered when the replica applies it."""
 
     __slots__ = ("_applicant",)
 

@@ -18,14 +18,14 @@ class TouchReporter:
         self._heard: dict[int, None] = {}
 
     def begin(self) -> None:
-        """Clients may connect from now on, so `silence_ms` starts at 0."""
+        """Called when clients may connect, so that `silence_ms` starts at 0."""
 
     def hear(self, session_id: int) -> None:
         """Records that the session's client was active."""
         self._heard[session_id] = None
 
     def forget(self, session_id: int) -> None:
-        """The session has ended, or has moved to another server."""
+        """Stops reporting a session that has ended or has moved to another server."""
         self._heard.pop(session_id, None)
 
     def report(self) -> None:
@@ -33,7 +33,7 @@ class TouchReporter:
         self._renew(self._take_touched())
 
     def silence_ms(self) -> int:
-        """Returns for how long the server that expires this server's sessions may have received no report."""
+        """Returns how long the server that expires the sessions may have been without a report from this one."""
         return 0
 
     def _take_touched(self) -> dict[int, None]:

@@ -1,9 +1,10 @@
-"""Clients and their sessions: opened, attached, renewed, let go. `expirer` ends those that nobody closes.
+"""Connects clients to their sessions, and keeps the session table in step with the replica.
 
-A session is a lease and a session key with the same number. The lease is the backstop for when every bridge is gone; it
-is renewed only because bytes came from the client, so a session that this bridge lost sight of ends all the same.
+In the store, a session is a lease and a key with the same id. `expirer` normally ends a silent session, and the lease
+ends it if every server is gone. The lease is renewed only when the client sends something, so even a session that this
+server has lost track of ends.
 
-Invariant: a session is opened, moved or over when the replica has applied it, never before.
+Invariant: a session is opened, moved or ended when the replica applies that change, never before.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ _log = structlog.get_logger()
 
 @final
 class SessionTracker(SessionApplicant):
-    """Owner of the session table."""
+    """Handles connect requests, touches sessions, and applies session changes to the session table."""
 
     def __init__(
         self,
@@ -82,7 +83,7 @@ class SessionTracker(SessionApplicant):
     # Handshake
 
     def connect(self, client: Connection, frame: bytes, can_write: bool) -> None:
-        """The first frame of a connection. Raises ProtocolError if the connection has to end without an answer."""
+        """Handles a connect request. Raises ProtocolError if the connection has to be closed without a reply."""
         try:
             request = ConnectRequest.decode(frame)
         except JuteError as error:
@@ -116,10 +117,12 @@ class SessionTracker(SessionApplicant):
         self._desk.open(self, session_id, timeout_ms, password)
 
     def _serve_read_only(self, client: Connection, request: ConnectRequest) -> None:
-        """A session that exists goes on with the tree as it is here, though the majority may end it meanwhile; a new
-        one is nobody's but this connection's.
+        """Connects a read-only client while there is no quorum.
 
-        Differs: ZooKeeper takes only sessions here that are local to one server.
+        An existing session is attached, although the majority may expire it meanwhile. A new session is local to the
+        connection.
+
+        Differs: in read-only mode, ZooKeeper accepts only local sessions.
         """
         if request.session_id != 0:
             self.attach_here(client, request)
@@ -152,13 +155,14 @@ class SessionTracker(SessionApplicant):
         self._heard.hear(session.session_id)
         session.seen_from(client.peer_host, client.peer_port)
         self.log.reattached(session.session_id, session.peer, session.timeout_ms)
-        # The client shall see what its last connection has asked for, or it asks for it again: an ephemeral of a lock.
+        # The reply waits for the writes of the previous connection. Otherwise the client might repeat one, such as the
+        # create of a lock's ephemeral.
         answer = _Reattachment(self, client, session, with_read_only)
         if client.is_read_only or self._committer.follow_session(session.session_id, answer):
             answer.leave()
 
     def answer_returned(self, client: Connection, session: Session, with_read_only: bool) -> None:
-        """The client of `attach_here` need not wait any longer."""
+        """Sends the connect response that `attach_here` delayed, unless the client has disconnected."""
         if client.is_closing:
             self._table.detach(session.session_id, client)
         else:
@@ -183,27 +187,27 @@ class SessionTracker(SessionApplicant):
         client.established()
 
     def be(self, server_id: int) -> None:
-        """This bridge has a name among others; its sessions' ids begin with it."""
+        """Sets the id that this server has claimed on an external etcd. It is the first byte of new session ids."""
         self._owners.be(str(server_id))
         self._ids = SessionIds(server_id, wall_ms())
 
-    # What the replica says
+    # Changes in the replica
 
     def give_time(self) -> None:
-        """Every session has its whole timeout ahead, from now on."""
+        """Restarts the timeout of every session."""
         now_ms = monotonic_ms()
         for record in self._replica.sessions.values():
             self._table.changed(record.session_id, record.timeout_ms, record.password, now_ms)
 
     def restored(self) -> None:
-        """The replica is loaded: every session in it gets its full timeout anew."""
+        """Adds the sessions of the newly loaded replica to the table, each with its full timeout."""
         self._heard.begin()
         now_ms = monotonic_ms()
         for record in self._replica.sessions.values():
             self._table.opened(record.session_id, record.timeout_ms, record.password, now_ms)
 
     def changes_applied(self, changes: list[Change]) -> None:
-        """A revision that concerned sessions has been applied (I2)."""
+        """Updates the session table and the connections for the session changes of one applied revision."""
         for change in changes:
             if isinstance(change, SessionOpened):
                 self._opened(change)
@@ -230,7 +234,7 @@ class SessionTracker(SessionApplicant):
             self._establish(holder, session, with_read_only)
 
     def _moved(self, session_id: int) -> None:
-        """Another bridge holds it from now on; nothing that its old connection asks for takes effect any more."""
+        """Closes the connection of a session that has moved to another server. Its requests no longer take effect."""
         self._heard.forget(session_id)
         session = self._table.get(session_id)
         holder = None if session is None else session.let_go()
@@ -249,23 +253,23 @@ class SessionTracker(SessionApplicant):
         elif session.peer and not self.log.only_counts_closed():
             self.log.closed(session_id, session.peer, _count_deleted(changes))
         holder = session.let_go()
-        # A client that asked for the end gets its answer first; one whose session expired gets no packet.
+        # A client that sent closeSession gets its reply first. One whose session expired gets no packet.
         if isinstance(holder, Connection) and not holder.is_leaving:
             holder.abort()
 
     # Liveness
 
     def knows(self, session_id: int) -> bool:
-        """Whether the session is in the tree, and not just a read-only connection's."""
+        """Returns whether the session is in the store, as opposed to being local to a read-only connection."""
         return self._table.get(session_id) is not None
 
     def touch(self, session: Session, now_ms: int) -> None:
-        """Bytes came from the session's client."""
+        """Records activity of the session's client."""
         self._table.touch(session, now_ms)
         self._heard.hear(session.session_id)
 
     def detach(self, client: Connection) -> None:
-        """A connection is gone; its session is not."""
+        """Detaches a closed connection from its session, which stays open unless the client had asked to close it."""
         session_id = client.session_id
         if session_id and self._table.detach(session_id, client):
             self.log.disconnected(session_id, client.peer)
@@ -273,7 +277,7 @@ class SessionTracker(SessionApplicant):
                 self._closer.client_left(session_id)
                 self._desk.forward_close(session_id)
 
-    # The fate of an opening
+    # SessionApplicant
 
     def opening_failed(self, session_id: int) -> None:
         client, _ = self._opening.pop(session_id, (None, False))
@@ -281,7 +285,7 @@ class SessionTracker(SessionApplicant):
             client.abort()
 
     async def serve(self) -> None:
-        """Reports who was heard, twice a tick."""
+        """Twice a tick, reports the touched sessions and logs the exceeded quotas."""
         pause_s = self._tick_ms / 2000
         while True:
             await asyncio.sleep(pause_s)
@@ -289,7 +293,7 @@ class SessionTracker(SessionApplicant):
             self._tell_quotas()
 
     def _tell_quotas(self) -> None:
-        """Limits that were passed since the last time, one line a path and figure."""
+        """Logs the quotas that were exceeded since the last call, with one line for each path and kind of limit."""
         for warning in self._replica.quotas.take_warnings():
             _log.warning(
                 "quota_exceeded",
@@ -303,13 +307,13 @@ class SessionTracker(SessionApplicant):
 
 
 def _count_deleted(changes: list[Change]) -> int:
-    """How many ephemerals the end of a session took along."""
+    """Returns the number of ephemerals that a session's close has deleted."""
     return sum([isinstance(change, ZnodeDeleted) for change in changes])
 
 
 @final
 class _Reattachment(PendingWrite):
-    """The answer to a client who has come back to its session, behind what its last connection has asked for."""
+    """Delays the connect response to a reconnecting client until the writes of its previous connection are decided."""
 
     __slots__ = ("_client", "_keeper", "_session", "_with_read_only")
 
@@ -335,4 +339,4 @@ class _Reattachment(PendingWrite):
         if is_decided:
             self.leave()
         else:
-            self._client.abort()  # Nobody knows whether it will take effect; the client comes again.
+            self._client.abort()  # The earlier write's outcome is unknown, so the client has to reconnect.

@@ -1,4 +1,4 @@
-"""Marks a new tree with the schema version that its keys have; the loader has refused an unknown one."""
+"""Writes the format version of the keyspace into a new tree. The loader refuses a version that it does not know."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zkbridge.server.writer.role import WriterTask
 
 @final
 class FormatMark(WriterTask):
-    """Written by the first writer; one that loaded the tree before that may write it again."""
+    """Writes the format key when this server becomes the writer, if the key was missing when it loaded the tree."""
 
     def __init__(self, committer: Committer, keyspace: Keyspace) -> None:
         self._committer: Final = committer
@@ -22,7 +22,7 @@ class FormatMark(WriterTask):
         self._is_missing = False
 
     def loaded(self, has_format: bool) -> None:
-        """What the store had."""
+        """Records whether the loaded tree had the format key."""
         self._is_missing = not has_format
 
     def writer_began(self) -> None:

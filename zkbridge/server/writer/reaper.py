@@ -1,4 +1,4 @@
-"""Deletes containers and TTL znodes whose time has come.
+"""Deletes empty containers and expired TTL znodes.
 
 Source: ZooKeeper ContainerManager; docs/zookeeper-protocol.md#containers.
 """
@@ -25,12 +25,12 @@ from zkbridge.tree.znode import CONTAINER_OWNER, is_session_owner, ttl_of
 _log = structlog.get_logger()
 
 SCAN_STEP: Final = 2000
-"""Containers and TTL znodes that one step of a scan checks."""
+"""The number of containers and TTL znodes that one slice of a scan checks."""
 
 
 @final
 class Reaper(WriterTask):
-    """One scan for each interval; at most `per_minute_max` deletions a minute, spread evenly."""
+    """Scans for containers and TTL znodes to delete once per interval, and deletes up to `per_minute_max` a minute."""
 
     def __init__(
         self,
@@ -59,7 +59,7 @@ class Reaper(WriterTask):
         self._is_writer = False
 
     async def serve(self) -> None:
-        """Long-lived."""
+        """Scans periodically while this server is the writer, and spreads the deletions evenly."""
         while True:
             await asyncio.sleep(self._interval_ms / 1000)
             for path in await self.candidates() if self._is_writer else ():
@@ -67,7 +67,7 @@ class Reaper(WriterTask):
                 await asyncio.sleep(self._pause_s)
 
     async def candidates(self) -> list[str]:
-        """Childless containers that once had a child, and childless TTL znodes that were not written for their TTL."""
+        """Returns the childless containers and TTL znodes that are due for deletion."""
         paths = [*self._replica.containers, *self._replica.ttl_znodes]
         due: list[str] = []
         for start in range(0, len(paths), SCAN_STEP):
@@ -88,9 +88,9 @@ class Reaper(WriterTask):
         return age_ms > ttl_of(znode.owner)
 
     def reap(self, path: str) -> None:
-        """Deletes a candidate. A client may have used it since, or made another znode in its place."""
+        """Deletes a candidate if it is still due. A client may have used or recreated it since the scan."""
         if not (self._is_writer and self._committer.can_submit and self._is_due(path, wall_ms())):
-            return  # the next scan finds it again
+            return  # The next scan finds it again.
         plan = plan_delete_container(path, self._overlay, server_context(self._keyspace, wall_ms()))
         if isinstance(plan, Plan):
             self._committer.submit(plan, _Deletion(self, path))
@@ -100,7 +100,7 @@ class Reaper(WriterTask):
 
 @final
 class _Deletion(PendingWrite):
-    """If it had to wait for another write, or lost a race, its turn is now: the next scan may find others before it."""
+    """Receives a deletion's outcome. It retries a lost race at once, since the next scan could lose again."""
 
     __slots__ = ("_path", "_reaper")
 

@@ -1,14 +1,15 @@
-"""The role of the writer: held by the one bridge that may put the tree's keys, from the moment its fence is applied.
+"""The writer role, which a server holds from the moment its write of the fence key is applied.
 
-    IDLE --may write--> TAKING --fence applied--> HELD       (only the writer ends sessions, reaps and settles)
-      ^                    ^---dropped, or an etcd client has moved the fence
-      '---- may write no more, from any state
+    IDLE --may write--> TAKING --fence applied--> HELD
+      ^                    ^---dropped, or an etcd client has changed the fence
+      '---- may no longer write, from any state
 
-On the embedded store, the server whose member leads may write. The member of a standalone server always leads.
+On the embedded store, the server whose member leads may write. The member of a standalone server always leads. Only
+the writer expires sessions, deletes containers and repairs parents.
 
 Invariants:
-1. Duties begin once the role is held and end at once when it is lost.
-2. One take-over is on its way at a time, and each has a value of its own.
+1. The writer tasks begin when the role is held, and end as soon as it is lost.
+2. At most one take-over (a write of the fence key) is in flight, and each has a unique value.
 """
 
 from __future__ import annotations
@@ -31,20 +32,20 @@ _log = structlog.get_logger()
 @trait
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriterTask:
-    """Something that only the writer does."""
+    """A component that is notified when this server starts or stops being the writer."""
 
     __slots__ = ()
 
     @abstractmethod
     def writer_began(self) -> None:
-        """This bridge is the writer from now on."""
+        """Called when this server has become the writer."""
 
     @abstractmethod
     def writer_ended(self) -> None:
-        """It is no more, or will not be: nothing may be submitted."""
+        """Called when this server has lost the writer role or stopped acquiring it. Nothing may be submitted."""
 
     def writes_resumed(self) -> None:
-        """The store has room again."""
+        """Called on the writer when the store accepts writes again after its disk was full."""
         return
 
 
@@ -60,17 +61,17 @@ class WriterRole(ABC):
         """
 
 
-_FENCE_VALUE: Final = Struct("<QQI")  # member, nonce of its bridge's start, number of the take-over
+_FENCE_VALUE: Final = Struct("<QQI")  # member id, nonce of the process, number of the take-over
 
 
 def writer_of(fence_value: bytes) -> int:
-    """The member beside which the writer is, 0 if the fence does not say."""
+    """Returns the member id of the writer that wrote this fence, or 0 if the value is not a fence's."""
     return int(_FENCE_VALUE.unpack(fence_value)[0]) if len(fence_value) == _FENCE_VALUE.size else 0
 
 
 @final
 class WritePermit:
-    """Whether this bridge may be the writer. Only the role changes it."""
+    """A shared flag that is set while this server's member leads, so that it may write. Only the role changes it."""
 
     __slots__ = ("may_write",)
 
@@ -83,7 +84,7 @@ class WritePermit:
 
 @final
 class FencedRole(WriterRole):
-    """Owner of the fence. `duties` begin and end with it, in their order."""
+    """Acquires the writer role by writing the fence key. It begins and ends `tasks` in the given order."""
 
     def __init__(
         self,
@@ -104,7 +105,7 @@ class FencedRole(WriterRole):
         self._is_held = False
 
     def take_over(self) -> None:
-        """Puts the fence, if this bridge may; the role is held once that is applied."""
+        """Writes the fence key if this server may write. The role is held once that write is applied."""
         if self._permit.may_write and not self._is_taking and not self._is_held:  # I2
             self._is_taking = True
             self._is_known.clear()
@@ -117,7 +118,7 @@ class FencedRole(WriterRole):
         return self._is_held or not self._permit.may_write
 
     def fence_applied(self, token: WriteToken, revision: int) -> None:
-        """The store has applied the fence of this take-over."""
+        """Begins the writer tasks, now that the store has applied this server's fence, unless it no longer leads."""
         assert self._committer.fence_taken(token, revision), "only a take-over has a token that is no plan"
         self._is_taking = False
         if not self._permit.may_write:
@@ -130,19 +131,21 @@ class FencedRole(WriterRole):
             duty.writer_began()
 
     def fence_dropped(self) -> None:
-        """The store did not take it; whoever waits for it tries again."""
+        """Records that the store did not write the fence, and wakes `acquire` so that its caller retries."""
         self._is_taking = False
         self._is_known.set()
 
     def look_at_fence(self) -> None:
-        """After a refusal. If the fence has moved though this bridge may write, an etcd client did it: it is taken
-        back."""
+        """Takes the fence back if the committer has lost it while the role is held, as after an etcd client's write."""
         if self._is_held and self._committer.is_deposed:
             self._take_back()
 
     def fence_seen(self, value: bytes) -> None:
-        """Other bridges don't know to whom they should turn under a fence that is no writer's, and no write of this one
-        may ever be refused for it."""
+        """Takes the fence back if another value has replaced it while the role is held.
+
+        Followers cannot find the writer under a foreign value, and no refused write of this server may ever reveal the
+        change.
+        """
         if self._is_held and value != self._committer.fence_value:
             self._committer.lose_fence()
             self._take_back()
@@ -153,15 +156,17 @@ class FencedRole(WriterRole):
         self.take_over()
 
     def store_writable(self) -> None:
-        """The store takes writes again; it may have dropped a take-over meanwhile, the first one too."""
+        """Retries a dropped take-over and resumes the writer tasks, now that the store accepts writes again."""
         self.store_progressed()
         if self._is_held:
             for duty in self._duties:
                 duty.writes_resumed()
 
     def store_progressed(self) -> None:
-        """The store may have dropped a take-over, or cost the committer its fence, since too many commands waited.
-        Nobody else tells when that ends."""
+        """Restores the fence if an overloaded store has dropped a take-over or cost the committer its fence.
+
+        The feed calls this after each batch, because there is no notification that an overload has ended.
+        """
         self.look_at_fence()
         if self._take_over_count:
             self.take_over()
@@ -169,24 +174,24 @@ class FencedRole(WriterRole):
     # Changes of leader
 
     def is_under(self, fence_value: bytes) -> bool:
-        """Whether that is the fence of this role, applied here or on its way: others may have applied it before."""
+        """Returns whether this is the server's current fence, which others may apply before this server does."""
         return self._permit.may_write and fence_value == self._committer.fence_value
 
     def may_begin(self) -> None:
-        """This bridge's member leads, and has applied all that came before."""
+        """Starts a take-over, because this server's member leads and has applied all earlier entries."""
         if not self._permit.may_write:
             self._permit.change(may_write=True)
             self.take_over()
 
     def must_end(self) -> None:
-        """It leads no more. What is in flight is still decided."""
+        """Gives up the role, because this server's member no longer leads. Writes in flight are still decided."""
         if self._permit.may_write:
             self._permit.change(may_write=False)
             self._committer.lose_fence()
-            self._end_duties()  # also if a take-over is on its way: requests wait for it
+            self._end_duties()  # Requests may also be waiting for a take-over in flight.
 
     def other_leads(self) -> None:
-        """Who writes is known: another bridge, now or soon."""
+        """Ends the wait in `acquire`, because another server is the writer or is about to be."""
         self._is_known.set()
 
     def _end_duties(self) -> None:

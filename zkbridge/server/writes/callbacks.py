@@ -1,7 +1,6 @@
-"""What clients' requests hear from the store: the fate of their plans, or of the view that they were decided on.
+"""Callbacks that deliver an outcome from the store to one entry of one connection's pipeline.
 
-Each leads from the store's word back to one entry of one connection's pipeline. Invariant: a connection that has ended
-is told nothing, and what it has asked for takes effect or not all the same.
+Invariant: a closed connection gets no reply, and its closing does not affect the writes that it has in flight.
 """
 
 from __future__ import annotations
@@ -27,28 +26,28 @@ _log = structlog.get_logger()
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PipelineOwner(ABC):
-    """Who answers what stands ready in a pipeline."""
+    """Sends the replies of pipelines and submits their waiting writes. The dispatcher implements it."""
 
     @abstractmethod
     def drain(self, client: Connection) -> None:
-        """Answers what can be answered at the head of the client's pipeline."""
+        """Sends the replies that are ready at the head of the client's pipeline."""
 
     @abstractmethod
     def resubmit(self, client: Connection) -> None:
-        """Places all writes of the client that wait to be planned, and answers what can be answered."""
+        """Submits all of the client's writes that wait to be planned, and sends the replies that are ready."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Reconfigurer(ABC):
-    """Who changes the members of the ensemble for a client."""
+    """Changes the members of the ensemble for a client's reconfig request."""
 
     @abstractmethod
     def receive(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
-        """An entry of the client's pipeline. It is planned like a write once the members have changed."""
+        """Takes a reconfig entry of the client's pipeline. It is planned like a write once the members have changed."""
 
 
 def mark_submitted(pending: Pending, client: Connection, table: SessionTable) -> None:
-    """A client's write goes to who decides it. A session that it ends takes nothing more from its client."""
+    """Marks a client's write as in flight. If it closes the session, the client's later requests are dropped."""
     pending.mark_submitted()
     if pending.opcode == opcodes.CLOSE_SESSION:
         client.leave()
@@ -57,7 +56,7 @@ def mark_submitted(pending: Pending, client: Connection, table: SessionTable) ->
 
 @final
 class ClientBarrier(BarrierToken):
-    """A sync on its way."""
+    """Answers a client's sync when its barrier is reached."""
 
     __slots__ = ("_client", "_owner", "_pending")
 
@@ -80,7 +79,7 @@ class ClientBarrier(BarrierToken):
 
 @final
 class ClientWrite(PendingWrite):
-    """A client's write on its way; its request stands in the connection's pipeline until it can be answered."""
+    """Receives the outcome of a client's write, whose request waits in the connection's pipeline."""
 
     __slots__ = ("_client", "_closer", "_owner", "_pending", "_table")
 
@@ -125,14 +124,14 @@ class ClientWrite(PendingWrite):
             self._pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self._owner.drain(client)
         else:
-            # Nobody knows whether it will take effect; ZooKeeper's word for that is a closed connection.
+            # ZooKeeper reports a write with an unknown outcome by closing the connection.
             _log.info("write_fate_unknown", peer=client.peer, reason=reason)
             client.abort()
 
 
 @final
 class ClientFollower(PendingWrite):
-    """A request that was refused on a view with plans in flight."""
+    """Releases a reply that was computed on plans in flight when they are applied, or has it recomputed."""
 
     __slots__ = ("_client", "_owner", "_pending")
 
@@ -154,7 +153,7 @@ class ClientFollower(PendingWrite):
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         if is_decided and plan.opcode == opcodes.ERROR:
-            # No plan was in its way: the store will not say whether the view is true, and would not the next time.
+            # No plan was ahead of it. The store cannot confirm the reply, and a retry would fail too.
             self._pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self._owner.drain(self._client)
         else:
@@ -164,8 +163,11 @@ class ClientFollower(PendingWrite):
 
 @final
 class ClientWaiter(PendingWrite):
-    """A request that can't be planned before a plan in flight is decided; to be made if `Pending.begin_wait` says so.
-    The request may have been planned by then all the same, so this has no say in its answer."""
+    """Resubmits a request when the plan in flight that blocks it is decided.
+
+    Create one only if `Pending.begin_wait` returns True. The request may have been planned by then, so this never
+    answers it.
+    """
 
     __slots__ = ("_client", "_owner", "_pending")
 

@@ -1,7 +1,7 @@
-"""Where clients' writes are decided: the interface that the dispatcher sees, and the desk that plans them here.
+"""The `WriteHandler` interface that the dispatcher calls, and the handler that plans writes on this server.
 
-A request comes as an entry of its connection's pipeline and stays there until it can be answered (`pipeline` has the
-kinds). Invariant: a request runs with the ids that its connection had when it came.
+A request is an entry of its connection's pipeline until it is answered (see `connection.pipeline`). It runs with the
+credentials that its connection had when it arrived.
 """
 
 from __future__ import annotations
@@ -24,28 +24,30 @@ from zkbridge.sessions.table import SessionTable
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriteHandler(ABC):
-    """Decides the writes of clients, or has them decided."""
+    """Plans the writes of clients, or forwards them to the server that does."""
 
     __slots__ = ()
 
     @abstractmethod
     def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
-        """Takes an entry that the client's pipeline holds as UNPLANNED. False if it has to wait and stays so; the owner
-        is asked to drain the pipeline when it may be placed again, and when it can be answered."""
+        """Submits or refuses an UNPLANNED entry of the client's pipeline. Returns False if it has to stay unplanned.
+
+        The handler calls `owner` when the entry can be answered or submitted again.
+        """
 
     @property
     def takes_any(self) -> bool:
-        """Whether an entry may be placed that stands behind others and is not the newest."""
+        """True if `submit` accepts any entry of a pipeline, and False if only the oldest or the newest."""
         return True
 
     @abstractmethod
     def take_waiting(self) -> list[Connection]:
-        """Whose writes wait until the desk takes any at all. They are the caller's to place again."""
+        """Removes and returns the connections that waited for writes to be accepted. The caller resubmits them."""
 
 
 @final
 class LocalWriteHandler(WriteHandler):
-    """Plans each write on the overlay and hands the plan to the committer."""
+    """Plans each write on the overlay and submits the plan to the committer."""
 
     __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
 
@@ -76,7 +78,7 @@ class LocalWriteHandler(WriteHandler):
             self._answer_view(owner, client, pending, 0, outcome.encode())
         elif outcome == STALL:
             if pending.opcode == opcodes.CLOSE_SESSION:
-                client.leave()  # It is answered also if its session ends by its lease.
+                client.leave()  # The client gets a reply even if the session ends by its lease.
             client.pipeline.plan_later(pending)
             if committer.in_flight_count:
                 if pending.begin_wait():
@@ -89,7 +91,7 @@ class LocalWriteHandler(WriteHandler):
         return True
 
     def _answer_view(self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes) -> None:
-        """An answer that changes nothing, and is right if the view is."""
+        """Sends a reply that changes nothing, as soon as the plans in flight on which it was computed are applied."""
         pending.mark_refused(code, body, is_ready=False)
         if self._committer.confirm(ClientFollower(owner, client, pending)):
             pending.mark_ready(body)

@@ -1,4 +1,4 @@
-"""Requests that change the tree: `PLANNERS` says which record each opcode carries and which planner decides it."""
+"""Decodes the requests that change the tree, and calls the planner for each opcode."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ PLANNERS: Final[dict[int, Planner]] = {
     opcodes.RECONFIG: _reconfig,
     opcodes.CLOSE_SESSION: _close_session,
 }
-"""Each decodes the record that its opcode carries, and has it planned."""
+"""For each write opcode, the function that decodes the request and plans it."""
 
 
 def reconfig_error_without_ensemble(*, is_enabled: bool) -> int:
@@ -89,7 +89,7 @@ def reconfig_error_without_ensemble(*, is_enabled: bool) -> int:
 
 @final
 class WriteRequests:
-    """Plans on the overlay. `reconfig_error` is the code that answers every reconfig, or 0 if reconfig is planned."""
+    """Plans write requests on the overlay. `reconfig_error` answers every reconfig, unless it is 0."""
 
     def __init__(self, overlay: Overlay, close_policy: ClosePolicy, *, reconfig_error: int) -> None:
         self._overlay: Final = overlay
@@ -99,7 +99,10 @@ class WriteRequests:
         self._now_ms = 0
 
     def plan(self, opcode: int, frame: bytes, context: PlanContext, received_ms: int) -> Plan | FailedMulti | int:
-        """The plan, or an error code, or STALL. What came in one millisecond shares a look at the wall clock."""
+        """Returns the plan, a failed multi, an error code, or STALL if the request has to wait.
+
+        Requests that arrived in the same millisecond share one reading of the wall clock.
+        """
         if received_ms != self._received_ms:
             self._received_ms = received_ms
             self._now_ms = wall_ms()
