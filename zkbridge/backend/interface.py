@@ -252,7 +252,7 @@ class Backend(ABC):
     @abstractmethod
     async def wait_writable(self) -> None: ...
 
-    def why_away(self) -> str:
+    def unavailable_reason(self) -> str:
         """Why the store can't be reached, as far as anybody knows. One that needs nobody else always can: empty."""
         return ""
 
@@ -260,7 +260,7 @@ class Backend(ABC):
         """Whether the store is being sent a snapshot. One that has no other members never is."""
         return False
 
-    def is_out_of_room(self) -> bool:
+    def is_out_of_space(self) -> bool:
         """Whether writes are held up because one has found no room. A store without a disk always has room."""
         return False
 
@@ -294,11 +294,11 @@ class Backend(ABC):
         """How much of the recent time must not count as a client's silence, because the store's members were paused."""
         return 0
 
-    def facts(self) -> StoreStatistics | None:
+    def statistics(self) -> StoreStatistics | None:
         """What the store counts; None when it is somebody else's."""
         return None
 
-    def reset_facts(self) -> None:  # noqa: B027  # nothing to do for a store without facts
+    def reset_statistics(self) -> None:  # noqa: B027  # nothing to do for a store without facts
         """The summaries of `facts` begin anew."""
 
     @abstractmethod
@@ -363,27 +363,27 @@ class EnsembleMember:
 @final
 class Follower:
     """Another member, as the leader sees it. `is_synced`: it has what the leader has, but for what is on its way.
-    `is_heard`: it has answered within the last election timeout."""
+    `is_recently_active`: it has answered within the last election timeout."""
 
-    __slots__ = ("is_heard", "is_learner", "is_synced", "member_id")
+    __slots__ = ("is_learner", "is_recently_active", "is_synced", "member_id")
 
-    def __init__(self, member_id: int, *, is_learner: bool, is_heard: bool, is_synced: bool) -> None:
+    def __init__(self, member_id: int, *, is_learner: bool, is_recently_active: bool, is_synced: bool) -> None:
         self.member_id: Final = member_id
         self.is_learner: Final = is_learner
-        self.is_heard: Final = is_heard
+        self.is_recently_active: Final = is_recently_active
         self.is_synced: Final = is_synced
 
 
 class MembershipRefused(Exception):
-    """A membership change failed. `may_heal`: for want of members that are there and keep up.
+    """A membership change failed. `is_retryable`: for want of members that are there and keep up.
 
     The members stay as they are, unless `is_undecided`: then the change may have been applied, or may still be.
     """
 
-    def __init__(self, reason: str, *, may_heal: bool, is_undecided: bool = False) -> None:
+    def __init__(self, reason: str, *, is_retryable: bool, is_undecided: bool = False) -> None:
         super().__init__(reason)
         self.is_undecided = is_undecided
-        self.may_heal = may_heal
+        self.is_retryable = is_retryable
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

@@ -11,7 +11,7 @@ from zkbridge.config.external_etcd import ExternalEtcd, endpoints_of
 from zkbridge.config.table.settings import ETCD_CACERT, ETCD_CERT, ETCD_KEY, ETCD_PASSWORD, ETCD_USER, PREFIX
 
 if TYPE_CHECKING:
-    from zkbridge.backend.external.copying import Place
+    from zkbridge.backend.external.copying import TreeLocation
 
 _HELP: Final = f"""{cli.SUBCOMMANDS["copy"][1]}
 
@@ -43,20 +43,20 @@ def COMMAND(
     etcd_key: str,
 ) -> None:
     # Imported here, so that --help does not load the store.
-    from zkbridge.backend.external.copying import Place, copy_tree
+    from zkbridge.backend.external.copying import TreeLocation, copy_tree
     from zkbridge.backend.interface import BackendError
     from zkbridge.commands.serve import refusal_of_data
     from zkbridge.keyspace.keys import FORMAT_VERSION
     from zkbridge.keyspace.records import KeyspaceError, encode_format
     from zkbridge.keyspace.transfer import carried_value
 
-    def location(text: str, prefix: str) -> "Place":
+    def location(text: str, prefix: str) -> "TreeLocation":
         login = (etcd_user, etcd_password)
         endpoints = endpoints_of(text)
         if not endpoints:
-            return Place(Path(text), (), login, None, prefix.encode())
+            return TreeLocation(Path(text), (), login, None, prefix.encode())
         settings = ExternalEtcd(endpoints, *login, etcd_cacert, etcd_cert, etcd_key)
-        return Place(None, endpoints, login, settings.certificates, prefix.encode())
+        return TreeLocation(None, endpoints, login, settings.certificates, prefix.encode())
 
     if not endpoints_of(target) and (refusal := refusal_of_data(Path(target), "--to")):
         raise click.ClickException(f"nothing was copied: {refusal}")

@@ -63,10 +63,10 @@ class Committer(ABC):
 
     @abstractmethod
     def plan_applied(self, plan: Plan) -> None:
-        """The store has applied it and the replica too. `tell_applied` follows when events and sessions are done."""
+        """The store has applied it and the replica too. `notify_applied` follows when events and sessions are done."""
 
     @abstractmethod
-    def tell_applied(self, plan: Plan) -> None:
+    def notify_applied(self, plan: Plan) -> None:
         """The answers that waited for it may leave."""
 
     @abstractmethod

@@ -99,7 +99,7 @@ class Origin:
         return f"Origin({self.member_id:x}, {self.nonce:x}, {self.number})"
 
 
-NOBODYS: Final = Origin(0, 0, 0)
+NO_ORIGIN: Final = Origin(0, 0, 0)
 """Stands for whatever the writer's own clients and its duties cause."""
 
 
@@ -222,7 +222,7 @@ def _encode_step(parts: list[bytes], change: Change, is_single: bool) -> None:
 # Decoding
 
 
-def head_of_asker(member_id: int) -> bytes:
+def note_prefix_of(member_id: int) -> bytes:
     """So begins the note of whatever the bridge beside that member has asked for."""
     return _ASKER.pack(VERSION, member_id)
 
@@ -237,7 +237,7 @@ def decode_decision(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspac
         if version != VERSION or kind not in (ANSWER, PLAN):
             raise DecisionFormatError(f"a note of version {version} and kind {kind}, expected version {VERSION}")
         is_own = note.startswith(own_head)
-        origin = NOBODYS
+        origin = NO_ORIGIN
         if is_own:
             _, member_id, nonce, number, _ = _HEAD.unpack_from(note)
             origin = Origin(member_id, nonce, number)

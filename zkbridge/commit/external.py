@@ -323,7 +323,7 @@ class ExternalCommitter(Committer):
             self._revisions.record_write(plan.puts, plan.deletes, self._overlay.replica.zxid)
         self._forget(plan)
 
-    def tell_applied(self, plan: Plan) -> None:
+    def notify_applied(self, plan: Plan) -> None:
         plan.write.applied(plan)
         self._wake(plan)
 

@@ -32,7 +32,7 @@ from typing import Final, final
 
 from zkbridge.backend.interface import REFUSED_FENCE, REFUSED_SESSION, Fence, FencedBackend, WriteToken
 from zkbridge.commit.committer import Committer
-from zkbridge.commit.decisions import NOBODYS, encode_plan_note
+from zkbridge.commit.decisions import NO_ORIGIN, encode_plan_note
 from zkbridge.plan.plan import NOBODY, PendingWrite, Plan, empty_plan
 from zkbridge.tree.overlay import Overlay
 
@@ -154,7 +154,7 @@ class OrderedCommitter(Committer):
         if not self._backend.has_other_members():
             self._backend.submit(fence, plan.session_key, plan.puts, plan.deletes, plan)
         else:
-            note = plan.note or encode_plan_note(NOBODYS, plan)
+            note = plan.note or encode_plan_note(NO_ORIGIN, plan)
             self._backend.submit(fence, plan.session_key, plan.puts, plan.deletes, plan, note)
 
     def follow(self, write: PendingWrite) -> None:
@@ -188,7 +188,7 @@ class OrderedCommitter(Committer):
         if self._is_tainted and not self._in_flight:
             _plan_again(self._forget_failed())
 
-    def tell_applied(self, plan: Plan) -> None:
+    def notify_applied(self, plan: Plan) -> None:
         # Followers first: who was answered goes on at once, perhaps with the znode that one of them waits for.
         if plan.followers is not None:
             for follower in plan.followers:

@@ -93,7 +93,7 @@ class RevisionFeed(RevisionSink):
                 self._replica.apply(revision, [])
                 self._fence_applied(token, revision)
         for plan in plans:  # I2
-            self._committer.tell_applied(plan)
+            self._committer.notify_applied(plan)
 
     def revision_applied(self, revision: int, events: list[StoreEvent]) -> None:
         if self.held is not None:

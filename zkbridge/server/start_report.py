@@ -19,15 +19,16 @@ class WaitReport(NamedTuple):
     cure: str
 
 
-def report_wait(is_out_of_room: bool, why_away: str, is_catching_up: bool = False) -> WaitReport:
+def report_wait(is_out_of_space: bool, unavailable_reason: str, is_catching_up: bool = False) -> WaitReport:
     """Returns the log line for a store that has accepted no write for some seconds.
 
-    It is an error only if a write has failed, since a wait may end by itself. `why_away` is the reason why the store's
+    It is an error only if a write has failed, since a wait may end by itself. `unavailable_reason` is the reason
+    why the store's
     other members cannot be reached, or empty.
     """
-    if why_away:
-        return WaitReport("warning", "store_unreachable", why_away, CURE_AWAY)
-    if is_out_of_room:
+    if unavailable_reason:
+        return WaitReport("warning", "store_unreachable", unavailable_reason, CURE_AWAY)
+    if is_out_of_space:
         return WaitReport("error", "store_not_writable", "a write found no room on the disk", CURE_NOT_WRITABLE)
     if is_catching_up:
         return WaitReport("info", "store_awaited", "this member was far behind and gets a snapshot", "none is needed")

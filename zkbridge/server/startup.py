@@ -63,9 +63,11 @@ async def _wait_writable(mode: Mode, stop: asyncio.Event) -> bool:
             mode.feed.ending()
             raise
         except TimeoutError:
-            why_away = backend.why_away()
+            unavailable_reason = backend.unavailable_reason()
             report = report_wait(
-                is_out_of_room=backend.is_out_of_room(), why_away=why_away, is_catching_up=backend.is_catching_up()
+                is_out_of_space=backend.is_out_of_space(),
+                unavailable_reason=unavailable_reason,
+                is_catching_up=backend.is_catching_up(),
             )
             if report != logged:
                 logged = report
@@ -76,8 +78,8 @@ async def _wait_writable(mode: Mode, stop: asyncio.Event) -> bool:
                     waited_ms=monotonic_ms() - started_ms,
                     free_bytes=_free_bytes(mode.state.config.data_dir),
                 )
-            if why_away:
-                mode.store_unreachable(why_away)
+            if unavailable_reason:
+                mode.store_unreachable(unavailable_reason)
     mode.feed.ending()
     return False
 

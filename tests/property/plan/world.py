@@ -1,7 +1,7 @@
 """A store in a dictionary and the replicas fed from it: what the property tests of planning run on."""
 
 from zkbridge.backend.interface import StoreEvent
-from zkbridge.commit.decisions import Origin, decode_decision, encode_plan_note, head_of_asker
+from zkbridge.commit.decisions import Origin, decode_decision, encode_plan_note, note_prefix_of
 from zkbridge.keyspace.changes import ReplicaLoader, changes_from_events
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import Plan, encode_answer
@@ -81,7 +81,7 @@ class Writer:
 
     def _tell(self, plan: Plan, revision: int, events: list[StoreEvent]) -> None:
         origin = Origin(1, 2**64 - 1, revision)
-        decision = decode_decision(encode_plan_note(origin, plan), events, KEYSPACE, head_of_asker(1))
+        decision = decode_decision(encode_plan_note(origin, plan), events, KEYSPACE, note_prefix_of(1))
         assert repr(decision.origin) == repr(origin)
         outcome = decision.outcome
         assert isinstance(outcome, Plan)

@@ -86,7 +86,7 @@ class _Reached(RevisionWaiter):
     def __init__(self, token: BarrierToken) -> None:
         self._token = token
 
-    def revision_told(self, revision: int) -> None:
+    def revision_delivered(self, revision: int) -> None:
         self._token.barrier_reached(revision)
 
 
@@ -128,7 +128,7 @@ class StepBackend(ExternalBackend):
         yield [pair for _, pair in sorted(self.store.keys.items())]
 
     def revision(self) -> int:
-        return self.arrivals.told
+        return self.arrivals.delivered
 
     @property
     def operations_max(self) -> int:
@@ -208,14 +208,14 @@ class StepBackend(ExternalBackend):
             for token in self._barriers:
                 self.arrivals.wait(self.store.revision, _Reached(token))
             self._barriers.clear()
-            self.arrivals.tell()
+            self.arrivals.deliver()
             return True
         if self._watched == len(self.store.log):
             return False
         revision, events = self.store.log[self._watched]
         self.arrivals.seen(revision, EventList([] if self.is_dropping_events else events))
         self._watched += 1
-        self.arrivals.tell()
+        self.arrivals.deliver()
         return True
 
     def _read_state(self) -> None:
@@ -224,4 +224,4 @@ class StepBackend(ExternalBackend):
         self.sink.state_read([pair for _, pair in sorted(self.store.keys.items())])
         self.sink.state_replaced(revision)
         self.outbox.overtaken(self.arrivals.replaced(revision))
-        self.arrivals.tell()
+        self.arrivals.deliver()

@@ -115,18 +115,18 @@ class BootstrappingBackend(EmbeddedBackend):
         self._subscription = (sink, listener, prefix)
         return EMPTY_REVISION
 
-    def why_away(self) -> str:
-        return super().why_away() if self._opened.is_set() else AWAITING_MEMBERS
+    def unavailable_reason(self) -> str:
+        return super().unavailable_reason() if self._opened.is_set() else AWAITING_MEMBERS
 
     def is_catching_up(self) -> bool:
         return self._opened.is_set() and super().is_catching_up()
 
-    def is_out_of_room(self) -> bool:
-        return self._opened.is_set() and super().is_out_of_room()
+    def is_out_of_space(self) -> bool:
+        return self._opened.is_set() and super().is_out_of_space()
 
-    def facts(self) -> StoreStatistics | None:
-        return super().facts() if self._opened.is_set() else bootstrap_statistics()
+    def statistics(self) -> StoreStatistics | None:
+        return super().statistics() if self._opened.is_set() else bootstrap_statistics()
 
-    def reset_facts(self) -> None:
+    def reset_statistics(self) -> None:
         if self._opened.is_set():
-            super().reset_facts()
+            super().reset_statistics()

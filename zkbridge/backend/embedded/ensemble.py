@@ -102,7 +102,7 @@ class EmbeddedEnsemble(Ensemble):
         try:
             self.member.admin.check_removal(member_id)
         except CoreError as error:
-            raise MembershipRefused(error.text, may_heal=True) from error
+            raise MembershipRefused(error.text, is_retryable=True) from error
 
     async def remove_member(self, member_id: int) -> None:
         await _changed(self._remove(member_id))
@@ -122,7 +122,7 @@ class EmbeddedEnsemble(Ensemble):
             Follower(
                 member_id,
                 is_learner=known.is_learner,
-                is_heard=known.is_recently_active,
+                is_recently_active=known.is_recently_active,
                 is_synced=known.state == _KEEPS_UP,
             )
             for member_id, known in self.member.raft_status().progress.items()
@@ -151,5 +151,5 @@ async def _changed(change: Awaitable[object], forever: tuple[type[CoreError], ..
         await change
     except CoreError as error:
         raise MembershipRefused(
-            error.text, may_heal=not isinstance(error, forever), is_undecided=is_outcome_unknown(error)
+            error.text, is_retryable=not isinstance(error, forever), is_undecided=is_outcome_unknown(error)
         ) from error

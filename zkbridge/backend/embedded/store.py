@@ -146,7 +146,7 @@ class EmbeddedBackend(FencedBackend):
                 return
             await asyncio.sleep(BARRIER_PAUSE_S)
 
-    def why_away(self) -> str:
+    def unavailable_reason(self) -> str:
         if self.member.has_leader:
             return ""
         voters = [one for one in self.member.admin.members() if not one.is_learner]
@@ -161,7 +161,7 @@ class EmbeddedBackend(FencedBackend):
     def is_catching_up(self) -> bool:
         return self.member.snapshots.is_receiving
 
-    def is_out_of_room(self) -> bool:
+    def is_out_of_space(self) -> bool:
         return self.member.is_out_of_room
 
     async def stop(self) -> None:
@@ -218,10 +218,10 @@ class EmbeddedBackend(FencedBackend):
     def expiry_delay_ms(self) -> int:
         return self.member.expiry_delay_ms()
 
-    def facts(self) -> StoreStatistics | None:
+    def statistics(self) -> StoreStatistics | None:
         return self._facts.now()
 
-    def reset_facts(self) -> None:
+    def reset_statistics(self) -> None:
         self._facts.reset()
 
     def request_barrier(self, token: BarrierToken) -> None:

@@ -33,7 +33,7 @@ class RevisionWaiter:
     __slots__ = ()
 
     @abstractmethod
-    def revision_told(self, revision: int) -> None:
+    def revision_delivered(self, revision: int) -> None:
         """The sink has heard of all up to this revision."""
 
 
@@ -74,7 +74,7 @@ class Arrivals:
 
     def __init__(self, sink: RevisionSink, revision: int) -> None:
         self._sink: Final = sink
-        self.told = revision
+        self.delivered = revision
         self._seen: Final[deque[tuple[int, SeenEvents]]] = deque()
         self._undecided: Final[set[bytes]] = set()
         self._own: Final[dict[int, list[WriteToken]]] = {}
@@ -95,7 +95,7 @@ class Arrivals:
 
     def made(self, revision: int, tokens: list[WriteToken]) -> bool:
         """These writes of ours made this revision. False if the sink is past it already: see `was_skipped`."""
-        if revision <= self.told:
+        if revision <= self.delivered:
             return False
         self._own[revision] = tokens
         return True
@@ -136,28 +136,28 @@ class Arrivals:
     @property
     def shown(self) -> int:
         """How far the watch is."""
-        return self._seen[-1][0] if self._seen else self.told
+        return self._seen[-1][0] if self._seen else self.delivered
 
-    def tell(self) -> None:
+    def deliver(self) -> None:
         """Tells all that can be told."""
         while True:
-            while self._has_history and self._waiters and self._waiters[0][0] <= self.told:
+            while self._has_history and self._waiters and self._waiters[0][0] <= self.delivered:
                 _, _, waiter = heappop(self._waiters)
-                waiter.revision_told(self.told)
-            if not self._tell_next():
+                waiter.revision_delivered(self.delivered)
+            if not self._deliver_next():
                 break
         self._sink.batch_applied()
 
-    def _tell_next(self) -> bool:
+    def _deliver_next(self) -> bool:
         if not self._has_history:
             return False
-        tokens = self._own.pop(self.told + 1, None)
+        tokens = self._own.pop(self.delivered + 1, None)
         if tokens is not None:
             # The revision behind the last one is ours: the watch has nothing to add.
-            self.told += 1
-            if self._seen and self._seen[0][0] == self.told:
+            self.delivered += 1
+            if self._seen and self._seen[0][0] == self.delivered:
                 self._seen.popleft()
-            self._sink.writes_applied(self.told, tokens)
+            self._sink.writes_applied(self.delivered, tokens)
             return True
         if not self._seen:
             return False
@@ -166,7 +166,7 @@ class Arrivals:
         if tokens is None and self._undecided and events.touch(self._undecided):
             return False  # I2
         self._seen.popleft()
-        self.told = revision
+        self.delivered = revision
         if tokens is None:
             self._sink.revision_applied(revision, events.read())
         else:
@@ -174,12 +174,12 @@ class Arrivals:
         return True
 
     def replaced(self, revision: int) -> list[WriteToken]:
-        """The sink was given the whole state as of this revision. Returns the writes that are in it and untold."""
+        """The sink was given the whole state as of this revision. Returns the writes that are in it and undelivered."""
         self._seen.clear()
-        untold: list[WriteToken] = []
+        undelivered: list[WriteToken] = []
         for made in sorted(self._own):
             if made <= revision:
-                untold += self._own.pop(made)
-        self.told = self._loaded_revision = revision
+                undelivered += self._own.pop(made)
+        self.delivered = self._loaded_revision = revision
         self._has_history = True
-        return untold
+        return undelivered

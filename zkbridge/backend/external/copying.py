@@ -49,7 +49,7 @@ Tell = Callable[[str], None]
 
 
 @final
-class Place:
+class TreeLocation:
     """One side: a data directory, or the endpoints of a cluster; and the tree's prefix there."""
 
     def __init__(
@@ -105,7 +105,7 @@ class Place:
             yield client
 
 
-async def copy_tree(source: Place, target: Place, carry: Carry, final_format: bytes, tell: Tell) -> None:
+async def copy_tree(source: TreeLocation, target: TreeLocation, carry: Carry, final_format: bytes, tell: Tell) -> None:
     """Copies everything, then compares. Raises BackendError (I4)."""
     await source.check_source()  # I3
     try:
@@ -122,7 +122,7 @@ async def copy_tree(source: Place, target: Place, carry: Carry, final_format: by
         tell(f"zxids begin anew at {new_revision:#x}, below {old_revision:#x}: start every ZooKeeper client again")
 
 
-async def _check_tree(there: Client, source: Place, final_format: bytes) -> int:
+async def _check_tree(there: Client, source: TreeLocation, final_format: bytes) -> int:
     """Returns the source's revision if it holds a whole tree that no bridge serves."""
     try:
         found = await there.get(source.prefix + _FORMAT)
@@ -140,7 +140,7 @@ async def _check_tree(there: Client, source: Place, final_format: bytes) -> int:
     return found.header.revision
 
 
-async def _claim(here: Client, target: Place) -> None:
+async def _claim(here: Client, target: TreeLocation) -> None:
     """Marks an empty target as an unfinished copy. Of two copies that start together, only one can put the mark."""
     key = target.prefix + _FORMAT
     try:
@@ -157,7 +157,9 @@ async def _claim(here: Client, target: Place) -> None:
     raise BackendError(f"{target} holds {what} {below} ({taken.count} keys): give another --to or --to-prefix")
 
 
-async def _copy_and_compare(there: Client, source: Place, here: Client, target: Place, carry: Carry, tell: Tell) -> int:
+async def _copy_and_compare(
+    there: Client, source: TreeLocation, here: Client, target: TreeLocation, carry: Carry, tell: Tell
+) -> int:
     try:
         count = await _copy(there, source, here, target, carry, tell)
         if await _digest(there, source, carry) == await _digest(here, target, carry):
@@ -168,7 +170,7 @@ async def _copy_and_compare(there: Client, source: Place, here: Client, target: 
     raise BackendError(f"the copy in {target} is unfinished: {reason}; {target.hint_unfinished()}")
 
 
-async def _mark_whole(here: Client, target: Place, final_format: bytes) -> int:
+async def _mark_whole(here: Client, target: TreeLocation, final_format: bytes) -> int:
     """Returns the target's revision. The put may have been applied though it failed."""
     key = target.prefix + _FORMAT
     try:
@@ -187,7 +189,9 @@ async def _mark_whole(here: Client, target: Place, final_format: bytes) -> int:
     )
 
 
-async def _copy(there: Client, source: Place, here: Client, target: Place, carry: Carry, tell: Tell) -> int:
+async def _copy(
+    there: Client, source: TreeLocation, here: Client, target: TreeLocation, carry: Carry, tell: Tell
+) -> int:
     count = size = 0
     puts = []
     async for key, value in _read(there, source, carry):
@@ -204,7 +208,7 @@ async def _copy(there: Client, source: Place, here: Client, target: Place, carry
     return count + len(puts)
 
 
-async def _digest(client: Client, place: Place, carry: Carry) -> str:
+async def _digest(client: Client, place: TreeLocation, carry: Carry) -> str:
     """Over all that is carried."""
     digest = hashlib.sha256()
     async for key, value in _read(client, place, carry):
@@ -212,7 +216,7 @@ async def _digest(client: Client, place: Place, carry: Carry) -> str:
     return digest.hexdigest()
 
 
-async def _read(client: Client, place: Place, carry: Carry) -> AsyncIterator[tuple[bytes, bytes]]:
+async def _read(client: Client, place: TreeLocation, carry: Carry) -> AsyncIterator[tuple[bytes, bytes]]:
     """What is carried, in order, as of one revision."""
     key, end = place.prefix, prefix_end(place.prefix)
     revision = 0

@@ -110,7 +110,7 @@ class ExternalStoreListener(ABC):
     __slots__ = ()
 
     @abstractmethod
-    def reach_changed(self, reason: str) -> None:
+    def reachability_changed(self, reason: str) -> None:
         """etcd has not answered for so long that clients should try other servers. An empty reason means it is back."""
 
     @abstractmethod

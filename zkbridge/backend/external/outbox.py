@@ -34,7 +34,7 @@ class _Lost(RevisionWaiter):
         self._outbox: Final = outbox
         self._writes: Final = writes
 
-    def revision_told(self, revision: int) -> None:
+    def revision_delivered(self, revision: int) -> None:
         self._outbox.refuse(self._writes, revision)
 
 
@@ -48,7 +48,7 @@ class _Ended(RevisionWaiter):
         self._sink: Final = sink
         self._token: Final = token
 
-    def revision_told(self, revision: int) -> None:
+    def revision_delivered(self, revision: int) -> None:
         self._sink.writes_applied(revision, [self._token])
 
 
@@ -133,7 +133,7 @@ class Outbox:
         for chain in chains:
             for write in chain:
                 self._arrivals.decided(_keys_of(write))
-        self._arrivals.tell()
+        self._arrivals.deliver()
         return ending
 
     def overtaken(self, tokens: Sequence[WriteToken]) -> None:
@@ -144,7 +144,7 @@ class Outbox:
     def lease_ended(self, write: GuardedWrite, revision: int) -> None:
         """Its keys went with this revision."""
         self._arrivals.wait(revision, _Ended(self._sink, write.token))
-        self._arrivals.tell()
+        self._arrivals.deliver()
 
     def failed(self, chain: Chain, reason: str, is_refused: bool) -> None:
         """etcd will not take it (`is_refused`), or does not answer. The latter counts as undecided though it may never
@@ -156,7 +156,7 @@ class Outbox:
             self._drop(chain, reason, is_decided=True)
         for write in chain:
             self._arrivals.decided(_keys_of(write))
-        self._arrivals.tell()
+        self._arrivals.deliver()
 
     def drop_lane(self, lane: int, reason: str) -> None:
         """What waits in the lane is never sent."""
@@ -209,7 +209,7 @@ class Outbox:
         self._drop(writes, reason, is_decided=False)
         lane = writes[0].lane
         if lane:  # I4
-            self._refuse_behind(self._take_waiting(lane), self._arrivals.told)
+            self._refuse_behind(self._take_waiting(lane), self._arrivals.delivered)
 
     def _drop(self, writes: Chain, reason: str, is_decided: bool) -> None:
         for write in writes:

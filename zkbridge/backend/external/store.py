@@ -41,10 +41,10 @@ _log = structlog.get_logger()
 
 KEEPALIVE_S: Final = (6.0, 2.0)
 """Time between pings and the wait for an answer. etcd sends clients away that ping more often than every 5 s. A member
-that is cut off has to be given up before `AWAY_S`, since another one may answer."""
+that is cut off has to be given up before `UNREACHABLE_AFTER_S`, since another one may answer."""
 ATTEMPT_TIMEOUT_S: Final = 3.0
-CONTACT_PAUSE_S: Final = 1.0
-AWAY_S: Final = 10.0
+CONTACT_INTERVAL_S: Final = 1.0
+UNREACHABLE_AFTER_S: Final = 10.0
 """As long as ZooKeeper's followers wait for a leader (syncLimit), their clients read what they know; no longer."""
 RETRY_PAUSE_S: Final = 0.2
 PROGRESS_PATIENCE_S: Final = 0.002
@@ -78,7 +78,7 @@ class _Barriers(RevisionWaiter):
     def __init__(self, tokens: list[BarrierToken]) -> None:
         self._tokens: Final = tokens
 
-    def revision_told(self, revision: int) -> None:
+    def revision_delivered(self, revision: int) -> None:
         for token in self._tokens:
             token.barrier_reached(revision)
 
@@ -172,7 +172,7 @@ class EtcdBackend(ExternalBackend):
         self._reaching = self._read_error = None
         self._is_reached.set()
 
-    def why_away(self) -> str:
+    def unavailable_reason(self) -> str:
         return self._away_reason if self._reaching is None else self._endpoints.explain(self._read_error)
 
     async def stop(self) -> None:
@@ -227,7 +227,7 @@ class EtcdBackend(ExternalBackend):
                 _log.info("tree_loading", keys=count, keys_left=answer.count - len(events), revision=revision)
 
     def revision(self) -> int:
-        return self._arrivals.told
+        return self._arrivals.delivered
 
     # Writes and leases
 
@@ -277,27 +277,29 @@ class EtcdBackend(ExternalBackend):
         self._is_asking = False
 
     async def _serve_contact(self) -> None:
-        """Long-lived: tells the listener when etcd has not answered for `AWAY_S`, and when it does again."""
+        """Reports to the listener when etcd becomes unreachable, and when it answers again."""
         loop = asyncio.get_running_loop()
         while True:
-            await asyncio.sleep(CONTACT_PAUSE_S)
+            await asyncio.sleep(CONTACT_INTERVAL_S)
             limit_s = ATTEMPT_TIMEOUT_S
             if not self._away_reason:  # Nobody waits for an answer beyond the time for which clients are served.
-                limit_s = min(limit_s, max(self._heard_s + AWAY_S - loop.time(), CONTACT_PAUSE_S))
+                limit_s = min(limit_s, max(self._heard_s + UNREACHABLE_AFTER_S - loop.time(), CONTACT_INTERVAL_S))
             try:
                 self._keep_up_with(await self._ask_revision(limit_s))
                 if self._away_reason:
                     self._away_reason = ""
-                    self._listener.reach_changed("")
+                    self._listener.reachability_changed("")
             except EtcdError as error:
-                if not self._away_reason and loop.time() - self._heard_s >= AWAY_S:
-                    self._away_reason = f"no read has succeeded for {AWAY_S:.0f} s: {self._endpoints.explain(error)}"
-                    self._listener.reach_changed(self._away_reason)
+                if not self._away_reason and loop.time() - self._heard_s >= UNREACHABLE_AFTER_S:
+                    self._away_reason = (
+                        f"no read has succeeded for {UNREACHABLE_AFTER_S:.0f} s: {self._endpoints.explain(error)}"
+                    )
+                    self._listener.reachability_changed(self._away_reason)
 
     def _keep_up_with(self, revision: int) -> None:
         """A client that comes from another bridge may have seen a revision in which the prefix has no part. It is sent
         away until the sink has heard of that one, too."""
-        if revision > self._arrivals.told and not self._arrivals.missing:
+        if revision > self._arrivals.delivered and not self._arrivals.missing:
             self._arrivals.wait(revision, _Barriers([]))
             self._look_behind()
 
@@ -305,7 +307,7 @@ class EtcdBackend(ExternalBackend):
         """The revision that a quorum stands behind. Raises EtcdError."""
         key = self._prefix + _CHECK_KEY
         # What the watch tells while the answer is under way may be later than the answer.
-        known = max(self._revision, self._arrivals.told if self._tasks else 0)
+        known = max(self._revision, self._arrivals.delivered if self._tasks else 0)
         answer = await self._client.get(key, count_only=True, timeout_s=timeout_s)
         header = answer.header
         if self._cluster_id not in (0, header.cluster_id):
@@ -327,7 +329,7 @@ class EtcdBackend(ExternalBackend):
 
     def reload(self, reason: str) -> None:
         if self._arrivals.has_history:
-            _log.error("replica_out_of_step", reason=reason, revision=self._arrivals.told, hint=HINT_OUT_OF_STEP)
+            _log.error("replica_out_of_step", reason=reason, revision=self._arrivals.delivered, hint=HINT_OUT_OF_STEP)
             self._arrivals.lose_history()
             if self._watch_scope is not None:
                 self._watch_scope.reschedule(0)
@@ -344,7 +346,7 @@ class EtcdBackend(ExternalBackend):
                 self._arrivals.lose_history()
             except EtcdError as error:
                 _log.warning("watch_refused", reason=error.text)
-                await asyncio.sleep(CONTACT_PAUSE_S)
+                await asyncio.sleep(CONTACT_INTERVAL_S)
 
     async def _watch_until_reload(self) -> None:
         """`reload` interrupts the watch by letting its scope expire."""
@@ -378,7 +380,7 @@ class EtcdBackend(ExternalBackend):
         async with self._client.watch(
             self._prefix,
             prefix=True,
-            start_revision=self._arrivals.told + 1,
+            start_revision=self._arrivals.delivered + 1,
             progress_notify=True,
             fragment=True,
             needs_leader=True,
@@ -393,7 +395,7 @@ class EtcdBackend(ExternalBackend):
                     progress = max(progress, response.header.revision)
                 elif response.events[0].kv.mod_revision <= progress:
                     self.reload(f"etcd reported progress up to revision {progress} before it sent earlier events")
-                elif response.events[-1].kv.mod_revision > self._arrivals.told:
+                elif response.events[-1].kv.mod_revision > self._arrivals.delivered:
                     self._see(response.events)
                 else:
                     continue  # These are our own writes: the sink heard of them when etcd answered.
@@ -411,7 +413,7 @@ class EtcdBackend(ExternalBackend):
         self._arrivals.seen(revision, _Watched(events[start:] if start else events))
 
     def _tell(self) -> None:
-        self._arrivals.tell()
+        self._arrivals.deliver()
         self._look_behind()
 
     def _look_behind(self) -> None:

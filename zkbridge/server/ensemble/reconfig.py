@@ -117,7 +117,7 @@ class Reconfiguration(Reconfigurer):
             if refused.is_undecided:
                 _disconnect(request.client, refused)
             else:
-                self._refuse(request, NEW_CONFIG_NO_QUORUM if refused.may_heal else BAD_ARGUMENTS, str(refused))
+                self._refuse(request, NEW_CONFIG_NO_QUORUM if refused.is_retryable else BAD_ARGUMENTS, str(refused))
         else:
             _warn_of_client_ports(shown, wanted)
             if is_leaving:
@@ -250,7 +250,7 @@ class Reconfiguration(Reconfigurer):
         except MembershipRefused as refused:
             # The store adds no member while another is down. If that one is to leave, removing it first unblocks the
             # addition. The store refuses to remove any other member at such a time.
-            if refused.may_heal and not refused.is_undecided:
+            if refused.is_retryable and not refused.is_undecided:
                 await self._remove(leaving)
             raise
         _log.info("member_added", server=line.server_id, peer_urls=urls, is_observer=line.is_observer)
@@ -299,8 +299,10 @@ async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:
             return await change()
         except MembershipRefused as refused:
             is_undecided = is_undecided or refused.is_undecided
-            if not refused.may_heal or monotonic_ms() > deadline_ms:
-                raise MembershipRefused(str(refused), may_heal=refused.may_heal, is_undecided=is_undecided) from refused
+            if not refused.is_retryable or monotonic_ms() > deadline_ms:
+                raise MembershipRefused(
+                    str(refused), is_retryable=refused.is_retryable, is_undecided=is_undecided
+                ) from refused
             await asyncio.sleep(HEAL_PAUSE_S)
 
 

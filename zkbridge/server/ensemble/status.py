@@ -71,7 +71,11 @@ class QuorumView(LeadershipListener):
         # While the member bootstraps, its own id is 0, which also means "no leader" and "no writer".
         numbers.pop(0, None)
         leads = ensemble.leader_id != 0 and ensemble.leader_id == ensemble.member_id
-        heard = [follower for follower in ensemble.followers() if follower.is_heard and follower.member_id in numbers]
+        heard = [
+            follower
+            for follower in ensemble.followers()
+            if follower.is_recently_active and follower.member_id in numbers
+        ]
         link, forwarded = self._link, self._forwarded
         host, port = own.client or (self._config.client_host, self._connections.port)
         return QuorumStatus(

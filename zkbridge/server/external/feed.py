@@ -55,7 +55,7 @@ class EtcdListener(ExternalStoreListener):
         self._role: Final = role
         self._expirer: Final = expirer
 
-    def reach_changed(self, reason: str) -> None:
+    def reachability_changed(self, reason: str) -> None:
         if reason:
             self._outage.begin(reason)
             self._role.suspend()

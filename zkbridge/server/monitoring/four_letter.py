@@ -87,7 +87,7 @@ class LiveStatus(AdminStatus):
     def summary(self) -> ServerSummary:
         statistics = self._statistics
         sizes = statistics.response_sizes
-        store = self._backend.facts()
+        store = self._backend.statistics()
         return ServerSummary(
             zxid=self._replica.zxid,
             znode_count=len(self._replica.znodes),
@@ -126,7 +126,7 @@ class LiveStatus(AdminStatus):
         return self._mode.quorum_status()
 
     def last_snapshot(self) -> tuple[int, int]:
-        store = self._backend.facts()
+        store = self._backend.statistics()
         if store is None or store.checkpoint_revision < 0:
             return -1, -1
         return store.checkpoint_revision, wall_ms() // 1000 - int(store.checkpoint_age_s)

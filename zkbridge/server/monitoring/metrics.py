@@ -103,11 +103,11 @@ class Meters:
         self._note_start()
         for summary in (self._opened, self._replayed, self._initialized):
             summary.reset()
-        self._backend.reset_facts()
+        self._backend.reset_statistics()
 
     def _note_start(self) -> None:
         """Records the durations of startup, the first time that the store reports them."""
-        facts = self._backend.facts()
+        facts = self._backend.statistics()
         if facts is not None and not self._opened.count:
             self._opened.observe(facts.open_ms)
             self._replayed.observe(facts.replayed_count)
@@ -204,7 +204,7 @@ class Meters:
         return metrics
 
     def _store_metrics(self) -> list[Metric]:
-        facts = self._backend.facts()
+        facts = self._backend.statistics()
         metrics: list[Metric] = [
             SummaryMetric(
                 "startup_snap_load_time",
@@ -279,7 +279,7 @@ class Meters:
                 sum(client.pipeline.held_bytes for client in clients),
             ),
         ]
-        facts = self._backend.facts()
+        facts = self._backend.statistics()
         if facts is not None:
             metrics += facts.families
         return metrics

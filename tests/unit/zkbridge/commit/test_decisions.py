@@ -5,14 +5,14 @@ import pytest
 from zkbridge import opcodes
 from zkbridge.backend.interface import StoreEvent
 from zkbridge.commit.decisions import (
-    NOBODYS,
+    NO_ORIGIN,
     Answer,
     DecisionFormatError,
     Origin,
     decode_decision,
     encode_answer_note,
     encode_plan_note,
-    head_of_asker,
+    note_prefix_of,
 )
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import encode_znode
@@ -31,8 +31,8 @@ def note_of_a_set() -> bytes:
 
 
 def test_who_has_asked_hears_of_its_request_and_others_of_the_steps_alone() -> None:
-    for member_id, origin, wants_stat in ((ASKER, Origin(ASKER, 2**64 - 1, 12), True), (ANOTHER, NOBODYS, False)):
-        decision = decode_decision(note_of_a_set(), EVENTS, KEYSPACE, head_of_asker(member_id))
+    for member_id, origin, wants_stat in ((ASKER, Origin(ASKER, 2**64 - 1, 12), True), (ANOTHER, NO_ORIGIN, False)):
+        decision = decode_decision(note_of_a_set(), EVENTS, KEYSPACE, note_prefix_of(member_id))
         plan = decision.outcome
         assert repr(decision.origin) == repr(origin)
         assert isinstance(plan, Plan) and (plan.opcode, plan.session_id) == (opcodes.SET_DATA, -9)
@@ -44,28 +44,28 @@ def test_who_has_asked_hears_of_its_request_and_others_of_the_steps_alone() -> N
 
 def test_an_answer_keeps_its_code_and_body() -> None:
     note = encode_answer_note(Origin(ASKER, 1, 2), Answer(-101, b"body"))
-    outcome = decode_decision(note, [], KEYSPACE, head_of_asker(ASKER)).outcome
+    outcome = decode_decision(note, [], KEYSPACE, note_prefix_of(ASKER)).outcome
     assert isinstance(outcome, Answer) and (outcome.code, outcome.body) == (-101, b"body")
 
 
 def test_a_note_that_ends_early_is_refused_wherever_it_ends() -> None:
     multi = Plan(opcodes.MULTI, 9, None, [ZnodeDeleted("/b"), DataSet("/a", b"1", 1, 1)], [], [], [])
     multi.results = [(opcodes.DELETE, None), (opcodes.SET_DATA, None)]
-    for note in (note_of_a_set(), encode_plan_note(NOBODYS, multi)):
+    for note in (note_of_a_set(), encode_plan_note(NO_ORIGIN, multi)):
         for end in range(len(note)):
             with pytest.raises(DecisionFormatError):
-                decode_decision(note[:end], EVENTS, KEYSPACE, head_of_asker(ASKER))
+                decode_decision(note[:end], EVENTS, KEYSPACE, note_prefix_of(ASKER))
 
 
 def test_a_step_whose_value_the_store_does_not_have_is_refused() -> None:
     with pytest.raises(DecisionFormatError):
-        decode_decision(note_of_a_set(), [], KEYSPACE, head_of_asker(ASKER))
+        decode_decision(note_of_a_set(), [], KEYSPACE, note_prefix_of(ASKER))
 
 
 def test_the_writer_makes_no_stat_for_another_bridges_answer() -> None:
     step = DataSet("/a", DATA, 7, 6)
     plan = Plan(opcodes.SET_DATA, -9, None, [step], [], [], [])
     plan.tell(encode_plan_note(Origin(ASKER, 1, 2), plan))
-    outcome = decode_decision(plan.note, EVENTS, KEYSPACE, head_of_asker(ASKER)).outcome
+    outcome = decode_decision(plan.note, EVENTS, KEYSPACE, note_prefix_of(ASKER)).outcome
     assert isinstance(outcome, Plan) and isinstance(outcome.changes[0], DataSet)
     assert (step.wants_stat, outcome.changes[0].wants_stat) == (False, True)

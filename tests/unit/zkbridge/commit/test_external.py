@@ -79,7 +79,7 @@ class Submitted:
     def apply(self, plan: Plan) -> None:
         self.replica.apply(self.replica.zxid + 1, plan.changes)
         self.committer.plan_applied(plan)
-        self.committer.tell_applied(plan)
+        self.committer.notify_applied(plan)
 
     def guards(self) -> dict[str, int]:
         return {key.decode().removeprefix("/zk/"): kind for key, kind in self.writes[-1].guards}

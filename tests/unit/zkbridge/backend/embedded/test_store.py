@@ -262,7 +262,7 @@ def test_a_member_of_several_without_a_port_for_them_says_what_it_lacks(tmp_path
     founders = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in "abc")
     member = Member.open(replace(quick_config(tmp_path), name="b", founders=founders))
     try:
-        why = EmbeddedBackend(member).why_away()
+        why = EmbeddedBackend(member).unavailable_reason()
     finally:
         asyncio.run(member.stop())
     assert why.startswith("it is one of 3 members")

@@ -34,7 +34,7 @@ class Waiter(RevisionWaiter):
         self._told = told
         self._name = name
 
-    def revision_told(self, revision: int) -> None:
+    def revision_delivered(self, revision: int) -> None:
         self._told.append(f"{self._name} at {revision}")
 
 
@@ -48,11 +48,11 @@ def test_a_revision_that_may_be_ours_waits_for_the_answer_and_those_behind_it_to
     arrivals.sent([b"a"])
     arrivals.seen(7, put("a"))
     arrivals.seen(8, put("b"))
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == []
     arrivals.made(7, [WriteToken()])
     arrivals.decided([b"a"])
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["7 ours 1", "8 ['b']"]
 
 
@@ -62,7 +62,7 @@ def test_a_revision_on_our_key_that_somebody_else_made_is_told_by_its_events() -
     arrivals.sent([b"a"])
     arrivals.seen(7, put("a"))
     arrivals.decided([b"a"])  # the write has lost the race
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["7 ['a']"]
 
 
@@ -72,11 +72,11 @@ def test_an_answer_before_the_watch_waits_for_it() -> None:
     arrivals.sent([b"a"])
     arrivals.made(8, [WriteToken(), WriteToken()])
     arrivals.decided([b"a"])
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == []
     arrivals.seen(7, put("b"))
     arrivals.seen(8, put("a"))
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["7 ['b']", "8 ours 2"]
 
 
@@ -85,15 +85,15 @@ def test_the_next_revision_needs_no_watch_if_it_is_ours() -> None:
     arrivals = Arrivals(sink, 6)
     arrivals.sent([b"a", b"b"])
     arrivals.made(8, [WriteToken(), WriteToken()])
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == []
     arrivals.made(7, [WriteToken()])
     arrivals.decided([b"a", b"b"])
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["7 ours 1", "8 ours 2"]
     for revision, key in ((7, "a"), (8, "b"), (9, "c")):
         arrivals.seen(revision, put(key))
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["7 ours 1", "8 ours 2", "9 ['c']"]
 
 
@@ -102,12 +102,12 @@ def test_who_waits_for_a_revision_hears_behind_it_and_before_the_next() -> None:
     arrivals = Arrivals(sink, 6)
     arrivals.wait(6, Waiter(sink.told, "at once"))
     arrivals.wait(7, Waiter(sink.told, "later"))
-    arrivals.tell()
+    arrivals.deliver()
     assert arrivals.missing == 7
     arrivals.seen(7, EventList([]))
     arrivals.seen(8, put("b"))
     assert arrivals.missing == 0
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["at once at 6", "7 []", "later at 7", "8 ['b']"]
 
 
@@ -122,7 +122,7 @@ def test_a_state_read_anew_takes_the_place_of_the_revisions_up_to_it() -> None:
     arrivals.decided([b"a"])
     arrivals.seen(9, put("a"))
     arrivals.seen(10, put("b"))
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["10 ['b']"]
 
 
@@ -132,10 +132,10 @@ def test_answers_do_not_run_ahead_of_a_state_that_is_being_read() -> None:
     arrivals.lose_history()
     for revision in (7, 8, 9):
         arrivals.made(revision, [WriteToken()])
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == []
     assert len(arrivals.replaced(8)) == 2
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["9 ours 1"]
 
 
@@ -145,5 +145,5 @@ def test_progress_behind_what_was_seen_says_nothing_new() -> None:
     arrivals.seen(8, put("b"))
     arrivals.seen(8, EventList([]))
     arrivals.seen(7, EventList([]))
-    arrivals.tell()
+    arrivals.deliver()
     assert sink.told == ["8 ['b']"]

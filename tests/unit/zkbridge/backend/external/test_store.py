@@ -18,7 +18,7 @@ from etcdcore.rpc.status import EtcdError, unavailable
 from tests.unit.zkbridge.backend.external.test_arrivals import Listener
 from zkbridge.backend.external.batches import Limits
 from zkbridge.backend.external.interface import GuardedWrite
-from zkbridge.backend.external.store import AWAY_S, CONTACT_PAUSE_S, KEEPALIVE_S, EtcdBackend
+from zkbridge.backend.external.store import CONTACT_INTERVAL_S, KEEPALIVE_S, UNREACHABLE_AFTER_S, EtcdBackend
 from zkbridge.backend.interface import BarrierToken, RevisionGone, WriteToken
 
 LIMIT_S = 60
@@ -171,7 +171,7 @@ class Reach(Listener):
         super().__init__()
         self.changes: asyncio.Queue[str] = asyncio.Queue()
 
-    def reach_changed(self, reason: str) -> None:
+    def reachability_changed(self, reason: str) -> None:
         self.changes.put_nowait(reason)
 
 
@@ -213,7 +213,7 @@ async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
 
 def test_a_member_that_is_cut_off_is_given_up_before_clients_are() -> None:
     """Both are looked at once a second."""
-    assert sum(KEEPALIVE_S) + 2 * KEEPALIVE_CHECK_INTERVAL_S <= AWAY_S
+    assert sum(KEEPALIVE_S) + 2 * KEEPALIVE_CHECK_INTERVAL_S <= UNREACHABLE_AFTER_S
 
 
 def a_write(key: bytes, lane: int = 0) -> GuardedWrite:
@@ -338,7 +338,7 @@ def test_the_sink_hears_of_revisions_beside_the_tree_though_nobody_asks() -> Non
         etcd, sink = Etcd(), Listener()
         async with bridge_on(etcd, sink) as store:
             etcd.revision = 9
-            await asyncio.sleep(2 * CONTACT_PAUSE_S)
+            await asyncio.sleep(2 * CONTACT_INTERVAL_S)
             assert store.revision() == 9
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
@@ -370,7 +370,7 @@ def test_a_watch_leaves_a_member_that_lags_behind() -> None:
             barrier = Barrier()
             store.request_barrier(barrier)
             await barrier.reached.wait()
-            assert asyncio.get_running_loop().time() < AWAY_S
+            assert asyncio.get_running_loop().time() < UNREACHABLE_AFTER_S
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
         runner.run(story())
@@ -418,12 +418,12 @@ def test_a_write_and_a_barrier_wait_for_the_reload() -> None:
             barrier = Barrier()
             store.request_barrier(barrier)
             store.submit(a_write(b"/zk/a"))
-            await asyncio.sleep(CONTACT_PAUSE_S)
+            await asyncio.sleep(CONTACT_INTERVAL_S)
             assert etcd.revision == 6 and not barrier.reached.is_set()
             etcd.revision = 7
             await barrier.reached.wait()
             assert sink.revisions.get_nowait() == 7
-            await asyncio.sleep(CONTACT_PAUSE_S)
+            await asyncio.sleep(CONTACT_INTERVAL_S)
             assert etcd.revision == 8
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
@@ -446,11 +446,15 @@ def test_clients_are_served_as_long_as_promised_after_the_last_sign_of_etcd_and_
         etcd, sink = Etcd(), Reach()
         async with bridge_on(etcd, sink):
             etcd.is_silent = True
-            await asyncio.sleep(AWAY_S - CONTACT_PAUSE_S / 2)
+            await asyncio.sleep(UNREACHABLE_AFTER_S - CONTACT_INTERVAL_S / 2)
             etcd.watched.tell()
             heard_s = asyncio.get_running_loop().time()
             assert await sink.changes.get()
-            assert AWAY_S <= asyncio.get_running_loop().time() - heard_s < AWAY_S + CONTACT_PAUSE_S
+            assert (
+                UNREACHABLE_AFTER_S
+                <= asyncio.get_running_loop().time() - heard_s
+                < UNREACHABLE_AFTER_S + CONTACT_INTERVAL_S
+            )
             etcd.is_silent = False
             assert not await sink.changes.get()
 
