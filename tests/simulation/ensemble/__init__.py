@@ -2,8 +2,7 @@
 
 Start with `scenario` (members with etcd clients) and `bridged` (the same with bridges and ZooKeeper clients). `machine`
 runs one member, `links` is the network between members, `client` is the etcd client, and `checker` and `votes` check
-the run. The other modules are scenarios for one kind of fault each, and `planted` has the bugs that the checks must
-catch.
+the run. `variants` has scenarios for one fault each, and `planted` has the bugs that the checks must catch.
 
 This package imports the harness and no other simulator.
 """

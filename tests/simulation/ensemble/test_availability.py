@@ -7,9 +7,9 @@ from collections.abc import Callable
 import pytest
 
 from tests.scale import scaled
-from tests.simulation.ensemble.availability import ELECTION_S, Availability
 from tests.simulation.ensemble.bridged import BridgedMachine
-from tests.simulation.ensemble.stale_reads import PAUSE_S, StaleReads
+from tests.simulation.ensemble.variants.availability import ELECTION_S, Availability
+from tests.simulation.ensemble.variants.stale_reads import PAUSE_S, StaleReads
 from tests.simulation.harness.disk import LATENCY_S
 from zkbridge.server.ensemble.quorum_monitor import PATIENCE_ELECTIONS
 

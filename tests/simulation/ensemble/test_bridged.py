@@ -11,11 +11,11 @@ import pytest
 
 from tests.scale import scaled
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
-from tests.simulation.ensemble.far_behind import BridgedFarBehind
-from tests.simulation.ensemble.late_move import LateMove
-from tests.simulation.ensemble.lost_leader import LostLeader
 from tests.simulation.ensemble.planted import PLANTED_IN_BRIDGES
-from tests.simulation.ensemble.replaced import BridgedReplacing
+from tests.simulation.ensemble.variants.far_behind import BridgedFarBehind
+from tests.simulation.ensemble.variants.late_move import LateMove
+from tests.simulation.ensemble.variants.lost_leader import LostLeader
+from tests.simulation.ensemble.variants.replaced import BridgedReplacing
 from tests.simulation.harness.planted import is_caught
 from tests.simulation.harness.zookeeper.checkers import check_refused
 from tests.simulation.harness.zookeeper.history import OK, Broken, History, Kind

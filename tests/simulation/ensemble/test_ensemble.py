@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from tests.scale import scaled
-from tests.simulation.ensemble.far_behind import FarBehind, FullLeader
 from tests.simulation.ensemble.planted import PLANTED
-from tests.simulation.ensemble.replaced import ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario
+from tests.simulation.ensemble.variants.far_behind import FarBehind, FullLeader
+from tests.simulation.ensemble.variants.replaced import ReplacingScenario
 from tests.simulation.harness.planted import is_caught
 
 SEEDS_PER_CHUNK = 10

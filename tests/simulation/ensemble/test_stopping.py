@@ -4,8 +4,8 @@ import pytest
 
 from tests.scale import scaled
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedScenario
-from tests.simulation.ensemble.lost_leader import AFTER_S, LostLeader
 from tests.simulation.ensemble.scenario import Scenario
+from tests.simulation.ensemble.variants.lost_leader import AFTER_S, LostLeader
 
 SEEDS = range(1, 1 + scaled(20, minimum=2))
 SKEW_S = 0.005

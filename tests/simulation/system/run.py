@@ -19,9 +19,9 @@ from multiprocessing import Pool
 from typing import Final
 
 from tests.simulation.ensemble.bridged import BridgedScenario
-from tests.simulation.ensemble.far_behind import BridgedFarBehind, FarBehind
-from tests.simulation.ensemble.replaced import BridgedReplacing, ReplacingScenario
 from tests.simulation.ensemble.scenario import Scenario as EnsembleScenario
+from tests.simulation.ensemble.variants.far_behind import BridgedFarBehind, FarBehind
+from tests.simulation.ensemble.variants.replaced import BridgedReplacing, ReplacingScenario
 from tests.simulation.external.scenario import ExternalScenario
 from tests.simulation.harness.scenario import SeededScenario
 from tests.simulation.system.scenario import Scenario

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from tests.simulation.ensemble.bridged import ELECTION_MS, BridgedMachine, BridgedScenario
-from tests.simulation.ensemble.stale_reads import LIMIT_S, SESSION_MS
+from tests.simulation.ensemble.variants.stale_reads import LIMIT_S, SESSION_MS
 from tests.simulation.harness.zookeeper.client import SimClient
 
 ELECTION_S: Final = ELECTION_MS / 1000
