@@ -15,9 +15,9 @@ from etcdcore.client.certificates import ClientTls
 from etcdcore.client.client import Client
 from etcdcore.client.concurrency import Election
 from etcdcore.client.errors import LeaseLost, WatchCompacted
-from etcdcore.client.h2_channel import connect_http2
+from etcdcore.client.h2.channel import connect_http2
+from etcdcore.client.h2.probe import EndpointCheck, Probe
 from etcdcore.client.lease import KeptLease
-from etcdcore.client.probe import EndpointCheck, Probe
 from etcdcore.client.watch import Watch
 from etcdcore.pb.kv_pb2 import Event, KeyValue
 from etcdcore.rpc.status import EtcdError

@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from etcdcore.client.caller import Caller
 from etcdcore.client.client import Client
-from etcdcore.client.h2_link import KEEPALIVE_CHECK_INTERVAL_S
+from etcdcore.client.h2.link import KEEPALIVE_CHECK_INTERVAL_S
 from etcdcore.errors import CANCELED, INTERNAL, OUT_OF_RANGE, UNAVAILABLE, AuthRevisionOld, NoSpace, RevisionCompacted
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Channel, Stream

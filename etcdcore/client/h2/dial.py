@@ -6,7 +6,7 @@ import socket
 import ssl
 from typing import Final, cast, final
 
-from etcdcore.client.h2_link import H2Link
+from etcdcore.client.h2.link import H2Link
 
 DIAL_TIMEOUT_S: Final = 2.0
 """The time limit for the TCP handshake, the TLS handshake and the server's HTTP/2 SETTINGS together."""

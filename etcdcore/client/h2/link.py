@@ -11,7 +11,7 @@ Invariants:
 import asyncio
 from typing import Final, cast, final
 
-from etcdcore.client.h2_call import CallOwner, ClientCall
+from etcdcore.client.h2.call import CallOwner, ClientCall
 from etcdcore.http2.header_encoder import ResponseFields
 from etcdcore.http2.stream import Stream
 from etcdcore.rpc.status import unavailable

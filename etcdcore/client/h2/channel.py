@@ -10,10 +10,10 @@ from typing import Final, final
 from etcdcore.client.caller import Caller
 from etcdcore.client.certificates import ClientTls
 from etcdcore.client.client import Client
-from etcdcore.client.h2_call import ClientCall
-from etcdcore.client.h2_connector import Connector
-from etcdcore.client.link_channel import H2Stream
-from etcdcore.client.probe import EndpointCheck, Login
+from etcdcore.client.h2.call import ClientCall
+from etcdcore.client.h2.connector import Connector
+from etcdcore.client.h2.link_channel import H2Stream
+from etcdcore.client.h2.probe import EndpointCheck, Login
 from etcdcore.rpc.channel import Channel, Stream
 
 

@@ -19,10 +19,10 @@ from typing import Final, final
 from google.protobuf.message import DecodeError
 
 from etcdcore.client.certificates import Certificates, ClientTls, credentials_of
-from etcdcore.client.h2_dial import DialError, Endpoint, dial
-from etcdcore.client.h2_link import H2Link
-from etcdcore.client.link_channel import LinkChannel
-from etcdcore.client.probe import EndpointCheck, Login, Probe
+from etcdcore.client.h2.dial import DialError, Endpoint, dial
+from etcdcore.client.h2.link import H2Link
+from etcdcore.client.h2.link_channel import LinkChannel
+from etcdcore.client.h2.probe import EndpointCheck, Login, Probe
 from etcdcore.errors import UNAVAILABLE, UNIMPLEMENTED
 from etcdcore.rpc.status import EtcdError
 from etcdcore.tls.context import make_context

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final, TypeVar, final
 
-from etcdcore.client.h2_dial import Endpoint
+from etcdcore.client.h2.dial import Endpoint
 from etcdcore.client.watch import cancel_error, decode_response
 from etcdcore.errors import (
     UNAVAILABLE,

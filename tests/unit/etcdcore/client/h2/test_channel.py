@@ -9,8 +9,9 @@ from contextlib import asynccontextmanager, suppress
 
 import pytest
 
-from etcdcore.client import h2_connector, h2_dial
-from etcdcore.client.h2_channel import H2Channel
+from etcdcore.client.h2 import connector as h2_connector
+from etcdcore.client.h2 import dial as h2_dial
+from etcdcore.client.h2.channel import H2Channel
 from etcdcore.errors import CANCELED, INVALID_ARGUMENT, UNAVAILABLE
 from etcdcore.http2.codes import CANCEL, REFUSED_STREAM
 from etcdcore.http2.connection import Connection

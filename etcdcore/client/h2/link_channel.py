@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, final
 
-from etcdcore.client.h2_call import ClientCall
-from etcdcore.client.h2_dial import Endpoint
-from etcdcore.client.h2_link import H2Link
+from etcdcore.client.h2.call import ClientCall
+from etcdcore.client.h2.dial import Endpoint
+from etcdcore.client.h2.link import H2Link
 from etcdcore.errors import UNAVAILABLE
 from etcdcore.http2.header_encoder import ResponseFields
 from etcdcore.rpc.channel import Channel, Stream
