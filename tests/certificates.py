@@ -1,4 +1,4 @@
-"""Certificates for tests: an authority that signs for servers and clients, and revokes."""
+"""A certificate authority for tests, which issues and revokes server and client certificates."""
 
 import base64
 import datetime
@@ -18,7 +18,7 @@ _DAY = datetime.timedelta(days=1)
 
 @dataclass(frozen=True)
 class Pair:
-    """A certificate and its key, as files."""
+    """The file paths of a certificate and its private key, and the certificate's serial number."""
 
     cert_file: str
     key_file: str
@@ -26,9 +26,9 @@ class Pair:
 
 
 class Authority:
-    """Signs with a key of its own; `ca_file` is what its friends trust. With a parent it is an intermediate.
+    """A certificate authority whose certificate is in `ca_file`. With a parent it is an intermediate CA.
 
-    Like the root of a plain `openssl req -x509`, its certificate has no key usage.
+    Its certificate has no key usage extension, like a root created by a plain `openssl req -x509`.
     """
 
     def __init__(self, directory: Path, name: str = "test authority", parent: "Authority | None" = None) -> None:
@@ -56,7 +56,10 @@ class Authority:
         days: tuple[int, int] = (-1, 30),
         usage: x509.ObjectIdentifier | None = None,
     ) -> Pair:
-        """`<file>.pem` and `<file>-key.pem`, written over what was there before. `days`: from when to when."""
+        """Issues a certificate and writes `<file>.pem` and `<file>-key.pem`, replacing existing files.
+
+        `days` gives the start and the end of the validity period in days from now.
+        """
         key = ec.generate_private_key(ec.SECP256R1())
         self._serial += 1
         parts = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, common_name))
@@ -79,7 +82,7 @@ class Authority:
         return Pair(str(cert_path), str(key_path), self._serial)
 
     def revoke(self, *pairs: Pair) -> str:
-        """The path of a list of exactly those, in DER as etcd wants it."""
+        """Writes a revocation list of exactly these certificates, in DER as etcd requires, and returns its path."""
         builder = (
             x509.CertificateRevocationListBuilder()
             .issuer_name(self._name)
@@ -101,7 +104,7 @@ REJECTED_FOR_TLS = b"\x30\x16\xa0\x14" + _BOTH_USES
 
 
 def trusted_certificate(pem: str, trust_settings: bytes = b"") -> str:
-    """The certificate as a `TRUSTED CERTIFICATE` block."""
+    """Converts a PEM certificate to OpenSSL's `TRUSTED CERTIFICATE` format."""
     body = base64.encodebytes(ssl.PEM_cert_to_DER_cert(pem) + trust_settings).decode()
     return f"-----BEGIN TRUSTED CERTIFICATE-----\n{body}-----END TRUSTED CERTIFICATE-----\n"
 

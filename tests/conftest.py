@@ -1,7 +1,6 @@
-"""What all tests share.
+"""Configuration and fixtures for all tests.
 
-Hypothesis judges by results only, since shared cores make single examples slow at times. How the log is configured is
-global to a process, so each test leaves it as it was.
+Hypothesis runs without deadlines, because a single example can be slow on a busy machine.
 """
 
 from __future__ import annotations
@@ -24,14 +23,17 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "shared-cores"))
 
 
 def pytest_collection_finish() -> None:
-    """A garbage collection over all modules and tests stops this process for 0.2 s, and longer on busy cores."""
+    """Excludes the imported modules and collected tests from garbage collection.
+
+    A full collection over them pauses this process for 0.2 s, and longer on a busy machine.
+    """
     gc.collect()
     gc.freeze()
 
 
 @pytest.fixture(autouse=True)
 def _own_log_configuration() -> Iterator[None]:
-    """A test that reads log lines would miss them if an earlier one had turned them off or sent them elsewhere."""
+    """Restores the process-wide log configuration after each test, so that later tests can capture log lines."""
     before = structlog.get_config()
     yield
     structlog.configure(**before)

@@ -1,4 +1,4 @@
-"""The client's side of DIGEST-MD5, for tests: it answers a challenge, or answers it wrongly in one place."""
+"""The client side of SASL DIGEST-MD5 for tests. It builds correct or deliberately wrong responses to a challenge."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ _DIRECTIVE = re.compile(r'([a-z-]+)=(?:"([^"]*)"|([^",]*))')
 
 
 def read_directives(text: bytes) -> dict[str, str]:
-    """`name=value` and `name="value"`, as a server writes them."""
+    """Parses the `name=value` and `name="value"` directives of a server's message."""
     return {name: quoted or plain for name, quoted, plain in _DIRECTIVE.findall(text.decode())}
 
 
 def proofs(user: str, password: str, nonce: str, uri: str, realm: str, authzid: str | None = None) -> tuple[str, str]:
-    """What the client sends as `response`, and what it wants as `rspauth`. Source: RFC 2831, 2.1.2.1 and 2.1.3."""
+    """Returns the client's `response` and the `rspauth` that it expects. Source: RFC 2831, 2.1.2.1 and 2.1.3."""
     words = [
         word.encode("latin-1" if max(word, default="") < "\u0100" else "utf-8") for word in (user, realm, password)
     ]
@@ -30,7 +30,7 @@ def proofs(user: str, password: str, nonce: str, uri: str, realm: str, authzid: 
 
 
 def answer(challenge: bytes, user: str, password: str, changes: dict[str, str | None] | None = None) -> bytes:
-    """A client's token. `changes`: directives that say something else; None leaves one out."""
+    """Returns the client's response to `challenge`. `changes` overrides directives, and a value of None omits one."""
     told = read_directives(challenge)
     changes = changes or {}
     uri = changes.get("digest-uri") or "zookeeper/zk-sasl-md5"

@@ -1,4 +1,4 @@
-"""The slicer, on a clock that only the steps advance."""
+"""Tests the slicer with a fake clock that only the jobs' steps advance."""
 
 import asyncio
 
@@ -48,7 +48,7 @@ async def longest_iteration_s(clock, is_done):
 
 
 @pytest.mark.parametrize("step_s", [SLICE_S / 10, SLICE_S * 3])
-def test_many_jobs_together_take_one_slice_and_one_step_of_an_iteration(clock, step_s):
+def test_many_jobs_together_use_at_most_one_slice_plus_one_step_per_iteration(clock, step_s):
     async def main():
         steps = []
         for number in range(20):
@@ -58,7 +58,7 @@ def test_many_jobs_together_take_one_slice_and_one_step_of_an_iteration(clock, s
     assert 0 < asyncio.run(main()) <= SLICE_S + step_s * 1.01
 
 
-def test_jobs_take_turns_and_new_work_queues_behind_them(clock):
+def test_jobs_run_round_robin_and_new_work_queues_behind_them(clock):
     async def main():
         steps = []
         for name in "ab":
@@ -100,7 +100,7 @@ def test_coroutines_share_the_slice_and_get_results_and_errors(clock):
     assert (first, second, type(failed), last) == (10, 5, ZeroDivisionError, 2)
 
 
-def test_the_step_of_a_cancelled_task_is_not_taken(clock):
+def test_the_step_of_a_cancelled_task_does_not_run(clock):
     async def main():
         steps = []
         Job("a", clock, steps, 4, SLICE_S).serve()

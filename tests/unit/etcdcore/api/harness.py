@@ -1,4 +1,4 @@
-"""The services without a carrier: calls made and heard by the test, over a member that is really there."""
+"""Calls the gRPC services of a real member directly, without a transport."""
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
@@ -29,7 +29,7 @@ class Refused(Exception):
 
 
 class FakeCall(Call):
-    """Keeps what its service says. `ended` is a future of the status: None for OK."""
+    """A call that records the messages and the final status that its service sends. `status` is None for OK."""
 
     def __init__(self, metadata: Mapping[str, str] | None = None) -> None:
         super().__init__({} if metadata is None else metadata, "test:1")
@@ -57,7 +57,7 @@ class FakeCall(Call):
 
 
 class Stream:
-    """A streaming call from the client's side."""
+    """The client side of a streaming call."""
 
     def __init__(self, call: FakeCall, listener: CallListener) -> None:
         self.call: Final = call
@@ -68,7 +68,7 @@ class Stream:
         self.listener.message_received(message.SerializeToString())
 
     async def read(self, kind: type[AnswerMessage]) -> AnswerMessage:
-        """The next message; raises Refused, and EOFError at the end."""
+        """Returns the next message. At the end of the stream it raises Refused, or EOFError if the status is OK."""
         async with asyncio.timeout(60):
             while self._taken == len(self.call.sent):
                 if self.call.is_done:
@@ -79,12 +79,12 @@ class Stream:
         return kind.FromString(self.call.sent[self._taken - 1])
 
     async def is_silent(self, seconds: float = 0.05) -> bool:
-        """Whether nothing more has come by then."""
+        """Waits for `seconds`, then returns True if the stream is open and has no unread message."""
         await asyncio.sleep(seconds)
         return self._taken == len(self.call.sent) and not self.call.is_done
 
     def cancel(self) -> None:
-        """The client goes."""
+        """Cancels the call, as a disconnecting client does."""
         self.call.is_done = True
         self.listener.call_cancelled()
 
@@ -96,7 +96,7 @@ class Stream:
 
 
 class Client:
-    """Calls methods of the table by their paths."""
+    """A client that calls the methods of a service table by path."""
 
     def __init__(self, services: Services) -> None:
         self.services: Final = services
@@ -108,7 +108,7 @@ class Client:
         kind: type[AnswerMessage],
         metadata: Mapping[str, str] | None = None,
     ) -> AnswerMessage:
-        """A unary call; raises Refused."""
+        """Makes a unary call and returns the response. Raises Refused if the status is not OK."""
         method = self.services.table.methods[path]
         assert isinstance(method, UnaryMethod)
         call = FakeCall(metadata)
@@ -137,7 +137,7 @@ async def serving(
     engine: Engine | None = None,
     **member_settings: float,
 ) -> AsyncIterator[Client]:
-    """The services of a member that leads, for the time of the `with`."""
+    """Runs a single member with its services, and yields a client."""
     config = quick_config(folder, **member_settings)
     async with running(config, file_ops, engine) as (member, _), client_of(member, settings) as client:
         yield client
@@ -145,11 +145,11 @@ async def serving(
 
 @asynccontextmanager
 async def client_of(member: Member, settings: ApiSettings | None = None) -> AsyncIterator[Client]:
-    """The services of any member that runs, for the time of the `with`."""
+    """Runs the services on a member that is already running, and yields a client."""
     async with asyncio.TaskGroup() as group:
         services = build_services(member, settings)
         task = group.create_task(services.serve())
         for _ in range(2):
-            await asyncio.sleep(0)  # until the cold methods' group is there
+            await asyncio.sleep(0)  # Lets the task group for async handlers start.
         yield Client(services)
         task.cancel()

@@ -1,4 +1,4 @@
-"""etcdcore.api.watch: what a stream of watchers is told (docs/etcd-api.md#watches)."""
+"""Tests the Watch service from a client's point of view (docs/etcd-api.md#watches)."""
 
 import asyncio
 from pathlib import Path
@@ -38,7 +38,7 @@ async def create(stream: Stream, request: pb.WatchCreateRequest) -> pb.WatchResp
 
 
 async def told(stream: Stream) -> tuple[int, list[tuple[str, bytes, int]]]:
-    """The watcher's id and what the next response says."""
+    """Reads the next response and returns its watch id and the type, key and revision of each event."""
     response = await stream.read(pb.WatchResponse)
     return response.watch_id, [
         ("delete" if event.type == _DELETE else "put", event.kv.key, event.kv.mod_revision) for event in response.events
@@ -70,7 +70,7 @@ async def test_the_created_response_comes_first_and_ids_count_from_zero(tmp_path
         (_CREATE(key=b"a", watch_id=3), "mvcc: duplicate watch ID provided on the WatchStream"),
     ],
 )
-async def test_what_cannot_be_watched_is_created_and_cancelled(
+async def test_an_invalid_watch_is_answered_as_both_created_and_cancelled(
     tmp_path: Path, request_: pb.WatchCreateRequest, reason: str
 ) -> None:
     async with serving(tmp_path) as client:
@@ -82,7 +82,7 @@ async def test_what_cannot_be_watched_is_created_and_cancelled(
 
 
 @on_loop
-async def test_history_from_a_revision_on_then_the_present(tmp_path: Path) -> None:
+async def test_a_watcher_receives_the_history_from_its_start_revision_and_then_new_events(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         for _ in range(3):
             await put(client, b"a")
@@ -94,7 +94,7 @@ async def test_history_from_a_revision_on_then_the_present(tmp_path: Path) -> No
 
 
 @on_loop
-async def test_a_start_below_the_compacted_revision_is_cancelled_with_it(tmp_path: Path) -> None:
+async def test_a_watch_below_the_compacted_revision_is_cancelled_with_that_revision(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         for _ in range(4):
             await put(client, b"a")
@@ -109,7 +109,7 @@ async def test_a_start_below_the_compacted_revision_is_cancelled_with_it(tmp_pat
 
 
 @on_loop
-async def test_filters_and_previous_pairs_are_each_watchers_own(tmp_path: Path) -> None:
+async def test_filters_and_prev_kv_apply_to_each_watcher_separately(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         stream = client.open(watch.WATCH)
         await create(stream, _CREATE(key=b"a", filters=[_CREATE.NOPUT], prev_kv=True))
@@ -125,7 +125,7 @@ async def test_filters_and_previous_pairs_are_each_watchers_own(tmp_path: Path) 
 
 
 @on_loop
-async def test_a_cancelled_watcher_says_so_once_and_an_unknown_one_nothing(tmp_path: Path) -> None:
+async def test_a_cancellation_is_confirmed_once_and_an_unknown_watch_id_is_ignored(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         stream = client.open(watch.WATCH)
         await create(stream, _CREATE(key=b"a"))
@@ -150,7 +150,7 @@ async def test_all_events_of_a_revision_come_together(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_large_response_is_cut_where_that_was_asked_for(tmp_path: Path) -> None:
+async def test_a_large_response_is_fragmented_only_on_request(tmp_path: Path) -> None:
     async with serving(tmp_path, ApiSettings(request_bytes_max=100_000)) as client:
         stream = client.open(watch.WATCH)
         for _ in range(8):
@@ -166,7 +166,7 @@ async def test_a_large_response_is_cut_where_that_was_asked_for(tmp_path: Path) 
 
 
 @on_loop
-async def test_progress_on_demand_is_one_answer_for_the_stream(tmp_path: Path) -> None:
+async def test_a_progress_request_gets_one_response_for_the_whole_stream(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         stream = client.open(watch.WATCH)
         progress = pb.WatchRequest(progress_request=pb.WatchProgressRequest())
@@ -184,7 +184,7 @@ async def test_progress_on_demand_is_one_answer_for_the_stream(tmp_path: Path) -
 
 
 @on_loop
-async def test_quiet_watchers_that_asked_are_told_the_revision_after_each_interval(tmp_path: Path) -> None:
+async def test_idle_watchers_with_progress_notify_receive_the_revision_after_each_interval(tmp_path: Path) -> None:
     async with serving(tmp_path, ApiSettings(progress_interval_s=0.1)) as client:
         stream = client.open(watch.WATCH)
         await create(stream, _CREATE(key=b"a"))
@@ -196,7 +196,7 @@ async def test_quiet_watchers_that_asked_are_told_the_revision_after_each_interv
 
 
 @on_loop
-async def test_a_client_that_does_not_read_falls_back_to_history_and_holds_nobody_up(tmp_path: Path) -> None:
+async def test_a_client_that_does_not_read_catches_up_from_history_and_does_not_delay_others(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         slow, quick = client.open(watch.WATCH), client.open(watch.WATCH)
         for stream in (slow, quick):
@@ -221,7 +221,7 @@ async def test_a_client_that_does_not_read_falls_back_to_history_and_holds_nobod
 
 
 @on_loop
-async def test_a_store_that_is_built_anew_is_watched_on_without_gap_or_repetition(tmp_path: Path) -> None:
+async def test_a_watch_continues_across_a_store_rebuild_without_gaps_or_duplicates(tmp_path: Path) -> None:
     engine = MemoryEngine()
     async with serving(tmp_path, engine=engine) as client:
         member = client.services.member
@@ -243,7 +243,7 @@ async def test_a_store_that_is_built_anew_is_watched_on_without_gap_or_repetitio
 
 
 @on_loop
-async def test_a_client_that_asks_on_without_reading_is_sent_away(tmp_path: Path) -> None:
+async def test_a_client_that_keeps_sending_requests_without_reading_is_disconnected(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         stream = client.open(watch.WATCH)
         stream.set_writable(False)
@@ -259,7 +259,7 @@ async def test_a_client_that_asks_on_without_reading_is_sent_away(tmp_path: Path
 
 
 @on_loop
-async def test_without_a_stream_the_member_knows_nothing_of_watches(tmp_path: Path) -> None:
+async def test_a_cancelled_stream_leaves_no_watch_state_behind(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         watches = client.services.watches
         stream = client.open(watch.WATCH)
@@ -272,7 +272,7 @@ async def test_without_a_stream_the_member_knows_nothing_of_watches(tmp_path: Pa
 
 
 @on_loop
-async def test_a_half_closed_stream_is_told_on(tmp_path: Path) -> None:
+async def test_a_half_closed_stream_still_receives_events(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         stream = client.open(watch.WATCH)
         await create(stream, _CREATE(key=b"a"))
@@ -282,7 +282,7 @@ async def test_a_half_closed_stream_is_told_on(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_streams_end_as_unavailable_when_the_services_end(tmp_path: Path) -> None:
+async def test_streams_end_as_unavailable_when_the_services_stop(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         stream = client.open(watch.WATCH)
         await create(stream, _CREATE(key=b"a"))
@@ -292,7 +292,7 @@ async def test_streams_end_as_unavailable_when_the_services_end(tmp_path: Path) 
 
 
 @on_loop
-async def test_a_message_that_is_none_ends_the_stream(tmp_path: Path) -> None:
+async def test_a_malformed_message_ends_the_stream(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         stream = client.open(watch.WATCH)
         stream.listener.message_received(b"\xff\xff")
@@ -303,7 +303,7 @@ async def test_a_message_that_is_none_ends_the_stream(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_watchers_of_one_change_share_what_is_encoded(tmp_path: Path) -> None:
+async def test_watchers_of_the_same_change_receive_identical_bytes(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         streams = [client.open(watch.WATCH) for _ in range(3)]
         for stream in streams:

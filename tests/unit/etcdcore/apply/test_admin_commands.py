@@ -1,4 +1,4 @@
-"""etcdcore.apply.admin_commands: what the log carries, and what it does not take."""
+"""Tests the log encoding of admin commands and of `AsUser`, which attaches a user to a command."""
 
 import pytest
 from hypothesis import given
@@ -35,7 +35,7 @@ ALL = [
 
 
 @pytest.mark.parametrize("command", ALL, ids=lambda command: f"kind {command.kind}")
-def test_what_is_decoded_is_what_was_encoded(command: AdminCommand) -> None:
+def test_admin_commands_round_trip(command: AdminCommand) -> None:
     for wrapped in (command, AsUser("root", 7, command)):
         decoded = decode_batch(encode_batch([wrapped, Put(b"a", b"b")]))[0]
         inner = decoded.command if isinstance(decoded, AsUser) else decoded
@@ -43,7 +43,7 @@ def test_what_is_decoded_is_what_was_encoded(command: AdminCommand) -> None:
         assert (inner.kind, list(inner.fields)) == (command.kind, list(command.fields))
 
 
-def test_a_command_of_a_user_keeps_who_asked_and_at_which_revision() -> None:
+def test_as_user_keeps_the_user_name_and_the_auth_revision() -> None:
     wanted = AsUser("alice", 12, Txn((), (Put(b"a", b"b", 5),), (Range(b"c"),)))
     decoded = decode_batch(encode_batch([wanted]))[0]
     assert isinstance(decoded, AsUser) and isinstance(decoded.command, Txn)
@@ -51,23 +51,23 @@ def test_a_command_of_a_user_keeps_who_asked_and_at_which_revision() -> None:
     assert decoded.encode() == wanted.encode()
 
 
-def test_no_command_is_in_the_name_of_two() -> None:
+def test_a_nested_as_user_is_refused() -> None:
     put = Put(b"k", b"v")
     inner = AsUser("a", 1, put)
-    # What a damaged log could hold; nothing could be made to write it.
+    # Only a damaged log can contain this, because the encoder cannot produce it.
     twice = encode_batch([AsUser("b", 1, put)]).replace(put.encode(), inner.encode())
     with pytest.raises(CommandFormatError):
         decode_batch(twice)
 
 
-def test_a_row_of_users_ends_at_the_second_however_long_it_is() -> None:
+def test_a_long_chain_of_as_user_headers_is_refused() -> None:
     heads = AS_USER_HEAD.pack(AS_USER, 0, 0) * 10_000
     with pytest.raises(CommandFormatError):
         decode_batch(encode_batch_head(1) + heads)
 
 
 @given(st.data())
-def test_damaged_bytes_raise_the_one_error(data: st.DataObject) -> None:
+def test_damaged_bytes_raise_only_command_format_error(data: st.DataObject) -> None:
     encoded = bytearray(encode_batch([AsUser("user", 3, data.draw(st.sampled_from(ALL))), ALL[3]]))
     position = data.draw(st.integers(0, len(encoded) - 1))
     encoded[position] = data.draw(st.integers(0, 255))

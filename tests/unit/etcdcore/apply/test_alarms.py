@@ -1,4 +1,4 @@
-"""etcdcore.apply.alarms (docs/etcd-api.md#maintenance)."""
+"""Tests the replicated alarms (docs/etcd-api.md#maintenance)."""
 
 from etcdcore.apply.alarms import ALARM_CORRUPT, ALARM_NONE, ALARM_NOSPACE, ALARMS_MAX, Alarm, Alarms
 from etcdcore.errors import ClusterCorrupt, NoSpace
@@ -7,7 +7,7 @@ from etcdcore.pb import rpc_pb2
 from etcdcore.storage.memory_engine import MemoryEngine
 
 
-def test_an_alarm_is_stored_as_etcds_message_and_is_there_after_a_restart() -> None:
+def test_an_alarm_is_stored_in_etcds_format_and_survives_a_restart() -> None:
     engine = MemoryEngine()
     alarms = Alarms(engine)
     alarms.activate(1 << 63, ALARM_NOSPACE)
@@ -17,7 +17,7 @@ def test_an_alarm_is_stored_as_etcds_message_and_is_there_after_a_restart() -> N
     assert Alarms(engine).listed() == [Alarm(1 << 63, ALARM_NOSPACE), Alarm(0, ALARM_CORRUPT)]
 
 
-def test_raising_it_again_tells_the_same_alarm_and_none_is_no_alarm() -> None:
+def test_activation_is_idempotent_and_ignores_the_alarm_type_none() -> None:
     alarms = Alarms(MemoryEngine())
     assert alarms.activate(5, ALARM_NOSPACE) == alarms.activate(5, ALARM_NOSPACE) == [Alarm(5, ALARM_NOSPACE)]
     assert alarms.activate(5, ALARM_NONE) == []
@@ -25,8 +25,8 @@ def test_raising_it_again_tells_the_same_alarm_and_none_is_no_alarm() -> None:
     alarms.check_invariants()
 
 
-def test_it_is_taken_back_by_its_exact_name_alone() -> None:
-    """Member 0 changes nothing."""
+def test_deactivation_requires_the_exact_member_and_type() -> None:
+    """Member id 0 is not a wildcard."""
     alarms = Alarms(MemoryEngine())
     alarms.activate(5, ALARM_NOSPACE)
     for member_id, kind in ((0, ALARM_NOSPACE), (5, ALARM_NONE), (5, ALARM_CORRUPT), (6, ALARM_NOSPACE)):
@@ -37,7 +37,7 @@ def test_it_is_taken_back_by_its_exact_name_alone() -> None:
     alarms.check_invariants()
 
 
-def test_no_space_refuses_what_grows_and_corruption_refuses_all() -> None:
+def test_nospace_refuses_commands_that_grow_the_store_and_corrupt_refuses_all() -> None:
     alarms = Alarms(MemoryEngine())
     assert alarms.refusal(True) is None
     alarms.activate(5, ALARM_NOSPACE)
@@ -48,7 +48,7 @@ def test_no_space_refuses_what_grows_and_corruption_refuses_all() -> None:
     assert alarms.refusal(True) == NoSpace()
 
 
-def test_the_list_can_be_of_one_kind_or_of_one_member() -> None:
+def test_alarms_can_be_listed_by_type_or_by_member() -> None:
     alarms = Alarms(MemoryEngine())
     for member_id in (7, 5):
         alarms.activate(member_id, ALARM_NOSPACE)
@@ -57,7 +57,7 @@ def test_the_list_can_be_of_one_kind_or_of_one_member() -> None:
     assert [alarm.kind for alarm in alarms.listed(member_id=5)] == [ALARM_NOSPACE, ALARM_CORRUPT]
 
 
-def test_their_number_is_bounded() -> None:
+def test_the_number_of_alarms_is_bounded() -> None:
     alarms = Alarms(MemoryEngine())
     for member_id in range(ALARMS_MAX):
         assert len(alarms.activate(member_id, ALARM_NOSPACE)) == 1
@@ -65,6 +65,6 @@ def test_their_number_is_bounded() -> None:
     assert len(alarms.activate(1, ALARM_NOSPACE)) == 1
 
 
-def test_an_alarm_is_shown_as_etcds_status_shows_it() -> None:
+def test_an_alarm_is_formatted_as_in_etcds_status() -> None:
     assert repr(Alarm(13803658152347727308, ALARM_NOSPACE)) == "memberID:13803658152347727308 alarm:NOSPACE "
     assert repr(Alarm(1, 9)) == "memberID:1 alarm:9 "

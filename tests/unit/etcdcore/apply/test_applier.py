@@ -1,4 +1,4 @@
-"""Commands as sentences: what they answer and leave. Source: docs/etcd-api.md."""
+"""Tests the result of each command and its effect on the store. Source: docs/etcd-api.md."""
 
 import pytest
 
@@ -54,7 +54,7 @@ def applier() -> Applier:
 
 
 def apply(applier: Applier, *commands: Command, events: list[KeyEvent] | None = None) -> Outcome:
-    """The result of the last one, whose changes go to `events`; all must leave the invariants."""
+    """Applies the commands and checks the invariants. Returns the last result, and collects its events in `events`."""
     result: Outcome | None = None
     for command in commands:
         result = applier.apply(command, events if command is commands[-1] else None)
@@ -86,7 +86,7 @@ def test_an_identical_put_is_a_change(applier: Applier) -> None:
     assert read(applier, Range(b"k")).kvs == [KeyValue(b"k", 2, 3, 2, b"v", 0)]
 
 
-def test_whether_somebody_wants_the_events_makes_no_difference_to_the_state() -> None:
+def test_collecting_events_does_not_affect_the_state() -> None:
     commands = [
         Txn((), (Put(b"a", b"1"), Put(b"b", b"2", 7)), ()),
         Txn((), (DeleteRange(b"a"), DeleteRange(b"none"), Put(b"c", b"3", 7)), ()),
@@ -119,8 +119,8 @@ def test_whether_somebody_wants_the_events_makes_no_difference_to_the_state() ->
         (Txn((), (Put(b"a", b""), Range(b"a")), ()), False),
     ],
 )
-def test_a_plain_transaction_leaves_what_it_would_with_results(txn: Txn, is_plain: bool) -> None:
-    """One that is not plain leaves no trace."""
+def test_apply_plain_has_the_same_effect_as_apply(txn: Txn, is_plain: bool) -> None:
+    """`apply_plain` changes nothing if the transaction is not plain."""
     states = []
     for briefly in (True, False):
         engine = MemoryEngine()
@@ -136,7 +136,7 @@ def test_a_plain_transaction_leaves_what_it_would_with_results(txn: Txn, is_plai
     assert states[0] == states[1]
 
 
-def test_a_deleted_key_begins_a_new_life(applier: Applier) -> None:
+def test_a_recreated_key_restarts_its_version_and_create_revision(applier: Applier) -> None:
     apply(applier, Put(b"k", b"v"), Put(b"k", b"v"), DeleteRange(b"k"), Put(b"k", b"w"))
     assert read(applier, Range(b"k")).kvs == [KeyValue(b"k", 5, 5, 1, b"w", 0)]
     assert read(applier, Range(b"k", revision=4)).kvs == []
@@ -160,12 +160,12 @@ def test_a_range_of_keys_is_deleted_in_one_revision_in_key_order(applier: Applie
     assert [event.kv for event in events] == [KeyValue(b"a", 0, 5, 0, b"", 0), KeyValue(b"b", 0, 5, 0, b"", 0)]
 
 
-def test_a_put_answers_with_the_former_pair_when_asked(applier: Applier) -> None:
+def test_a_put_with_prev_kv_returns_the_previous_pair(applier: Applier) -> None:
     result = apply(applier, Put(b"k", b"1"), Put(b"k", b"2", prev_kv=True))
     assert isinstance(result, PutResult) and result.prev_kv == KeyValue(b"k", 2, 2, 1, b"1", 0)
 
 
-def test_value_and_lease_can_be_kept(applier: Applier) -> None:
+def test_ignore_value_and_ignore_lease_keep_the_current_value_and_lease(applier: Applier) -> None:
     apply(applier, LeaseGrant(7, 10), Put(b"k", b"1", 7))
     apply(applier, Put(b"k", b"2", 0, ignore_lease=True))
     apply(applier, Put(b"k", b"", 7, ignore_value=True))
@@ -173,7 +173,7 @@ def test_value_and_lease_can_be_kept(applier: Applier) -> None:
 
 
 @pytest.mark.parametrize("wrap", [False, True])
-def test_keeping_what_a_missing_key_has_is_refused(applier: Applier, wrap: bool) -> None:
+def test_ignore_value_and_ignore_lease_are_refused_for_a_missing_key(applier: Applier, wrap: bool) -> None:
     for op in (Put(b"k", b"", ignore_value=True), Put(b"k", b"1", ignore_lease=True)):
         assert apply(applier, Txn([], [op], []) if wrap else op) == KeyNotFound()
 
@@ -194,7 +194,9 @@ def test_a_put_on_a_missing_lease_is_refused_and_leaves_no_trace(applier: Applie
     [(TARGET_VERSION, 2), (TARGET_CREATE, 2), (TARGET_MOD, 4), (TARGET_LEASE, 7), (TARGET_VALUE, b"m")],
 )
 @pytest.mark.parametrize("missing", ["never was", "deleted", "is there"])
-def test_every_compare_of_every_target(applier: Applier, target: int, actual: int | bytes, missing: str) -> None:
+def test_every_compare_operator_works_on_every_target(
+    applier: Applier, target: int, actual: int | bytes, missing: str
+) -> None:
     """A missing key counts as 0, but a value compare with it is false whatever the operator."""
     apply(applier, LeaseGrant(7, 10), Put(b"k", b"x", 7), Put(b"other", b""), Put(b"k", b"m", 7))
     key = b"k"
@@ -234,7 +236,7 @@ def test_a_compare_on_an_interval_must_hold_for_every_key(applier: Applier) -> N
     assert not holds(TARGET_VALUE, NOT_EQUAL, b"d", b"x", b"f")
 
 
-def test_an_unset_operand_counts_as_nothing(applier: Applier) -> None:
+def test_an_unset_operand_counts_as_zero_or_empty(applier: Applier) -> None:
     assert txn_of(apply(applier, Txn([Compare(TARGET_VERSION, EQUAL, b"k", b"")], [], []))).succeeded
     apply(applier, Put(b"k", b""))
     assert txn_of(apply(applier, Txn([Compare(TARGET_VALUE, EQUAL, b"k", 0)], [], []))).succeeded
@@ -261,7 +263,7 @@ def test_a_transaction_that_changes_nothing_has_no_revision(applier: Applier) ->
 
 
 def test_the_else_branch_of_a_fenced_write_moves_the_fence_once(applier: Applier) -> None:
-    """Every transaction behind one that failed must fail on the fence."""
+    """After one transaction fails, every later transaction must fail on the fence."""
     apply(applier, Put(b"fence", b""))
     fence = Compare(TARGET_MOD, EQUAL, b"fence", 2)
     session = Compare(TARGET_VERSION, GREATER, b"session", 0)
@@ -276,7 +278,7 @@ def test_the_else_branch_of_a_fenced_write_moves_the_fence_once(applier: Applier
     assert isinstance(nested, TxnResult) and not nested.succeeded
 
 
-def test_compares_of_nested_transactions_see_the_state_before(applier: Applier) -> None:
+def test_compares_of_nested_transactions_see_the_state_before_the_outer_one(applier: Applier) -> None:
     missing = Compare(TARGET_VERSION, EQUAL, b"k", 0)
     result = txn_of(apply(applier, Txn([], [Put(b"k", b""), Txn([missing], [Put(b"seen", b"")], [])], [])))
     nested = result.responses[1]
@@ -325,7 +327,7 @@ def test_one_operation_that_fails_at_apply_fails_the_whole_transaction(
     assert isinstance(apply(applier, Txn([ALWAYS_FALSE], [op], [])), TxnResult)
 
 
-def test_a_put_of_its_own_asks_for_the_lease_before_the_key_and_one_in_a_transaction_after_it(applier: Applier) -> None:
+def test_a_lone_put_checks_the_lease_first_and_a_put_in_a_transaction_checks_the_key_first(applier: Applier) -> None:
     put = Put(b"missing", b"", 9, ignore_value=True)
     assert apply(applier, put) == LeaseNotFound()
     assert apply(applier, Txn([], [put], [])) == KeyNotFound()
@@ -343,7 +345,7 @@ def test_a_key_deleted_with_an_open_end_may_be_put_again_in_the_same_transaction
     )
 
 
-def test_former_pairs_in_a_transaction_are_those_of_its_own_earlier_writes(applier: Applier) -> None:
+def test_previous_pairs_in_a_transaction_reflect_its_earlier_writes(applier: Applier) -> None:
     first = Txn([], [Put(b"k", b"1")], [])
     second = Txn([], [DeleteRange(b"k", b"", True)], [])
     result = txn_of(apply(applier, Txn([], [first, second], [])))
@@ -359,7 +361,7 @@ def test_former_pairs_in_a_transaction_are_those_of_its_own_earlier_writes(appli
 
 @pytest.fixture
 def filled(applier: Applier) -> Applier:
-    """Keys a to e; versions and values differ in order from the keys."""
+    """Returns an applier with keys a to e, whose versions and values sort differently from the keys."""
     for key, value, puts in ((b"c", b"2", 3), (b"a", b"5", 2), (b"e", b"1", 1), (b"b", b"4", 1), (b"d", b"3", 4)):
         for _ in range(puts):
             applier.apply(Put(key, value))
@@ -379,7 +381,7 @@ def filled(applier: Applier) -> Applier:
         (Range(b"\0", b"\0", sort_order=SORT_ASCEND, sort_target=SORT_BY_VALUE), b"ecdba", False),
         (Range(b"\0", b"\0", sort_order=SORT_ASCEND, sort_target=SORT_BY_VALUE, keys_only=True), b"ecdba", False),
         (Range(b"\0", b"\0", 2, sort_order=SORT_DESCEND, sort_target=SORT_BY_VERSION), b"dc", True),
-        # Without an order only the first limit + 1 keys are sorted: a quirk that real servers have.
+        # Without a sort order, only the first limit + 1 keys are sorted. Real etcd has the same quirk.
         (Range(b"\0", b"\0", 2, sort_target=SORT_BY_VALUE), b"cb", True),
         (Range(b"\0", b"\0", sort_target=SORT_BY_MOD), b"caebd", False),
         (Range(b"\0", b"\0", min_mod_revision=6), b"abde", False),
@@ -388,7 +390,9 @@ def filled(applier: Applier) -> Applier:
         (Range(b"\0", b"\0", 1, count_only=True, min_mod_revision=6), b"", False),
     ],
 )
-def test_what_a_range_gives(filled: Applier, wanted: Range, keys: bytes, more: bool) -> None:
+def test_a_range_honors_its_interval_limit_sort_order_and_filters(
+    filled: Applier, wanted: Range, keys: bytes, more: bool
+) -> None:
     result = read(filled, wanted)
     assert b"".join(pair.key for pair in result.kvs) == keys
     assert result.more == more
@@ -398,7 +402,7 @@ def test_what_a_range_gives(filled: Applier, wanted: Range, keys: bytes, more: b
         assert all(pair.value == b"" and pair.version for pair in result.kvs)
 
 
-def test_a_range_at_a_revision_tells_the_stores_revision(filled: Applier) -> None:
+def test_a_range_at_an_old_revision_reports_the_current_revision(filled: Applier) -> None:
     result = read(filled, Range(b"c", revision=3))
     assert (result.revision, result.kvs) == (12, [KeyValue(b"c", 2, 3, 2, b"2", 0)])
     assert filled.range(Range(b"c", revision=13)) == RevisionInFuture()
@@ -408,7 +412,7 @@ def test_a_range_at_a_revision_tells_the_stores_revision(filled: Applier) -> Non
 # Compaction.
 
 
-def test_compaction_refuses_what_is_compacted_or_to_come(applier: Applier) -> None:
+def test_compacting_at_a_compacted_or_future_revision_is_refused(applier: Applier) -> None:
     assert not isinstance(apply(applier, Compaction(0)), CoreError)
     assert apply(applier, Compaction(0)) == RevisionCompacted()
     apply(applier, Put(b"k", b""), Put(b"k", b""))
@@ -464,8 +468,8 @@ def test_leases_and_their_keys_survive_a_restart() -> None:
     assert again.lessor.keys_of(7) == [b"a"]
 
 
-def test_what_is_done_is_counted_by_operation_and_a_transaction_only_from_two_on(applier: Applier) -> None:
-    """etcd server/storage/mvcc/metrics_txn.go; a delete is one, whatever it deletes."""
+def test_statistics_count_each_operation_and_only_transactions_of_two_or_more(applier: Applier) -> None:
+    """Source: etcd server/storage/mvcc/metrics_txn.go. A delete counts once, however many keys it removes."""
     one = Put(b"a", b"12")
     apply(applier, one, Put(b"b", b""), Txn([], [one], []), Txn([], [one, DeleteRange(b"b")], []))
     apply(applier, DeleteRange(b"a", b"\0"), Range(b"a"))

@@ -1,4 +1,4 @@
-"""Static checks. Source: docs/etcd-api.md#transactions, etcd tests/integration/v3_grpc_test.go."""
+"""Tests the validation of commands. Sources: docs/etcd-api.md#transactions, etcd tests/integration/v3_grpc_test.go."""
 
 import pytest
 
@@ -46,11 +46,11 @@ def either(success: list[Op], failure: list[Op]) -> Txn:
         (Txn([], [], [Put(b"", b"")]), KeyNotProvided()),
     ],
 )
-def test_what_is_wrong_in_itself_is_refused(command: Command, error: CoreError | None) -> None:
+def test_invalid_commands_are_refused(command: Command, error: CoreError | None) -> None:
     assert check_command(command) == error
 
 
-def test_each_list_of_a_transaction_is_bounded_and_nesting_uses_up_the_bound() -> None:
+def test_each_list_of_a_transaction_is_bounded_and_nested_transactions_share_the_limit() -> None:
     compare = Compare(0, 0, b"k", 0)
     ranges: list[Op] = [Range(b"k")] * 128
     assert check_txn(Txn([compare] * 128, ranges, ranges)) is None
@@ -90,10 +90,11 @@ def test_a_key_written_twice_in_one_branch_is_refused(branch: list[Op]) -> None:
         [either([put("a")], [delete("a")])],
         [put("a"), Range(b"a", b"\0")],
         [put("c"), delete("a", "c")],
-        # The known gap of etcd's order of collection, and an open end, which it takes for an empty interval.
+        # etcd misses these two: one because of the order in which it collects keys, and one because it treats an open
+        # end as an empty interval.
         [either([put("a")], []), either([delete("a")], [])],
         [delete("a", "\0"), put("zzz")],
     ],
 )
-def test_what_etcd_lets_pass_passes(branch: list[Op]) -> None:
+def test_overlapping_operations_that_etcd_accepts_are_accepted(branch: list[Op]) -> None:
     assert check_txn(Txn([], branch, branch)) is None

@@ -1,4 +1,4 @@
-"""The bytes of commands."""
+"""Tests the encoding of commands and batches in the Raft log."""
 
 import sys
 
@@ -49,7 +49,7 @@ def test_a_batch_decodes_to_commands_with_the_same_bytes() -> None:
     assert encode_batch(decoded) == data
 
 
-def test_every_field_survives() -> None:
+def test_every_field_of_a_range_round_trips() -> None:
     wanted = EXAMPLES[4]
     decoded, end = decode_command(b"??" + wanted.encode(), 2)
     assert isinstance(wanted, Range) and isinstance(decoded, Range)
@@ -68,7 +68,7 @@ def test_a_compare_keeps_the_type_of_its_operand() -> None:
     assert [compare.operand for compare in decoded.compares] == [b"", 0]
 
 
-def test_transactions_of_a_batch_share_the_guards_that_are_equal() -> None:
+def test_transactions_of_a_batch_share_equal_guards() -> None:
     fence, one, two = Compare(2, 0, b"fence", 17), Compare(1, 1, b"s1", 0), Compare(1, 1, b"s2", 0)
     otherwise = [Txn([fence], [Put(b"fence", b"w")], [])]
     wanted = [
@@ -87,7 +87,7 @@ def test_transactions_of_a_batch_share_the_guards_that_are_equal() -> None:
     assert first.failure is second.failure and second.failure is third.failure
 
 
-def test_guards_are_kept_from_one_entry_to_the_next_up_to_a_bound() -> None:
+def test_guards_are_cached_across_entries_up_to_a_limit() -> None:
     decoder = BatchDecoder()
 
     def compares_of(operand: bytes) -> tuple[Compare, ...]:
@@ -103,7 +103,7 @@ def test_guards_are_kept_from_one_entry_to_the_next_up_to_a_bound() -> None:
     assert compares_of(b"small") is not kept
 
 
-def test_a_transaction_keeps_its_note_and_a_note_without_one_is_refused() -> None:
+def test_a_transaction_keeps_its_note_and_a_note_without_a_transaction_is_refused() -> None:
     decoded = decode_batch(encode_batch([Txn((), (), (), b"note")]))[0]
     assert isinstance(decoded, Txn) and decoded.note == b"note"
     noted = Txn((), (), (), b"note").encode()
@@ -120,12 +120,12 @@ def test_a_nested_transaction_is_encoded_once() -> None:
     assert guard.encoded is kept
 
 
-def test_parts_make_the_same_bytes_as_a_whole_batch() -> None:
+def test_a_batch_encoded_in_parts_has_the_same_bytes() -> None:
     parts = [encode_batch_head(len(EXAMPLES))] + [command.encode() for command in EXAMPLES]
     assert b"".join(parts) == encode_batch(EXAMPLES)
 
 
-def test_every_shortened_batch_is_refused() -> None:
+def test_a_truncated_or_overlong_batch_is_refused() -> None:
     data = encode_batch([EXAMPLES[0], EXAMPLES[8], EXAMPLES[4]])
     for length in range(len(data)):
         with pytest.raises(CommandFormatError):
@@ -134,14 +134,14 @@ def test_every_shortened_batch_is_refused() -> None:
         decode_batch(data + b"\0")
 
 
-def test_another_version_is_refused() -> None:
+def test_an_unknown_format_version_is_refused() -> None:
     data = encode_batch([EXAMPLES[0]])
     with pytest.raises(CommandFormatError, match="version 3"):
         decode_batch(bytes([STAMPED_VERSION + 1]) + data[1:])
 
 
 @given(st.binary(max_size=80))
-def test_garbage_is_refused_or_a_batch(garbage: bytes) -> None:
+def test_random_bytes_are_refused_or_decode_to_a_batch(garbage: bytes) -> None:
     data = bytes([BATCH_VERSION, 1, 0, 0, 0]) + garbage
     try:
         decoded = decode_batch(data)
@@ -150,7 +150,7 @@ def test_garbage_is_refused_or_a_batch(garbage: bytes) -> None:
     assert len(decoded) == 1
 
 
-def test_endless_nesting_is_refused() -> None:
+def test_excessive_nesting_is_refused() -> None:
     inner = Txn([], [], [])
     for _ in range(200):
         inner = Txn([], [inner], [])
@@ -158,12 +158,14 @@ def test_endless_nesting_is_refused() -> None:
         decode_batch(encode_batch([inner]))
 
 
-def test_freeing_a_deep_transaction_leaves_its_neighbours_in_memory_alone() -> None:
-    """CPython frees what nests deeper than 50 later, by a list that runs through the garbage collector's header of each
-    object: in one that has none, these would be the last bytes of whatever lies before it."""
+def test_freeing_a_deep_transaction_does_not_corrupt_adjacent_memory() -> None:
+    """CPython defers freeing objects nested deeper than 50, and links them through their garbage collector headers.
+
+    For an object without that header, the link would overwrite the end of the preceding allocation.
+    """
     inner: list[Op] = []
     neighbours: list[bytes] = []
-    # So many bytes that the allocator takes them from the same pool.
+    # With this length, the bytes objects come from the same allocator pool as the transactions.
     length = (sys.getsizeof(Txn([], [], [])) + 15 & ~15) - sys.getsizeof(b"")
     for number in range(2000):
         neighbours.append(bytes([number & 255]) * length)

@@ -1,4 +1,4 @@
-"""etcdcore.apply.members (docs/etcd-api.md#members)."""
+"""Tests the replicated member table (docs/etcd-api.md#members)."""
 
 import json
 
@@ -24,7 +24,7 @@ def _other(member_id: int, is_learner: bool = False, name: str = "", url: str = 
 
 
 def test_ids_are_derived_as_etcd_derives_them() -> None:
-    """The figures are those that every etcd with its defaults logs."""
+    """The expected ids are those that etcd logs when it starts with default settings."""
     member_id = derive_member_id(["http://localhost:2380"], "etcd-cluster")
     assert (member_id, derive_cluster_id([member_id])) == (0x8E9E05C52164694D, 0xCDF818194E3A8C32)
     assert derive_member_id(["b", "a"], "t") == derive_member_id(["a", "b"], "t")
@@ -32,7 +32,7 @@ def test_ids_are_derived_as_etcd_derives_them() -> None:
     assert derive_cluster_id([1, 2]) == derive_cluster_id([2, 1])
 
 
-def test_a_member_is_stored_as_gos_json() -> None:
+def test_a_member_is_stored_as_json_in_gos_format() -> None:
     member = ClusterMember(255, "n<1>", ("http://a:1",), ("http://a:2", "http://b:2"), True)
     assert encode_member(member) == (
         b'{"id":255,"peerURLs":["http://a:1"],"isLearner":true,"name":"n\\u003c1\\u003e",'
@@ -44,7 +44,7 @@ def test_a_member_is_stored_as_gos_json() -> None:
         decode_member(7, b"{")
 
 
-def test_the_founder_is_there_without_an_entry_and_written_with_the_first_change() -> None:
+def test_the_initial_member_is_listed_at_once_but_stored_only_with_the_first_change() -> None:
     engine = MemoryEngine()
     members = Members(engine, [FOUNDER])
     assert members.listed() == [FOUNDER]
@@ -56,7 +56,7 @@ def test_the_founder_is_there_without_an_entry_and_written_with_the_first_change
     assert again.listed() == members.listed()
 
 
-def test_what_cannot_be_added() -> None:
+def test_duplicate_ids_duplicate_urls_and_too_many_learners_are_refused() -> None:
     members = Members(MemoryEngine(), [FOUNDER])
     members.add(_other(5, is_learner=True))
     assert members.check_add(_other(5), 1) == MemberExists()
@@ -66,7 +66,7 @@ def test_what_cannot_be_added() -> None:
     assert members.check_add(_other(6), 1) is None
 
 
-def test_a_removed_id_never_returns() -> None:
+def test_the_id_of_a_removed_member_cannot_be_reused() -> None:
     engine = MemoryEngine()
     members = Members(engine, [FOUNDER])
     members.add(_other(5))
@@ -78,7 +78,7 @@ def test_a_removed_id_never_returns() -> None:
     members.check_invariants()
 
 
-def test_learners_become_voters_and_voters_do_not() -> None:
+def test_only_a_learner_can_be_promoted() -> None:
     members = Members(MemoryEngine(), [FOUNDER])
     members.add(_other(5, is_learner=True))
     assert members.check_promote(FOUNDER.member_id) == NotLearner()
@@ -89,7 +89,7 @@ def test_learners_become_voters_and_voters_do_not() -> None:
     members.check_invariants()
 
 
-def test_urls_are_changed_to_what_nobody_else_has() -> None:
+def test_an_update_cannot_take_the_peer_url_of_another_member() -> None:
     members = Members(MemoryEngine(), [FOUNDER])
     members.add(_other(5))
     assert members.check_update(5, ["http://localhost:2380"]) == PeerUrlsExist()
@@ -99,7 +99,7 @@ def test_urls_are_changed_to_what_nobody_else_has() -> None:
     assert members.members[5].peer_urls == ("http://new:1",)
 
 
-def test_a_member_publishes_its_name_and_a_removed_one_nothing() -> None:
+def test_attributes_are_set_only_for_current_members() -> None:
     members = Members(MemoryEngine(), [FOUNDER])
     members.add(_other(5))
     members.set_attributes(5, "five", ["http://c:1"])
@@ -119,10 +119,10 @@ def test_a_member_publishes_its_name_and_a_removed_one_nothing() -> None:
         (3, 0, True, True),
     ],
 )
-def test_the_strict_check_counts_who_has_started(
+def test_the_strict_reconfig_check_counts_only_started_members(
     started: int, unstarted: int, can_add: bool, can_promote: bool
 ) -> None:
-    """A voter more must leave the started ones a quorum; from one to two is let through."""
+    """The started members must remain a quorum after a voter is added. Growing from one voter to two is exempt."""
     members = Members(MemoryEngine(), ())
     for member_id in range(1, started + 1):
         members.add(_other(member_id, name=f"m{member_id}"))
@@ -131,7 +131,7 @@ def test_the_strict_check_counts_who_has_started(
     assert (members.can_add_voter(), members.can_promote()) == (can_add, can_promote)
 
 
-def test_the_only_voter_cannot_go() -> None:
+def test_the_only_voter_cannot_be_removed() -> None:
     members = Members(MemoryEngine(), [FOUNDER])
     assert not members.can_remove(FOUNDER.member_id)
     members.add(_other(5, name="five"))

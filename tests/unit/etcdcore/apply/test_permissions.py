@@ -1,4 +1,4 @@
-"""Commands in a user's name, at apply (docs/etcd-api.md#users, the table of what each call needs)."""
+"""Tests the permission checks made when a user's command is applied (the table in docs/etcd-api.md#users)."""
 
 import pytest
 
@@ -33,13 +33,13 @@ from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.types import KeyEvent
 
 MINE, FOREIGN = 11, 12
-"""Leases: on the first hangs a key that the user may write, on the second one that he may not."""
+"""Lease ids. User u may write the key attached to the first lease, but not the key attached to the second."""
 READABLE, WRITABLE, BOTH, NEITHER = b"r", b"w", b"b", b"n"
 
 
 @pytest.fixture
 def applier() -> Applier:
-    """Auth is on; user u reads r and b, and writes w and b."""
+    """Returns an applier with authentication enabled. User u may read keys r and b, and write keys w and b."""
     engine = MemoryEngine()
     applier = Applier(Store(engine), Lessor(engine))
     commands: list[Command] = [
@@ -88,7 +88,7 @@ def refusal(applier: Applier, command: PlainCommand, user: str = "u", behind: in
         Txn([], [Txn([Compare(0, 0, BOTH, 0)], [Put(BOTH, b"", MINE)], [])], []),
     ],
 )
-def test_what_a_user_may(applier: Applier, command: PlainCommand) -> None:
+def test_commands_within_the_users_permissions_are_applied(applier: Applier, command: PlainCommand) -> None:
     assert refusal(applier, command) is None
 
 
@@ -116,20 +116,22 @@ def test_what_a_user_may(applier: Applier, command: PlainCommand) -> None:
         Txn([], [Txn([], [], [Put(WRITABLE, b"", FOREIGN)])], []),
     ],
 )
-def test_what_a_user_may_not_and_root_may(applier: Applier, command: PlainCommand) -> None:
-    """The branch that is not taken counts as well, and whatever is nested in it."""
+def test_commands_outside_the_users_permissions_are_refused_except_for_root(
+    applier: Applier, command: PlainCommand
+) -> None:
+    """The check also covers the branch that is not taken, including its nested transactions."""
     assert refusal(applier, command) == PermissionDenied()
     assert refusal(applier, command, "root") is None
 
 
-def test_a_caller_who_names_nobody_is_told_so_and_the_server_itself_may_all(applier: Applier) -> None:
+def test_an_anonymous_caller_is_refused_but_internal_commands_are_not_checked(applier: Applier) -> None:
     result = applier.apply(AsUser("", 0, Put(WRITABLE, b"")))
     assert result == UserNameEmpty()
     assert not isinstance(applier.apply(Put(NEITHER, b"")), CoreError)
     assert not isinstance(applier.apply(LeaseRevoke(FOREIGN)), CoreError), "as an expired lease is revoked"
 
 
-def test_a_change_between_check_and_apply_is_noticed(applier: Applier) -> None:
+def test_an_auth_change_between_admission_and_apply_refuses_the_command(applier: Applier) -> None:
     assert refusal(applier, Put(WRITABLE, b""), behind=1) == AuthRevisionOld()
     assert refusal(applier, Put(WRITABLE, b""), "root", behind=1) == AuthRevisionOld()
 
@@ -147,13 +149,13 @@ def test_only_administrators_change_users_and_roles(applier: Applier) -> None:
     assert refusal(applier, admin.user_add("x", b"h"), "root") is None
 
 
-def test_nothing_is_asked_once_auth_is_off(applier: Applier) -> None:
+def test_permissions_are_not_checked_after_authentication_is_disabled(applier: Applier) -> None:
     applier.apply(admin.auth_disable())
     assert refusal(applier, Put(NEITHER, b"")) is None
     assert refusal(applier, admin.role_add("x"), "") is None
 
 
-def test_alarms_come_before_permissions_and_the_servers_own_commands_pass(applier: Applier) -> None:
+def test_alarms_are_checked_before_permissions_and_do_not_block_internal_commands(applier: Applier) -> None:
     applier.apply(admin.alarm_activate(5, 1))
     for command in (Put(NEITHER, b""), LeaseGrant(14, 5), Txn([], [], [Put(WRITABLE, b"")])):
         assert refusal(applier, command) == NoSpace()
@@ -165,8 +167,8 @@ def test_alarms_come_before_permissions_and_the_servers_own_commands_pass(applie
     assert not isinstance(applier.apply(Put(NEITHER, b"")), CoreError)
 
 
-def test_the_same_log_makes_the_same_state() -> None:
-    """#14571: members that differ after auth was enabled."""
+def test_the_same_log_produces_the_same_state() -> None:
+    """Covers etcd issue 14571, in which members diverged after authentication was enabled."""
     log: list[Command] = [
         admin.user_add("u", b"h"),
         admin.user_add("root", b"h"),
@@ -205,7 +207,7 @@ def test_the_same_log_makes_the_same_state() -> None:
 
 
 @pytest.mark.parametrize(("key", "intervals"), [(WRITABLE, [(WRITABLE, b"")]), (NEITHER, [])])
-def test_what_a_user_may_not_write_does_not_count_as_written(
+def test_a_forbidden_write_is_not_among_the_written_intervals(
     applier: Applier, key: bytes, intervals: list[tuple[bytes, bytes]]
 ) -> None:
     command = AsUser("u", applier.admin.auth.revision, Put(key, b""))

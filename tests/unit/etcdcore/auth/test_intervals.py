@@ -1,11 +1,11 @@
-"""etcdcore.auth.intervals (docs/etcd-api.md#users: a request must be covered by the union of the user's intervals)."""
+"""Tests that a request is permitted only within the union of the user's intervals (docs/etcd-api.md#users)."""
 
 import pytest
 
 from etcdcore.auth.intervals import Intervals, is_valid_range
 
 UNION = Intervals([(b"b", b"d"), (b"a", b"c"), (b"d", b"e"), (b"x", b""), (b"y", b"\0")])
-"""[a,e), x, [y, open)."""
+"""Covers the interval [a, e), the key x, and every key from y on."""
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ UNION = Intervals([(b"b", b"d"), (b"a", b"c"), (b"d", b"e"), (b"x", b""), (b"y",
         (b"c", b"c"),
     ],
 )
-def test_what_the_union_holds_is_covered(key: bytes, range_end: bytes) -> None:
+def test_a_range_within_the_union_is_covered(key: bytes, range_end: bytes) -> None:
     assert UNION.covers(key, range_end)
 
 
@@ -45,16 +45,16 @@ def test_what_the_union_holds_is_covered(key: bytes, range_end: bytes) -> None:
         (b"e", b"A"),
     ],
 )
-def test_what_reaches_out_of_the_union_is_not(key: bytes, range_end: bytes) -> None:
+def test_a_range_that_extends_beyond_the_union_is_not_covered(key: bytes, range_end: bytes) -> None:
     assert not UNION.covers(key, range_end)
 
 
-def test_nothing_is_covered_by_no_intervals() -> None:
+def test_an_empty_union_covers_nothing() -> None:
     assert not Intervals([]).covers(b"a", b"")
     assert not Intervals([]).covers(b"a", b"\0")
 
 
-def test_an_open_interval_swallows_what_follows() -> None:
+def test_an_open_ended_interval_absorbs_later_intervals() -> None:
     union = Intervals([(b"a", b"\0"), (b"b", b"c"), (b"d", b"")])
     assert union.covers(b"a", b"\0") and union.covers(b"c", b"\0")
 
@@ -71,5 +71,7 @@ def test_an_open_interval_swallows_what_follows() -> None:
         (b"", b"a", False),
     ],
 )
-def test_a_permission_needs_a_key_and_an_end_behind_it(key: bytes, range_end: bytes, is_valid: bool) -> None:
+def test_a_permission_requires_a_key_and_a_range_end_greater_than_it(
+    key: bytes, range_end: bytes, is_valid: bool
+) -> None:
     assert is_valid_range(key, range_end) == is_valid

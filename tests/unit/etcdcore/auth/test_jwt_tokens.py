@@ -1,4 +1,4 @@
-"""etcdcore.auth.jwt_tokens (docs/etcd-api.md#users, JWT)."""
+"""Tests the signing and verification of JWT tokens (docs/etcd-api.md#users)."""
 
 import jwt
 import pytest
@@ -22,7 +22,7 @@ ED = _pems(ed25519.Ed25519PrivateKey.generate())
 
 
 @pytest.mark.parametrize(("method", "keys"), [("RS256", RSA), ("PS384", RSA), ("ES256", EC), ("EdDSA", ED)])
-def test_what_the_private_key_signs_the_public_key_verifies(method: str, keys: tuple[bytes, bytes]) -> None:
+def test_the_public_key_verifies_a_signed_token_until_it_expires(method: str, keys: tuple[bytes, bytes]) -> None:
     signer, verifier = JwtTokens(method, *keys, 60), JwtTokens(method, keys[0], b"", 60)
     assert signer.can_sign and not verifier.can_sign
     token = signer.sign("u", 7, 1000.0)
@@ -37,8 +37,8 @@ def test_a_shared_secret_signs_and_verifies() -> None:
     assert tokens.verify(tokens.sign("u", 1, 0.0), 1.0) == ("u", 1)
 
 
-def test_a_token_signed_by_another_method_is_nobodys() -> None:
-    """A public key is no secret: as the secret of an HS method it must open nothing."""
+def test_a_token_signed_with_another_algorithm_is_rejected() -> None:
+    """Otherwise a forged token could use the public key as the secret of an HMAC algorithm."""
     secret = b"0123456789abcdef0123456789abcdef"
     forged = jwt.encode({"username": "root", "revision": 1, "exp": 99}, secret, algorithm="HS256")
     unsigned = jwt.encode({"username": "root", "revision": 1, "exp": 99}, "", algorithm="none")
@@ -49,7 +49,7 @@ def test_a_token_signed_by_another_method_is_nobodys() -> None:
 @pytest.mark.parametrize(
     "claims", [{}, {"username": "u"}, {"username": 5, "revision": 1}, {"username": "u", "revision": "x"}]
 )
-def test_claims_that_say_too_little_name_nobody(claims: dict[str, object]) -> None:
+def test_a_token_with_missing_or_mistyped_claims_is_rejected(claims: dict[str, object]) -> None:
     secret = b"0123456789abcdef0123456789abcdef"
     token = jwt.encode({**claims, "exp": 99}, secret, algorithm="HS256")
     assert JwtTokens("HS256", b"", secret, 60).verify(token, 0.0) is None
@@ -67,6 +67,6 @@ def test_claims_that_say_too_little_name_nobody(claims: dict[str, object]) -> No
         ("RS256", _pems(rsa.generate_private_key(65537, 2048))[0], RSA[1], "not the public half"),
     ],
 )
-def test_unfit_keys_are_refused_by_a_line_that_says_why(method: str, public: bytes, private: bytes, text: str) -> None:
+def test_unsuitable_keys_are_refused_with_the_reason(method: str, public: bytes, private: bytes, text: str) -> None:
     with pytest.raises(TokenOptionsError, match=text):
         JwtTokens(method, public, private, 60)

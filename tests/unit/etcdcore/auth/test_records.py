@@ -1,4 +1,4 @@
-"""etcdcore.auth.records: what real etcd's generated classes read and write, byte for byte."""
+"""Compares the stored format of users and roles, byte for byte, with that of the generated protobuf classes."""
 
 import pytest
 
@@ -55,6 +55,6 @@ def test_a_role_is_stored_as_etcds_own_message() -> None:
 
 
 @pytest.mark.parametrize("data", [b"\x0a", b"\x0a\x05ab", b"\x0d\0\0\0\0", b"\x0a\x80"])
-def test_damaged_records_are_said_to_be(data: bytes) -> None:
+def test_damaged_records_raise_engine_corrupt(data: bytes) -> None:
     with pytest.raises(EngineCorrupt):
         decode_user(data)

@@ -1,4 +1,4 @@
-"""etcdcore.auth.store: users, roles and what they may (docs/etcd-api.md#users, one test a row of the first tables)."""
+"""Tests the replicated users, roles and permissions against the tables in docs/etcd-api.md#users."""
 
 import pytest
 
@@ -33,7 +33,7 @@ def engine() -> MemoryEngine:
 
 @pytest.fixture
 def auth(engine: MemoryEngine) -> AuthStore:
-    """Enabled: root, and u with role r, which reads [a,c), writes [b,d) and does both on x."""
+    """Returns an enabled store with users root and u. Role r lets u read [a, c), write [b, d), and do both on x."""
     auth = AuthStore(engine)
     assert auth.add_user("root", b"h", False) is None
     assert auth.grant_role("root", "root") is None
@@ -65,14 +65,14 @@ def test_enabling_needs_a_root_user_with_the_role_root(engine: MemoryEngine) -> 
     assert auth.revision == 3, "enabling does not count"
 
 
-def test_disabling_counts_once(auth: AuthStore) -> None:
+def test_disabling_twice_advances_the_revision_once(auth: AuthStore) -> None:
     revision = auth.revision
     auth.disable()
     auth.disable()
     assert (auth.is_enabled, auth.revision) == (False, revision + 1)
 
 
-def test_each_change_takes_the_revision_one_further_and_a_refusal_does_not(auth: AuthStore) -> None:
+def test_each_change_advances_the_revision_by_one_and_a_refusal_does_not(auth: AuthStore) -> None:
     revision = auth.revision
     for change in (
         auth.add_user("n", b"h", True),
@@ -117,7 +117,7 @@ def test_each_change_takes_the_revision_one_further_and_a_refusal_does_not(auth:
     auth.check_invariants()
 
 
-def test_what_is_stored_is_there_after_a_restart(auth: AuthStore, engine: MemoryEngine) -> None:
+def test_the_auth_state_survives_a_restart(auth: AuthStore, engine: MemoryEngine) -> None:
     again = AuthStore(engine)
     assert (again.is_enabled, again.revision, again.user_names()) == (True, auth.revision, ["root", "u"])
     assert engine.get(AUTH, b"authEnabled") == b"\1"
@@ -136,7 +136,7 @@ def test_what_is_stored_is_there_after_a_restart(auth: AuthStore, engine: Memory
         (b"x", b"y", READ, False),
     ],
 )
-def test_a_user_may_what_his_roles_may_together(
+def test_a_user_has_the_permissions_of_the_granted_roles(
     auth: AuthStore, key: bytes, range_end: bytes, kind: int, is_allowed: bool
 ) -> None:
     expected = None if is_allowed else PermissionDenied()
@@ -146,8 +146,8 @@ def test_a_user_may_what_his_roles_may_together(
     assert auth.check("", 0, key, range_end, kind) == UserNameEmpty()
 
 
-def test_what_was_allowed_at_an_older_revision_is_refused_even_to_root(auth: AuthStore) -> None:
-    """A change between check and apply."""
+def test_a_check_at_an_old_auth_revision_is_refused_even_for_root(auth: AuthStore) -> None:
+    """This happens when permissions change between a command's admission and its application."""
     before = auth.revision
     assert auth.check("u", before, b"a", b"", READ) is None
     auth.revoke_permission("r", b"a", b"c")
@@ -156,7 +156,7 @@ def test_what_was_allowed_at_an_older_revision_is_refused_even_to_root(auth: Aut
     assert auth.check("u", auth.revision, b"a", b"", READ) == PermissionDenied()
 
 
-def test_administrators_are_those_with_the_role_root_whatever_their_name(auth: AuthStore) -> None:
+def test_any_user_with_the_root_role_is_an_administrator(auth: AuthStore) -> None:
     assert auth.check_admin("root") is None
     assert auth.check_admin("u") == PermissionDenied()
     assert auth.check_admin("nobody") == UserNotFound()
@@ -166,7 +166,7 @@ def test_administrators_are_those_with_the_role_root_whatever_their_name(auth: A
     assert auth.check("u", auth.revision, b"\0", b"\0", WRITE) is None
 
 
-def test_deleting_a_role_takes_it_from_its_users(auth: AuthStore) -> None:
+def test_deleting_a_role_revokes_it_from_its_users(auth: AuthStore) -> None:
     auth.delete_role("r")
     assert auth.users["u"].roles == ()
     assert not auth.has_role("u", "r")
@@ -174,14 +174,14 @@ def test_deleting_a_role_takes_it_from_its_users(auth: AuthStore) -> None:
     auth.check_invariants()
 
 
-def test_a_permission_on_the_same_interval_replaces_the_former(auth: AuthStore) -> None:
+def test_a_permission_on_the_same_interval_replaces_the_previous_one(auth: AuthStore) -> None:
     auth.grant_permission("r", Permission(WRITE, b"a", b"c"))
     assert len(auth.roles["r"].permissions) == 3
     assert auth.check("u", auth.revision, b"a", b"", READ) == PermissionDenied()
     assert auth.check("u", auth.revision, b"a", b"", WRITE) is None
 
 
-def test_a_user_without_a_password_stays_without(auth: AuthStore) -> None:
+def test_changing_the_password_of_a_no_password_user_has_no_effect(auth: AuthStore) -> None:
     auth.add_user("n", b"h", True)
     auth.change_password("n", b"h2")
     assert auth.users["n"].password == b""

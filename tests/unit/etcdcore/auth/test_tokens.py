@@ -1,16 +1,16 @@
-"""etcdcore.auth.tokens (docs/etcd-api.md#users, simple tokens)."""
+"""Tests simple tokens (docs/etcd-api.md#users)."""
 
 from etcdcore.auth.tokens import SimpleTokens
 
 
-def test_a_token_is_its_prefix_and_the_index_of_its_entry() -> None:
+def test_a_token_consists_of_its_prefix_and_its_log_index() -> None:
     tokens = SimpleTokens(300)
     assert tokens.assign("abcdefghijklmnop", 7, "u") == "abcdefghijklmnop.7"
     assert tokens.user_of("abcdefghijklmnop.7") == "u"
     assert tokens.user_of("abcdefghijklmnop.8") is None
 
 
-def test_a_token_lives_for_its_time_after_its_last_use() -> None:
+def test_a_token_expires_one_ttl_after_its_last_use() -> None:
     tokens = SimpleTokens(10)
     token = tokens.assign("p", 1, "u")
     for now_ms in (9_000, 18_000, 27_999):
@@ -32,7 +32,7 @@ def test_use_of_one_token_does_not_prolong_another() -> None:
     assert (tokens.user_of(old), tokens.user_of(used)) == (None, "u")
 
 
-def test_a_changed_user_loses_his_tokens_and_others_keep_theirs() -> None:
+def test_dropping_a_user_invalidates_only_that_users_tokens() -> None:
     tokens = SimpleTokens(10)
     mine, other = tokens.assign("p", 1, "u"), tokens.assign("q", 1, "v")
     tokens.drop_user("u")
@@ -41,7 +41,7 @@ def test_a_changed_user_loses_his_tokens_and_others_keep_theirs() -> None:
     assert tokens.user_of(other) is None
 
 
-def test_past_the_bound_the_token_used_longest_ago_goes() -> None:
+def test_the_least_recently_used_token_is_evicted_at_the_limit() -> None:
     tokens = SimpleTokens(10, tokens_max=2)
     first = tokens.assign("p", 1, "u")
     tokens.advance(1)
@@ -52,7 +52,7 @@ def test_past_the_bound_the_token_used_longest_ago_goes() -> None:
     assert (tokens.user_of(first), tokens.user_of(second)) == ("u", None)
 
 
-def test_time_never_goes_back() -> None:
+def test_the_clock_never_moves_backwards() -> None:
     tokens = SimpleTokens(10)
     tokens.advance(5_000)
     tokens.advance(1_000)
@@ -60,7 +60,7 @@ def test_time_never_goes_back() -> None:
 
 
 def test_the_same_entry_applied_again_assigns_the_same_token() -> None:
-    """A store that is built anew from the log."""
+    """This happens when the store is rebuilt from the log."""
     tokens = SimpleTokens(10)
     assert tokens.assign("p", 1, "u") == tokens.assign("p", 1, "u")
     assert len(tokens) == 1

@@ -1,3 +1,5 @@
+"""Tests exporting an engine view as a bbolt file."""
+
 import io
 from pathlib import Path
 from threading import Event, Thread
@@ -53,7 +55,7 @@ def test_a_file_holds_every_bucket_of_etcd_and_the_index_of_the_view(tmp_path: P
     }
 
 
-def test_what_is_written_meanwhile_is_not_in_the_file(tmp_path: Path) -> None:
+def test_writes_after_the_view_was_opened_are_not_exported(tmp_path: Path) -> None:
     engine = engine_with(3)
     view = engine.open_view()
     engine.append(KEY, b"z", b"later")
@@ -73,7 +75,7 @@ def test_a_cancelled_export_ends(tmp_path: Path) -> None:
 
 
 class _HeldFile(io.FileIO):
-    """Its first write waits until the view is closed, so that the export is not done before."""
+    """A file whose writes block until the test releases them, which keeps the export running."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(str(path), "w+")
@@ -86,7 +88,7 @@ class _HeldFile(io.FileIO):
         return super().write(data) or 0
 
 
-def test_a_view_closed_under_a_running_export_ends_it(tmp_path: Path) -> None:
+def test_closing_the_view_stops_a_running_export(tmp_path: Path) -> None:
     view = engine_with(1000).open_view()
     errors: list[BaseException] = []
 
@@ -107,18 +109,18 @@ def test_a_view_closed_under_a_running_export_ends_it(tmp_path: Path) -> None:
     assert len(errors) == 1
 
 
-def test_the_room_that_the_log_may_need_is_not_taken(tmp_path: Path) -> None:
+def test_an_export_does_not_use_the_disk_space_reserved_for_the_log(tmp_path: Path) -> None:
     with (tmp_path / "db").open("w+b") as file, pytest.raises(ExportFailed, match="log may need"):
         export_to(file, engine_with(3).open_view(), 1 << 60).run()
 
 
 class _FullFile(io.FileIO):
-    """Takes so much, then the disk is full."""
+    """A file on a full disk: every write fails with ENOSPC."""
 
     def write(self, data: object) -> int:
         raise OSError(28, "No space left on device")
 
 
-def test_a_full_disk_is_the_one_error(tmp_path: Path) -> None:
+def test_a_full_disk_raises_export_failed(tmp_path: Path) -> None:
     with _FullFile(str(tmp_path / "db"), "w+") as file, pytest.raises(ExportFailed, match="No space left"):
         export_to(cast(BinaryIO, file), engine_with(3).open_view()).run()

@@ -1,4 +1,4 @@
-"""Data directories from snapshots: a member is started on each. Snapshots of a real etcd: integration/etcd/snapshot."""
+"""Tests restoring a data directory from a snapshot. integration/etcd/snapshot uses snapshots of a real etcd."""
 
 import asyncio
 import hashlib
@@ -29,7 +29,7 @@ async def answers(member: Member, *commands: Command) -> None:
 
 
 async def make_snapshot(folder: Path) -> Path:
-    """The member has a history: keys put twice, deleted, on a lease; compacted below revision 4."""
+    """Writes a snapshot with overwritten, deleted and leased keys, compacted at revision 4, and returns its path."""
     path = folder / "snapshot.db"
     async with running(quick_config(folder / "source")) as (member, _):
         await answers(
@@ -65,7 +65,7 @@ def hash_of(store: Store) -> int:
 
 
 @on_loop
-async def test_a_member_starts_on_it_with_every_revision_and_lease(tmp_path: Path) -> None:
+async def test_a_restored_member_has_every_revision_and_lease(tmp_path: Path) -> None:
     snapshot = await make_snapshot(tmp_path)
     report = await asyncio.to_thread(restore, config_for(snapshot, tmp_path))
     assert report.revision == 6
@@ -90,7 +90,7 @@ async def test_a_member_starts_on_it_with_every_revision_and_lease(tmp_path: Pat
 
 
 @on_loop
-async def test_the_hash_is_that_of_the_source_also_with_a_raised_revision(tmp_path: Path) -> None:
+async def test_a_restore_keeps_the_hash_and_a_bumped_revision_compacts_the_history(tmp_path: Path) -> None:
     snapshot = await make_snapshot(tmp_path)
     plain = config_for(snapshot, tmp_path)
     raised = replace(plain, data_dir=tmp_path / "raised", bump_revision=1000, mark_compacted=True)
@@ -113,7 +113,7 @@ async def test_the_hash_is_that_of_the_source_also_with_a_raised_revision(tmp_pa
 
 
 @on_loop
-async def test_a_raised_revision_can_be_raised_again(tmp_path: Path) -> None:
+async def test_a_bumped_revision_can_be_bumped_again(tmp_path: Path) -> None:
     snapshot = await make_snapshot(tmp_path)
     first = replace(config_for(snapshot, tmp_path), bump_revision=10, mark_compacted=True)
     await asyncio.to_thread(restore, first)
@@ -131,7 +131,7 @@ async def test_a_raised_revision_can_be_raised_again(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_wrong_or_missing_digest_is_refused_unless_it_is_not_asked_for(tmp_path: Path) -> None:
+async def test_a_wrong_or_missing_digest_is_refused_unless_the_hash_check_is_skipped(tmp_path: Path) -> None:
     snapshot = await make_snapshot(tmp_path)
     data = bytearray(await asyncio.to_thread(snapshot.read_bytes))
     config = config_for(snapshot, tmp_path)
@@ -151,7 +151,7 @@ def _exists(path: Path) -> bool:
 
 
 @on_loop
-async def test_a_directory_with_anything_in_it_is_refused_and_left_alone(tmp_path: Path) -> None:
+async def test_a_non_empty_directory_is_refused_and_left_unchanged(tmp_path: Path) -> None:
     snapshot = await make_snapshot(tmp_path)
     (tmp_path / "restored").mkdir()
     restore(config_for(snapshot, tmp_path))
@@ -180,7 +180,7 @@ def write_snapshot(path: Path, buckets: dict[bytes, list[tuple[bytes, bytes]]]) 
     ],
     ids=["nothing", "no meta", "no revision", "no record", "long key"],
 )
-def test_a_file_that_is_no_store_is_refused_and_nothing_is_left(
+def test_a_file_without_a_valid_store_is_refused_and_leaves_nothing_behind(
     tmp_path: Path, buckets: dict[bytes, list[tuple[bytes, bytes]]]
 ) -> None:
     snapshot = tmp_path / "snapshot.db"
@@ -191,8 +191,8 @@ def test_a_file_that_is_no_store_is_refused_and_nothing_is_left(
 
 
 @on_loop
-async def test_keys_of_a_lease_that_is_gone_are_keys_without_one(tmp_path: Path) -> None:
-    """A real etcd passes them over as well."""
+async def test_keys_attached_to_a_missing_lease_stay_writable(tmp_path: Path) -> None:
+    """A real etcd also ignores the missing lease."""
     snapshot = tmp_path / "snapshot.db"
     record = encode_record(b"k", 2, encode_mod_field(2), 1, b"v", 404)
     write_snapshot(snapshot, {b"key": [(record_key(2, 0), record)], b"meta": []})
@@ -211,12 +211,12 @@ async def test_keys_of_a_lease_that_is_gone_are_keys_without_one(tmp_path: Path)
         (RestoreConfig(Path("s"), mark_compacted=True), "--mark-compacted"),
     ],
 )
-def test_settings_that_no_member_could_have_are_refused_first(config: RestoreConfig, text: str) -> None:
+def test_invalid_settings_are_refused_before_the_snapshot_is_read(config: RestoreConfig, text: str) -> None:
     with pytest.raises(SnapshotRefused, match=text):
         restore(config)
 
 
-def test_a_member_does_not_start_empty_where_a_restore_broke_off(tmp_path: Path) -> None:
+def test_a_member_refuses_to_start_after_an_interrupted_restore(tmp_path: Path) -> None:
     DataDir.open(tmp_path / RESTORING_NAME).close()
     with pytest.raises(DataDirUnusable, match="has not finished"):
         Member.open(MemberConfig(tmp_path))

@@ -1,10 +1,12 @@
+"""Tests the records that an export writes to etcd's meta bucket."""
+
 from etcdcore.backup.schema import encode_conf_state, encode_number, meta_records
 from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId
 
 
-def test_the_configuration_is_written_as_go_writes_it() -> None:
-    """Source: a real etcd's meta bucket."""
+def test_the_conf_state_is_encoded_as_etcd_encodes_it() -> None:
+    """Source: the meta bucket of a real etcd."""
     assert encode_conf_state(ConfState((MemberId(10276657743932975437),))) == (
         b'{"voters":[10276657743932975437],"auto_leave":false}'
     )
@@ -18,7 +20,7 @@ def test_numbers_are_eight_bytes() -> None:
     assert encode_number(258) == b"\0\0\0\0\0\0\x01\x02"
 
 
-def test_the_meta_bucket_is_in_order_and_keeps_what_it_is_given() -> None:
+def test_the_meta_bucket_is_sorted_and_includes_the_given_records() -> None:
     records = meta_records(5, 2, ConfState(), {b"scheduledCompactRev": b"s"})
     assert records == [
         (b"confState", b'{"auto_leave":false}'),

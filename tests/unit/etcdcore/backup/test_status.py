@@ -1,4 +1,4 @@
-"""What a real etcdutl says of the same files is compared in integration/etcd/snapshot."""
+"""Tests the status summary of a snapshot file. integration/etcd/snapshot compares it with a real etcdutl."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,7 +26,7 @@ def write(path: Path, pairs: list[tuple[bytes, bytes]]) -> None:
         writer.finish()
 
 
-def test_keys_are_counted_that_live_at_the_end(tmp_path: Path) -> None:
+def test_only_keys_that_exist_at_the_last_revision_are_counted(tmp_path: Path) -> None:
     path = tmp_path / "snapshot.db"
     pairs = [
         (record_key(2, 0), record(b"a", 2)),
@@ -40,7 +40,7 @@ def test_keys_are_counted_that_live_at_the_end(tmp_path: Path) -> None:
     assert status == SnapshotStatus(google_crc32c.value(data), 5, 1, path.stat().st_size, "3.6.0")
 
 
-def test_a_digest_behind_the_pages_does_not_count(tmp_path: Path) -> None:
+def test_a_trailing_digest_does_not_change_the_status(tmp_path: Path) -> None:
     path = tmp_path / "snapshot.db"
     write(path, [])
     before = read_status(path)
@@ -56,7 +56,7 @@ def test_a_damaged_file_is_refused(tmp_path: Path) -> None:
         read_status(path)
 
 
-def test_a_record_that_is_none_is_refused(tmp_path: Path) -> None:
+def test_an_invalid_record_key_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "snapshot.db"
     write(path, [(b"not a revision", b"")])
     with pytest.raises(SnapshotRefused, match="expected a revision"):
@@ -68,12 +68,12 @@ def test_a_missing_file_is_refused(tmp_path: Path) -> None:
         read_status(tmp_path / "none")
 
 
-def test_json_is_etcdutls() -> None:
+def test_the_json_format_matches_etcdutl() -> None:
     expected = '{"hash":3474280699,"revision":3,"totalKey":3,"totalSize":24576,"version":"3.6.0"}'
     assert FORMATS["json"](STATUS) == expected
 
 
-def test_simple_and_fields_are_etcdutls() -> None:
+def test_the_simple_and_fields_formats_match_etcdutl() -> None:
     assert FORMATS["simple"](STATUS) == "cf1550fb, 3, 3, 25 kB, 3.6.0"
     assert (
         FORMATS["fields"](STATUS)
@@ -101,5 +101,5 @@ class Size:
         Size(2_147_483_648, "2.1 GB"),
     ],
 )
-def test_sizes_read_as_gos_humanize_writes_them(size: Size) -> None:
+def test_sizes_are_formatted_as_by_go_humanize(size: Size) -> None:
     assert humanize_bytes(size.count) == size.text

@@ -1,3 +1,5 @@
+"""Tests bbolt's meta pages and their checksum."""
+
 from dataclasses import dataclass
 
 import pytest
@@ -31,7 +33,7 @@ def test_a_meta_page_reads_back() -> None:
     assert (meta.freelist_page, meta.page_count, meta.transaction) == (5, 6, 7)
 
 
-def test_a_meta_page_with_any_flipped_bit_is_none() -> None:
+def test_a_meta_page_with_any_flipped_bit_is_rejected() -> None:
     page = encode_meta_page(0, Meta(4096, 3, 0, 2, 6, 2))
     for bit in range(16 * 8, 80 * 8):
         damaged = bytearray(page)
@@ -40,9 +42,9 @@ def test_a_meta_page_with_any_flipped_bit_is_none() -> None:
 
 
 @pytest.mark.parametrize("page_bytes", [0, 256, 4097, 1 << 17])
-def test_a_meta_page_of_an_odd_page_size_is_none(page_bytes: int) -> None:
+def test_a_meta_page_with_an_invalid_page_size_is_rejected(page_bytes: int) -> None:
     assert decode_meta(encode_meta_page(0, Meta(page_bytes, 3, 0, 2, 6, 2))) is None
 
 
-def test_a_short_page_is_none() -> None:
+def test_a_truncated_meta_page_is_rejected() -> None:
     assert decode_meta(encode_meta_page(0, Meta(4096, 3, 0, 2, 6, 2))[:79]) is None

@@ -1,4 +1,4 @@
-"""Damaged files. Files of the real bbolt, and ours under `bbolt check`, are in integration/etcd/snapshot."""
+"""Tests the bbolt reader on damaged files. integration/etcd/snapshot tests compatibility with the real bbolt."""
 
 import contextlib
 import io
@@ -16,7 +16,7 @@ LEAF_ENTRY = 16
 
 
 def small_file() -> bytearray:
-    """Pages: 0, 1 metas, 2 freelist, 3.. leaves of `key`, then their branch, then the root."""
+    """Returns a valid file: meta pages 0 and 1, the freelist, the leaves of bucket `key`, their branch, the root."""
     output = io.BytesIO()
     writer = DatabaseWriter(output)
     writer.write_bucket(b"key", [(b"%05d" % number, b"v" * 100) for number in range(200)])
@@ -44,23 +44,23 @@ def page_of_kind(data: bytearray, kind: int) -> int:
     raise AssertionError(f"no page of kind {kind}")
 
 
-def test_the_whole_file_reads() -> None:
+def test_an_intact_file_is_readable() -> None:
     read_all(small_file())
 
 
-def test_a_damaged_first_meta_leaves_the_second() -> None:
+def test_the_second_meta_page_is_used_if_the_first_is_damaged() -> None:
     data = small_file()
     data[20] ^= 1
     read_all(data)
 
 
-def test_a_first_page_of_zeros_leaves_the_second() -> None:
+def test_the_second_meta_page_is_used_if_the_first_is_zeroed() -> None:
     data = small_file()
     data[:PAGE_BYTES] = bytes(PAGE_BYTES)
     read_all(data)
 
 
-def test_the_newer_meta_counts() -> None:
+def test_the_newer_meta_page_is_used() -> None:
     data = small_file()
     newer = Meta(PAGE_BYTES, 3, 0, 2, len(data) // PAGE_BYTES, 9)
     data[PAGE_BYTES : 2 * PAGE_BYTES] = encode_meta_page(1, newer)
@@ -76,12 +76,12 @@ def test_two_damaged_metas_are_refused() -> None:
 
 
 @pytest.mark.parametrize("length", [0, 1, 79, 80, 4096, 5000, -1, -PAGE_BYTES])
-def test_a_torn_file_is_refused(length: int) -> None:
+def test_a_truncated_file_is_refused(length: int) -> None:
     with pytest.raises(BboltCorrupt):
         read_all(small_file()[:length])
 
 
-def test_a_branch_that_leads_back_to_itself_is_refused() -> None:
+def test_a_branch_that_points_to_itself_is_refused() -> None:
     data = small_file()
     branch = page_of_kind(data, 1)
     pack_into("<Q", data, branch * PAGE_BYTES + 16 + 8, branch)
@@ -99,7 +99,7 @@ def test_a_page_with_two_parents_is_refused() -> None:
 
 
 @pytest.mark.parametrize("child", [0, 1, 2, 1 << 40])
-def test_a_child_that_is_no_tree_page_is_refused(child: int) -> None:
+def test_a_child_that_is_not_a_tree_page_is_refused(child: int) -> None:
     data = small_file()
     pack_into("<Q", data, page_of_kind(data, 1) * PAGE_BYTES + 16 + 8, child)
     with pytest.raises(BboltCorrupt):
@@ -137,7 +137,7 @@ def test_an_element_outside_of_its_page_is_refused(field: int) -> None:
 
 
 def test_elements_that_share_their_bytes_are_refused() -> None:
-    """Else a page of 64 KiB could stand for gigabytes."""
+    """Otherwise a page of 64 KiB could expand to gigabytes."""
     data = small_file()
     at = page_of_kind(data, 2) * PAGE_BYTES + 16
     pack_into("<I", data, at + 16 + 4, unpack_from("<I", data, at + 4)[0] - 16)
@@ -191,7 +191,7 @@ def test_an_absurd_freelist_is_refused(count: int) -> None:
         read_all(data)
 
 
-def test_a_file_without_a_freelist_is_whole() -> None:
+def test_a_file_without_a_freelist_is_valid() -> None:
     data = small_file()
     meta = open_file(data).meta
     data[:PAGE_BYTES] = encode_meta_page(0, Meta(PAGE_BYTES, meta.root_page, 0, (1 << 64) - 1, meta.page_count, 9))
@@ -203,7 +203,7 @@ def leaf_page(number: int, key: bytes, value: bytes) -> bytes:
     return (head + key + value).ljust(PAGE_BYTES, b"\0")
 
 
-def test_nested_buckets_are_read_and_bounded() -> None:
+def test_nested_buckets_are_read_up_to_a_maximum_depth() -> None:
     """Each page holds one bucket, whose root is the next page."""
     depth = BUCKET_DEPTH_MAX + 2
     pages = [leaf_page(number, b"b", pack("<QQ", number + 1, 7)) for number in range(2, 2 + depth)]
@@ -220,7 +220,7 @@ def test_nested_buckets_are_read_and_bounded() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 12 * PAGE_BYTES - 1), st.integers(0, 255)), min_size=1, max_size=12))
-def test_any_damage_is_either_harmless_or_the_one_error(damage: list[tuple[int, int]]) -> None:
+def test_any_damage_is_harmless_or_raises_bbolt_corrupt(damage: list[tuple[int, int]]) -> None:
     data = small_file()
     for offset, byte in damage:
         data[offset % len(data)] = byte
@@ -229,7 +229,7 @@ def test_any_damage_is_either_harmless_or_the_one_error(damage: list[tuple[int, 
 
 
 @given(st.data())
-def test_any_damage_to_headers_and_tables_is_either_harmless_or_the_one_error(data: st.DataObject) -> None:
+def test_any_damage_to_page_headers_and_element_tables_is_harmless_or_raises_bbolt_corrupt(data: st.DataObject) -> None:
     file = small_file()
     for _ in range(data.draw(st.integers(1, 4))):
         page = data.draw(st.integers(2, len(file) // PAGE_BYTES - 1))

@@ -1,3 +1,5 @@
+"""Tests the bbolt writer by reading its files back."""
+
 import io
 from collections.abc import Iterator
 
@@ -34,7 +36,7 @@ def read(file: io.BytesIO) -> Buckets:
     st.dictionaries(st.binary(min_size=1, max_size=9), st.dictionaries(KEYS, VALUES, max_size=60), max_size=5),
     st.sampled_from([512, 1024, 4096, 65536]),
 )
-def test_what_is_written_reads_back_and_every_page_is_used_once(buckets: Buckets, page_bytes: int) -> None:
+def test_written_buckets_read_back_and_every_page_is_used_once(buckets: Buckets, page_bytes: int) -> None:
     assert read(write(buckets, page_bytes)) == buckets
 
 
@@ -49,18 +51,18 @@ def test_keys_longer_than_a_page_make_branches_that_overflow() -> None:
     assert read(write({b"key": pairs}, 512)) == {b"key": pairs}
 
 
-def test_small_buckets_lie_inline_and_take_no_page() -> None:
+def test_small_buckets_are_stored_inline_and_need_no_page() -> None:
     few = write({b"a": {b"1": b"2"}, b"b": {}})
-    # Two metas, the freelist, the root.
+    # The pages are two meta pages, the freelist and the root.
     assert len(few.getvalue()) == 4 * PAGE_BYTES
 
 
-def test_the_size_is_whole_sectors_as_the_check_of_a_snapshot_wants_it() -> None:
+def test_the_file_size_is_a_multiple_of_512_as_the_snapshot_digest_check_requires() -> None:
     assert len(write({b"key": {b"%d" % number: b"x" * number for number in range(500)}}).getvalue()) % 512 == 0
 
 
-def test_pairs_are_written_as_they_come_so_a_million_need_no_memory() -> None:
-    """Pairs are made as they are asked for; what is asked for ahead of what is written is a page or two a level."""
+def test_pairs_are_streamed_to_the_file_with_bounded_buffering() -> None:
+    """The writer may read only a page or two ahead of what it has written."""
     written = io.BytesIO()
     ahead_max = 0
 

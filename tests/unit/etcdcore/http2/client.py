@@ -1,4 +1,4 @@
-"""The client's end for tests: frames in, frames out, and an audience that writes down what it hears."""
+"""An HTTP/2 client for tests, which exchanges frames with a server `Connection` and records its callbacks."""
 
 from typing import Final
 
@@ -19,14 +19,14 @@ from etcdcore.http2.request_head import RequestHead
 from etcdcore.http2.stream import Stream
 
 Frame = tuple[int, int, int, bytes]
-"""Kind, flags, stream id, payload."""
+"""A frame as its type, flags, stream id and payload."""
 
 GET: Final = ((":method", "GET"), (":scheme", "http"), (":path", "/"), (":authority", "here"))
 POST: Final = ((":method", "POST"), (":scheme", "http"), (":path", "/a.B/C"), (":authority", "here"))
 
 
 def parse_frames(data: bytes) -> list[Frame]:
-    """All whole; a rest is a failure."""
+    """Splits bytes into frames. Fails if the last frame is incomplete."""
     frames: list[Frame] = []
     while data:
         length = int.from_bytes(data[:3], "big")
@@ -37,7 +37,7 @@ def parse_frames(data: bytes) -> list[Frame]:
 
 
 class Audience(ConnectionListener):
-    """What was heard, in order."""
+    """Records the callbacks of a server connection in order."""
 
     def __init__(self) -> None:
         self.heard: Final[list[tuple[str, int, object]]] = []
@@ -66,7 +66,10 @@ class Audience(ConnectionListener):
 
 
 class Client:
-    """Greeted already, unless told otherwise. `frames` is what the server has sent since the last look."""
+    """Drives a server connection, and completes the handshake first unless `greets` is False.
+
+    `frames` returns the frames that the server has sent since the previous call.
+    """
 
     def __init__(self, streams_max: int = 100, greets: bool = True, settings: tuple[tuple[int, int], ...] = ()) -> None:
         self.audience: Final = Audience()
@@ -101,6 +104,6 @@ class Client:
         self.send(encode_frame(HEADERS, flags, stream_id, self.block(fields)))
 
     def fields(self, frame: Frame) -> list[tuple[str, str]]:
-        """Reads a HEADERS frame: each has to be read once, in order."""
+        """Decodes a HEADERS frame. HPACK is stateful, so each frame must be decoded once and in order."""
         assert frame[0] == HEADERS
         return [(str(name), str(value)) for name, value in self.decoder.decode(frame[3])]

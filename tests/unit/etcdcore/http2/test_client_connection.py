@@ -1,4 +1,4 @@
-"""The client's end, against our server's end and against frames by hand. Source: RFC 9113."""
+"""Tests the client side of HTTP/2 against our server side and against individual frames. Source: RFC 9113."""
 
 import random
 
@@ -42,7 +42,7 @@ TRAILERS = ResponseFields([(b"grpc-status", b"0")], True)
 
 
 class Listener(ResponseListener):
-    """Writes down what it hears; gives every body back at once."""
+    """Records its callbacks, and consumes body data at once so that the flow-control window reopens."""
 
     def __init__(self) -> None:
         self.connection: ClientConnection
@@ -67,7 +67,7 @@ class Listener(ResponseListener):
 
 
 def a_client(settings: tuple[tuple[int, int], ...] = ()) -> tuple[ClientConnection, Listener]:
-    """Greeted, with nothing left to be written."""
+    """Returns a connection that has completed its handshake and has no pending output, and its listener."""
     listener = Listener()
     listener.connection = connection = ClientConnection(listener)
     connection.receive_bytes(encode_settings(settings))
@@ -76,7 +76,7 @@ def a_client(settings: tuple[tuple[int, int], ...] = ()) -> tuple[ClientConnecti
 
 
 @pytest.mark.parametrize("seed", range(scaled(20)))
-def test_requests_and_responses_of_any_size_arrive_whole_and_in_any_pieces(seed: int) -> None:
+def test_requests_and_responses_of_any_size_arrive_intact_however_the_bytes_are_split(seed: int) -> None:
     chance = random.Random(seed)
     listener = Listener()
     listener.connection = client = ClientConnection(listener)
@@ -142,7 +142,7 @@ def test_a_body_waits_for_the_servers_windows() -> None:
     assert [(frame[1], len(frame[3])) for frame in parse_frames(connection.take_bytes())] == [(FLAG_END_STREAM, 15)]
 
 
-def test_an_early_answer_ends_what_is_left_of_the_request() -> None:
+def test_an_early_response_cancels_the_rest_of_the_request() -> None:
     connection, listener = a_client()
     connection.open(REQUEST)
     connection.take_bytes()
@@ -152,7 +152,7 @@ def test_an_early_answer_ends_what_is_left_of_the_request() -> None:
     assert listener.heard == ["1 head 0", "1 ended"] and not connection.streams
 
 
-def test_what_comes_on_a_stream_that_was_cancelled_is_let_pass() -> None:
+def test_frames_on_a_cancelled_stream_are_ignored() -> None:
     connection, listener = a_client()
     connection.cancel(connection.open(REQUEST))
     encoder = HeaderEncoder()
@@ -160,12 +160,12 @@ def test_what_comes_on_a_stream_that_was_cancelled_is_let_pass() -> None:
     connection.receive_bytes(encode_frame(DATA, 0, 1, b"late") + encode_rst_stream(1, CANCEL))
     assert listener.heard == [] and not connection.is_broken
     connection.open(REQUEST)
-    # The block refers to fields that the one before has put into the table.
+    # This header block refers to table entries that the ignored block added.
     connection.receive_bytes(encode_frame(HEADERS, FLAG_END_HEADERS, 3, encoder.encode(HEAD)))
     assert listener.heard == ["3 head 200 application/grpc"]
 
 
-def test_a_server_that_goes_away_names_the_calls_it_never_looked_at() -> None:
+def test_goaway_refuses_the_streams_that_the_server_did_not_process() -> None:
     connection, listener = a_client()
     for _ in range(3):
         connection.open(REQUEST)
@@ -174,7 +174,7 @@ def test_a_server_that_goes_away_names_the_calls_it_never_looked_at() -> None:
     assert not connection.can_open and list(connection.streams) == [1, 3]
 
 
-def test_no_more_streams_than_the_server_allows() -> None:
+def test_the_client_respects_the_servers_stream_limit() -> None:
     connection, _ = a_client(((SETTINGS_MAX_CONCURRENT_STREAMS, 1),))
     first = connection.open(REQUEST)
     assert not connection.can_open
@@ -182,7 +182,7 @@ def test_no_more_streams_than_the_server_allows() -> None:
     assert connection.can_open
 
 
-def test_pings_and_settings_are_answered_and_windows_given_back() -> None:
+def test_pings_and_settings_are_acknowledged_and_windows_are_replenished() -> None:
     connection, _ = a_client()
     connection.open(REQUEST)
     connection.take_bytes()

@@ -1,4 +1,4 @@
-"""Conversations with one connection: what a client sends, and exactly what comes back. Source: RFC 9113."""
+"""Tests the server side of HTTP/2 by sending frames and checking the exact replies. Source: RFC 9113."""
 
 import pytest
 
@@ -40,7 +40,7 @@ TRAILERS = ResponseFields([(b"grpc-status", b"0")], is_common=True)
 
 
 def _codes(frames: list[Frame], kind: int) -> list[int]:
-    """Error codes of the RST_STREAM or GOAWAY frames."""
+    """Returns the error codes of the frames of type `kind`, which is RST_STREAM or GOAWAY."""
     at = 4 if kind == GOAWAY else 0
     return [int.from_bytes(frame[3][at : at + 4], "big") for frame in frames if frame[0] == kind]
 
@@ -49,7 +49,7 @@ def _data(frames: list[Frame], stream_id: int) -> bytes:
     return b"".join(frame[3] for frame in frames if frame[0] == DATA and frame[2] == stream_id)
 
 
-def test_bytes_may_come_one_by_one() -> None:
+def test_input_may_arrive_one_byte_at_a_time() -> None:
     client = Client(greets=False)
     for byte in PREFACE + encode_settings([]) + encode_frame(HEADERS, 5, 1, client.block(GET)):
         client.send(bytes([byte]))
@@ -63,7 +63,7 @@ def test_anything_but_the_preface_ends_the_connection() -> None:
     assert _codes(client.frames(), GOAWAY) == [PROTOCOL_ERROR]
 
 
-def test_a_unary_answer_is_one_piece() -> None:
+def test_a_unary_response_is_sent_as_headers_data_and_trailers() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     client.send(encode_frame(DATA, FLAG_END_STREAM, 1, b"hello"))
@@ -76,7 +76,7 @@ def test_a_unary_answer_is_one_piece() -> None:
     assert client.server.streams == {}
 
 
-def test_repeated_answers_are_read_alike_in_fewer_bytes() -> None:
+def test_repeated_response_headers_decode_the_same_from_fewer_bytes() -> None:
     client = Client()
     sizes = []
     for stream_id in (1, 3, 5):
@@ -100,7 +100,7 @@ def test_a_client_without_a_header_table_is_sent_plain_fields() -> None:
         assert client.fields(frames[2]) == [("grpc-status", "0")]
 
 
-def test_an_answer_waits_for_its_stream_window() -> None:
+def test_a_response_waits_for_its_stream_window() -> None:
     client = Client(settings=((SETTINGS_INITIAL_WINDOW_SIZE, 10),))
     client.request(1, POST)
     client.server.output.respond(client.audience.streams[1], HEAD, b"0123456789abcdef", TRAILERS)
@@ -111,7 +111,8 @@ def test_an_answer_waits_for_its_stream_window() -> None:
     assert client.frames() == [(DATA, 0, 1, b"abc")]
     client.send(encode_settings([(SETTINGS_INITIAL_WINDOW_SIZE, 13)]))
     acknowledgement, data, trailers = client.frames()
-    # First the acknowledgement: until the client has read it, it holds us to the smaller window, and grpc's breaks off.
+    # The acknowledgement must come first. Until the client reads it, the smaller window applies, and gRPC's client
+    # aborts if that is exceeded.
     assert acknowledgement == (SETTINGS, FLAG_ACK, 0, b"")
     assert data == (DATA, 0, 1, b"def")
     assert trailers[1] & FLAG_END_STREAM
@@ -140,7 +141,7 @@ def test_streams_share_the_connection_window_in_turn() -> None:
     assert len(_data(second, 1)) > 20_000 and len(_data(second, 3)) > 20_000
 
 
-def test_a_throttled_stream_is_told_when_it_may_go_on() -> None:
+def test_a_throttled_stream_is_notified_when_it_becomes_writable() -> None:
     client = Client()
     client.request(1, POST)
     stream = client.audience.streams[1]
@@ -153,7 +154,7 @@ def test_a_throttled_stream_is_told_when_it_may_go_on() -> None:
     assert not stream.is_throttled
 
 
-def test_streams_that_together_wait_for_much_are_all_throttled() -> None:
+def test_a_stream_is_throttled_when_the_connection_has_too_much_pending_data() -> None:
     client = Client(settings=((SETTINGS_INITIAL_WINDOW_SIZE, 0),), streams_max=2000)
     count = CONNECTION_PENDING_BYTES_HIGH // 50_000 + 1
     for number in range(count):
@@ -187,7 +188,7 @@ def test_one_step_of_output_is_bounded() -> None:
     assert len(client.server.take_bytes()) < OUTPUT_STEP_BYTES + 20_000
 
 
-def test_a_head_past_a_frame_goes_on_in_continuations() -> None:
+def test_headers_larger_than_a_frame_are_split_into_continuations() -> None:
     client = Client()
     client.request(1)
     stream = client.audience.streams[1]
@@ -196,7 +197,7 @@ def test_a_head_past_a_frame_goes_on_in_continuations() -> None:
     assert kinds == [(HEADERS, FLAG_END_STREAM), (CONTINUATION, 0), (CONTINUATION, FLAG_END_HEADERS)]
 
 
-def test_a_request_that_is_answered_early_is_told_to_stop() -> None:
+def test_an_early_response_resets_the_unfinished_request_without_error() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     client.server.output.respond(client.audience.streams[1], HEAD, b"", TRAILERS)
@@ -206,7 +207,7 @@ def test_a_request_that_is_answered_early_is_told_to_stop() -> None:
     assert client.frames() == [] and not client.server.is_broken
 
 
-def test_windows_are_given_back_as_data_is_taken() -> None:
+def test_the_stream_window_is_replenished_as_data_is_consumed() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     stream = client.audience.streams[1]
@@ -219,7 +220,7 @@ def test_windows_are_given_back_as_data_is_taken() -> None:
     assert client.frames() == [(WINDOW_UPDATE, 0, 1, sent.to_bytes(4, "big"))]
 
 
-def test_the_connection_window_is_given_back_as_data_comes() -> None:
+def test_the_connection_window_is_replenished_as_data_arrives() -> None:
     client = Client()
     for stream_id in range(1, 9, 2):
         client.request(stream_id, POST, is_end=False)
@@ -239,7 +240,7 @@ def test_data_past_the_stream_window_resets_the_stream() -> None:
     assert client.audience.heard[-1] == ("reset", 1, FLOW_CONTROL_ERROR)
 
 
-def test_padding_counts_for_windows_and_is_taken_off() -> None:
+def test_padding_is_stripped_from_data() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     client.send(encode_frame(DATA, FLAG_PADDED | FLAG_END_STREAM, 1, b"\x03data\0\0\0"))
@@ -267,7 +268,7 @@ def test_trailers_end_a_request() -> None:
         (("content-length", "9" * 40),),
     ],
 )
-def test_a_malformed_request_is_reset_and_no_one_hears_of_it(fields: tuple[tuple[str, str], ...]) -> None:
+def test_a_malformed_request_is_reset_without_notifying_the_listener(fields: tuple[tuple[str, str], ...]) -> None:
     client = Client()
     client.request(1, GET + fields)
     assert _codes(client.frames(), RST_STREAM) == [PROTOCOL_ERROR]
@@ -277,21 +278,21 @@ def test_a_malformed_request_is_reset_and_no_one_hears_of_it(fields: tuple[tuple
 
 
 @pytest.mark.parametrize("missing", range(3))
-def test_method_scheme_and_path_have_to_be_there(missing: int) -> None:
+def test_method_scheme_and_path_are_required(missing: int) -> None:
     client = Client()
     client.request(1, GET[:missing] + GET[missing + 1 :])
     assert _codes(client.frames(), RST_STREAM) == [PROTOCOL_ERROR]
 
 
 @pytest.mark.parametrize(("length", "is_right"), [("4", True), ("3", False), ("5", False)])
-def test_a_body_has_the_length_it_said(length: str, is_right: bool) -> None:
+def test_a_body_must_match_its_content_length(length: str, is_right: bool) -> None:
     client = Client()
     client.request(1, (*POST, ("content-length", length)), is_end=False)
     client.send(encode_frame(DATA, FLAG_END_STREAM, 1, b"four"))
     assert _codes(client.frames(), RST_STREAM) == ([] if is_right else [PROTOCOL_ERROR])
 
 
-def test_a_stream_too_many_is_refused() -> None:
+def test_a_stream_beyond_the_limit_is_refused() -> None:
     client = Client(streams_max=2)
     for stream_id in (1, 3, 5):
         client.request(stream_id)
@@ -299,7 +300,7 @@ def test_a_stream_too_many_is_refused() -> None:
     assert sorted(client.server.streams) == [1, 3]
 
 
-def test_a_reset_stream_is_heard_of_once() -> None:
+def test_a_stream_reset_is_reported_once() -> None:
     client = Client()
     client.request(1)
     client.send(encode_rst_stream(1, CANCEL) + encode_rst_stream(1, CANCEL))
@@ -308,7 +309,7 @@ def test_a_reset_stream_is_heard_of_once() -> None:
     assert client.frames() == []
 
 
-def test_headers_on_a_stream_that_ended_are_an_error_of_the_connection() -> None:
+def test_headers_on_a_closed_stream_are_a_connection_error() -> None:
     client = Client()
     client.request(1)
     client.server.output.respond(client.audience.streams[1], HEAD, b"", TRAILERS)
@@ -341,7 +342,7 @@ def test_a_violation_ends_the_connection_with_its_reason(frame: bytes) -> None:
     assert client.audience.heard == []
 
 
-def test_going_away_lets_open_streams_end_and_takes_no_more() -> None:
+def test_goaway_lets_open_streams_finish_and_accepts_no_new_ones() -> None:
     client = Client()
     client.request(1)
     client.server.go_away()
@@ -367,7 +368,7 @@ def test_going_away_lets_open_streams_end_and_takes_no_more() -> None:
     ],
     ids=["ping", "settings", "long settings", "empty data", "priority", "window", "unknown", "reset"],
 )
-def test_a_flood_is_over_when_its_credit_is(frame: bytes) -> None:
+def test_a_flood_ends_the_connection_when_its_credit_runs_out(frame: bytes) -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     for _ in range(CREDIT_MAX + 10):
@@ -377,8 +378,8 @@ def test_a_flood_is_over_when_its_credit_is(frame: bytes) -> None:
     assert _codes(client.frames(), GOAWAY) == [ENHANCE_YOUR_CALM]
 
 
-def test_rapid_resets_are_over_when_their_credit_is() -> None:
-    """CVE-2023-44487."""
+def test_rapid_resets_end_the_connection_when_their_credit_runs_out() -> None:
+    """Covers CVE-2023-44487."""
     client = Client()
     for stream_id in range(1, 3 * CREDIT_MAX, 2):
         client.request(stream_id)
@@ -389,8 +390,8 @@ def test_rapid_resets_are_over_when_their_credit_is() -> None:
     assert client.server._table.last_id <= CREDIT_MAX
 
 
-def test_resets_that_a_client_makes_us_send_cost_it_the_same() -> None:
-    """CVE-2025-8671."""
+def test_resets_that_a_client_provokes_also_use_up_its_credit() -> None:
+    """Covers CVE-2025-8671."""
     client = Client()
     for stream_id in range(1, 3 * CREDIT_MAX, 2):
         client.request(stream_id)
@@ -400,7 +401,7 @@ def test_resets_that_a_client_makes_us_send_cost_it_the_same() -> None:
     assert client.server.is_broken and client.server._table.last_id <= CREDIT_MAX
 
 
-def test_time_gives_credit_back() -> None:
+def test_credit_is_restored_over_time() -> None:
     client = Client()
     for _ in range(3 * CREDIT_MAX):
         client.now_ms += 2
@@ -409,7 +410,7 @@ def test_time_gives_credit_back() -> None:
     assert not client.server.is_broken
 
 
-def test_answers_give_credit_back_for_the_pings_that_measure_them() -> None:
+def test_responses_earn_credit_for_the_pings_that_follow_them() -> None:
     client = Client()
     for stream_id in range(1, 3 * CREDIT_MAX, 2):
         client.request(stream_id)
@@ -427,7 +428,7 @@ def test_a_header_block_that_never_ends_is_bounded() -> None:
     assert _codes(client.frames(), GOAWAY) == [ENHANCE_YOUR_CALM]
 
 
-def test_empty_continuations_are_a_flood_as_well() -> None:
+def test_empty_continuations_count_as_a_flood() -> None:
     client = Client()
     client.send(encode_frame(HEADERS, 0, 1, b""))
     for _ in range(CREDIT_MAX + 1):
@@ -435,7 +436,7 @@ def test_empty_continuations_are_a_flood_as_well() -> None:
     assert _codes(client.frames(), GOAWAY) == [ENHANCE_YOUR_CALM]
 
 
-def test_a_header_list_past_its_bound_refuses_the_request_alone() -> None:
+def test_an_oversized_header_list_resets_only_its_stream() -> None:
     client = Client()
     client.request(1, (*GET, *[("indexed", "v" * 3000)] * 40))
     assert _codes(client.frames(), RST_STREAM) == [ENHANCE_YOUR_CALM]
@@ -443,7 +444,7 @@ def test_a_header_list_past_its_bound_refuses_the_request_alone() -> None:
     assert client.audience.heard == [("request", 3, True)]
 
 
-def test_half_a_frame_is_known_since_when() -> None:
+def test_the_arrival_time_of_an_incomplete_frame_is_tracked() -> None:
     client = Client()
     client.now_ms = 50
     client.send(b"\0\0")

@@ -1,10 +1,12 @@
+"""Tests the credit that limits floods of HTTP/2 frames."""
+
 import pytest
 
 from etcdcore.http2.codes import ConnectionViolation
 from etcdcore.http2.credit import CREDIT_MAX, CREDIT_PER_MS, CREDIT_PER_RESPONSE, Credit
 
 
-def test_time_and_answers_give_back_what_frames_cost_but_never_more_than_all() -> None:
+def test_time_and_responses_restore_credit_up_to_the_maximum() -> None:
     credit = Credit()
     credit.advance(0)
     credit.charge(CREDIT_MAX)

@@ -1,3 +1,5 @@
+"""Tests the encoding of HTTP/2 frames and the removal of padding and priority fields."""
+
 import pytest
 
 from etcdcore.http2.codes import FLAG_PADDED, FLAG_PRIORITY, ConnectionViolation
@@ -11,16 +13,16 @@ from etcdcore.http2.frames import (
 )
 
 
-def test_a_frame_is_its_start_its_stream_and_its_payload() -> None:
+def test_a_frame_consists_of_its_start_its_stream_id_and_its_payload() -> None:
     assert encode_frame(1, 5, 0x7FFFFFFF, b"abc") == encode_frame_start(1, 5, 3) + b"\x7f\xff\xff\xffabc"
 
 
 @pytest.mark.parametrize("length", [0, SHORT_FRAME_BYTES - 1, SHORT_FRAME_BYTES, 16_384])
-def test_a_start_made_beforehand_is_the_same(length: int) -> None:
+def test_a_precomputed_frame_start_equals_an_encoded_one(length: int) -> None:
     assert FrameStarts(1, 4).of_length(length) == encode_frame_start(1, 4, length)
 
 
-def test_padding_is_taken_off() -> None:
+def test_padding_is_stripped() -> None:
     assert strip_padding(0, b"\x01ab") == b"\x01ab"
     assert strip_padding(FLAG_PADDED, b"\x02ab\0\0") == b"ab"
     assert strip_padding(FLAG_PADDED, b"\x02\0\0") == b""
@@ -32,7 +34,7 @@ def test_padding_longer_than_its_frame_is_a_violation(payload: bytes) -> None:
         strip_padding(FLAG_PADDED, payload)
 
 
-def test_a_priority_is_taken_off_and_may_not_name_its_own_stream() -> None:
+def test_the_priority_field_is_stripped_and_a_self_dependency_is_detected() -> None:
     assert strip_priority(0, b"block", 3) == (b"block", False)
     assert strip_priority(FLAG_PRIORITY, b"\x80\0\0\x05\x10block", 3) == (b"block", False)
     assert strip_priority(FLAG_PRIORITY, b"\x80\0\0\x03\x10block", 3) == (b"block", True)

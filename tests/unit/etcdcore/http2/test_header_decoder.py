@@ -1,4 +1,4 @@
-"""Source: RFC 7541, its examples of appendix C included."""
+"""Tests the HPACK decoder and its cache. Source: RFC 7541, including the examples in appendix C."""
 
 import pytest
 
@@ -13,8 +13,8 @@ def _pairs(fields: list[HeaderField]) -> list[tuple[str, str]]:
     return [(field.name, field.value) for field in fields]
 
 
-def test_the_examples_with_huffman_codes_are_read() -> None:
-    """C.4: three requests on one connection."""
+def test_the_rfc_examples_with_huffman_coding_decode() -> None:
+    """Source: appendix C.4, three requests on one connection."""
     decoder = HeaderDecoder()
     first = decoder.decode(bytes.fromhex("828684418cf1e3c2e5f23a6ba0ab90f4ff"))
     assert _pairs(first)[3] == (":authority", "www.example.com")
@@ -24,13 +24,13 @@ def test_the_examples_with_huffman_codes_are_read() -> None:
     assert _pairs(third)[3:] == [(":authority", "www.example.com"), ("custom-key", "custom-value")]
 
 
-def test_an_equal_block_is_the_same_head_while_the_table_stays() -> None:
+def test_an_equal_block_is_served_from_the_cache_while_the_table_is_unchanged() -> None:
     decoder = HeaderDecoder()
     block = GET + b"\x00\x01a\x011"
     assert decoder.decode_head(block) is decoder.decode_head(block)
 
 
-def test_an_equal_block_means_something_else_once_the_table_has_changed() -> None:
+def test_a_change_of_the_table_invalidates_the_cache() -> None:
     decoder = HeaderDecoder()
     decoder.decode(b"\x40\x01a\x011")
     block = GET + b"\xbe"
@@ -40,7 +40,7 @@ def test_an_equal_block_means_something_else_once_the_table_has_changed() -> Non
     assert decoder.decode_head(block).headers == {"b": "2"}
 
 
-def test_a_block_that_changes_the_table_is_read_each_time() -> None:
+def test_a_block_that_changes_the_table_is_never_cached() -> None:
     decoder = HeaderDecoder()
     inserting = GET + b"\x40\x01a\x011"
     decoder.decode_head(inserting)
@@ -49,7 +49,7 @@ def test_a_block_that_changes_the_table_is_read_each_time() -> None:
     assert _pairs(decoder.decode(b"\xbe\xbf\xc0")) == [("a", "1"), ("b", "2"), ("a", "1")]
 
 
-def test_a_smaller_table_forgets_its_oldest_fields_and_the_cache() -> None:
+def test_shrinking_the_table_evicts_its_oldest_fields_and_clears_the_cache() -> None:
     decoder = HeaderDecoder()
     decoder.decode(b"\x40\x01a\x011\x40\x01b\x012")
     block = GET + b"\xbe"
@@ -71,7 +71,7 @@ def test_the_cache_is_bounded() -> None:
     assert decoder.decode_head(blocks[0]) is not heads[0]
 
 
-def test_a_list_past_its_bound_still_keeps_the_table() -> None:
+def test_an_oversized_header_list_still_updates_the_table() -> None:
     decoder = HeaderDecoder()
     with pytest.raises(StreamViolation) as caught:
         decoder.decode(b"\x40\x01a\x7f\xb9\x16" + b"v" * 3000 + b"\xbe" * 30 + b"\x40\x01b\x012")
@@ -95,7 +95,7 @@ def test_a_list_past_its_bound_still_keeps_the_table() -> None:
         b"\x3f\xe2\x1f",
     ],
 )
-def test_a_block_that_cannot_be_read_ends_the_connection(block: bytes) -> None:
+def test_an_undecodable_block_ends_the_connection(block: bytes) -> None:
     with pytest.raises(ConnectionViolation) as caught:
         HeaderDecoder().decode(block)
     assert caught.value.code == COMPRESSION_ERROR

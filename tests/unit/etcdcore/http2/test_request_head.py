@@ -1,4 +1,4 @@
-"""Source: RFC 9113 §8.1 to §8.3."""
+"""Tests the parsing and validation of request headers. Source: RFC 9113 §8.1 to §8.3."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def _fields(pairs: list[tuple[bytes, bytes]]) -> list[HeaderField]:
     return [HeaderField(name, value) for name, value in pairs]
 
 
-def test_a_head_is_sorted_into_its_parts() -> None:
+def test_a_head_is_split_into_pseudo_headers_and_regular_headers() -> None:
     pairs = [*START, (b":authority", b"here"), (b"a", b"1"), (b"a", b"2"), (b"te", b"trailers"), (b"b", b"\xff")]
     head = build_request_head(_fields(pairs))
     assert (head.method, head.scheme, head.path, head.authority) == ("GET", "http", "/p?q", "here")
@@ -21,7 +21,7 @@ def test_a_head_is_sorted_into_its_parts() -> None:
     assert head.content_length == -1
 
 
-def test_the_host_stands_in_for_the_authority() -> None:
+def test_the_host_header_is_used_if_there_is_no_authority() -> None:
     assert build_request_head(_fields([*START, (b"host", b"there")])).authority == "there"
 
 

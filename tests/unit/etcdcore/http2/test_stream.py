@@ -1,3 +1,5 @@
+"""Tests the state and the send queue of one HTTP/2 stream."""
+
 import pytest
 
 from etcdcore.http2.codes import FLOW_CONTROL_ERROR, STREAM_CLOSED, WINDOW_MAX, StreamViolation
@@ -15,7 +17,7 @@ def test_a_request_ends_once() -> None:
         stream.end_request()
 
 
-def test_pending_data_leaves_in_order_and_in_any_pieces() -> None:
+def test_pending_data_is_taken_in_order_in_pieces_of_any_size() -> None:
     stream = Stream(1, 100, -1)
     for piece in (b"abc", b"d", b"efghij"):
         stream.queue(piece)
@@ -23,7 +25,7 @@ def test_pending_data_leaves_in_order_and_in_any_pieces() -> None:
     assert stream.pending_bytes == 0 and stream.send_window == 90
 
 
-def test_a_window_has_a_largest_size() -> None:
+def test_a_window_above_the_maximum_is_a_flow_control_error() -> None:
     stream = Stream(1, 1, -1)
     stream.widen_send_window(WINDOW_MAX - 1)
     with pytest.raises(StreamViolation) as caught:
@@ -31,7 +33,7 @@ def test_a_window_has_a_largest_size() -> None:
     assert caught.value.code == FLOW_CONTROL_ERROR
 
 
-def test_a_closed_stream_holds_nothing() -> None:
+def test_closing_a_stream_drops_its_pending_data() -> None:
     stream = Stream(1, 1, -1)
     stream.queue(b"abc")
     stream.close()

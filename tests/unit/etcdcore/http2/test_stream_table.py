@@ -1,3 +1,5 @@
+"""Tests the table of open and recently closed HTTP/2 streams."""
+
 import pytest
 
 from etcdcore.http2.codes import ConnectionViolation
@@ -5,7 +7,7 @@ from etcdcore.http2.stream import Stream
 from etcdcore.http2.stream_table import CLOSED_REMEMBERED_MIN, StreamTable
 
 
-def test_closed_streams_are_remembered_with_who_closed_them_until_there_are_too_many() -> None:
+def test_a_bounded_number_of_closed_streams_is_remembered_with_their_reset_flag() -> None:
     table = StreamTable()
     for number in range(2 * CLOSED_REMEMBERED_MIN):
         stream_id = 2 * number + 1
@@ -22,7 +24,7 @@ def test_closed_streams_are_remembered_with_who_closed_them_until_there_are_too_
 
 
 @pytest.mark.parametrize("stream_id", [0, 2, 9])
-def test_a_number_that_the_client_has_not_used_is_a_violation(stream_id: int) -> None:
+def test_an_idle_stream_id_is_a_violation(stream_id: int) -> None:
     table = StreamTable()
     table.last_id = 7
     table.check_not_idle(7)

@@ -1,7 +1,9 @@
+"""Tests the queue of lease deadlines."""
+
 from etcdcore.lease.expiry_queue import ExpiryQueue
 
 
-def test_entries_come_out_when_due_in_order_of_deadlines() -> None:
+def test_due_entries_are_popped_in_deadline_order() -> None:
     queue = ExpiryQueue()
     queue.push(300, 1)
     queue.push(100, 2)

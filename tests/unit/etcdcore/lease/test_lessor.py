@@ -1,4 +1,4 @@
-"""Leases over time. Source: docs/etcd-api.md#leases."""
+"""Tests how the lessor grants, renews, expires and stores leases. Source: docs/etcd-api.md#leases."""
 
 from collections import Counter
 
@@ -16,7 +16,7 @@ def primary() -> Lessor:
     return lessor
 
 
-def test_a_lease_expires_when_its_time_is_over_and_not_before() -> None:
+def test_a_lease_expires_at_its_deadline_and_not_before() -> None:
     lessor = primary()
     lessor.grant(7, 2)
     assert lessor.next_deadline() == 3_000
@@ -24,7 +24,7 @@ def test_a_lease_expires_when_its_time_is_over_and_not_before() -> None:
     assert lessor.expired(3_000, 10) == [7]
 
 
-def test_a_renewal_gives_the_full_time_again() -> None:
+def test_a_renewal_restores_the_full_ttl() -> None:
     lessor = primary()
     lessor.grant(7, 2)
     assert lessor.renew(7, 2_500) == 2
@@ -34,7 +34,7 @@ def test_a_renewal_gives_the_full_time_again() -> None:
     assert lessor.expired(4_500, 10) == [7]
 
 
-def test_what_has_run_out_cannot_be_renewed() -> None:
+def test_an_expired_or_missing_lease_cannot_be_renewed() -> None:
     lessor = primary()
     lessor.grant(7, 2)
     assert lessor.renew(7, 3_000) == 0
@@ -60,7 +60,7 @@ def test_expiries_are_limited_and_in_order_of_deadlines() -> None:
     assert lessor.expired(9_000, 2) == [1]
 
 
-def test_a_lease_granted_anew_under_the_same_id_has_its_own_time() -> None:
+def test_a_lease_granted_again_under_the_same_id_has_a_new_deadline() -> None:
     lessor = primary()
     lessor.grant(7, 2)
     lessor.remove(7)
@@ -69,7 +69,7 @@ def test_a_lease_granted_anew_under_the_same_id_has_its_own_time() -> None:
     assert lessor.expired(61_000, 10) == [7]
 
 
-def test_only_the_primary_lets_leases_expire_or_renews_them() -> None:
+def test_only_the_primary_expires_or_renews_leases() -> None:
     lessor = Lessor(MemoryEngine())
     lessor.grant(7, 2)
     assert lessor.expired(1_000_000, 10) == []
@@ -80,7 +80,7 @@ def test_only_the_primary_lets_leases_expire_or_renews_them() -> None:
     assert lessor.expired(2_000_000, 10) == []
 
 
-def test_a_new_primary_gives_every_lease_its_full_time_and_more() -> None:
+def test_a_new_primary_gives_every_lease_its_full_ttl_plus_an_extension() -> None:
     lessor = primary()
     lessor.grant(7, 2)
     lessor.promote(2_900, 1_000)
@@ -101,14 +101,14 @@ def test_a_new_primary_spreads_mass_expiries_without_shortening_any() -> None:
     assert lessor.leases[100_000].deadline_ms >= 11_500
 
 
-def test_time_never_goes_back() -> None:
+def test_the_clock_never_moves_backwards() -> None:
     lessor = primary()
     lessor.advance(500)
     lessor.grant(7, 2)
     assert lessor.next_deadline() == 3_000
 
 
-def test_time_left_is_in_whole_seconds_and_missing_leases_have_minus_one() -> None:
+def test_the_remaining_ttl_is_in_whole_seconds_and_minus_one_for_a_missing_lease() -> None:
     lessor = primary()
     lessor.grant(7, 5)
     assert lessor.time_to_live(7, 1_001) == (4, 5)
@@ -145,7 +145,7 @@ def test_a_lease_that_ends_before_the_next_commit_is_never_in_the_engine() -> No
     assert Lessor(engine).leases == {}
 
 
-def test_an_id_that_is_granted_again_before_the_next_commit_has_the_time_of_its_last_grant() -> None:
+def test_an_id_granted_again_before_the_next_commit_is_stored_with_its_last_ttl() -> None:
     engine = MemoryEngine()
     lessor = Lessor(engine)
     lessor.grant(7, 5)

@@ -1,4 +1,4 @@
-"""What compaction removes, keeps and forgets. Source: docs/etcd-api.md#compaction."""
+"""Tests which records a compaction removes and which it keeps. Source: docs/etcd-api.md#compaction."""
 
 import pytest
 from hypothesis import given
@@ -11,7 +11,7 @@ from etcdcore.storage.memory_engine import MemoryEngine
 
 
 def make_store(script: str) -> tuple[MemoryEngine, Store]:
-    """One revision for each word from 2 on: `a` puts, `-a` deletes."""
+    """Builds a store with one revision per word of `script`, starting at 2. `a` puts key a, and `-a` deletes it."""
     engine = MemoryEngine()
     store = Store(engine)
     for word in script.split():
@@ -24,7 +24,7 @@ def make_store(script: str) -> tuple[MemoryEngine, Store]:
 
 
 def records(engine: MemoryEngine) -> str:
-    """The revisions that are stored, tombstones with a minus."""
+    """Returns the stored revisions as text, with a minus sign before each tombstone."""
     words = []
     for stored_key, _ in engine.scan(KEY, b"", b""):
         main, _, is_tombstone = decode_record_key(stored_key)
@@ -100,7 +100,7 @@ def test_a_step_removes_no_more_than_its_budget() -> None:
     assert records(engine) == "51"
 
 
-def test_a_compaction_goes_on_after_a_restart() -> None:
+def test_a_compaction_resumes_after_a_restart() -> None:
     engine, store = make_store("a a b a b -b c")
     store.compact(7)
     store.step_compaction(1)
@@ -113,7 +113,7 @@ def test_a_compaction_goes_on_after_a_restart() -> None:
     assert Store(engine).compaction is None
 
 
-def test_a_newer_compaction_takes_over_one_that_is_not_done() -> None:
+def test_a_newer_compaction_supersedes_an_unfinished_one() -> None:
     engine, store = make_store("a a b b a b")
     store.compact(4)
     store.step_compaction(1)
@@ -122,7 +122,7 @@ def test_a_newer_compaction_takes_over_one_that_is_not_done() -> None:
     assert records(engine) == "6 7"
 
 
-def test_a_tombstone_at_the_revision_of_one_that_is_taken_over_goes_too() -> None:
+def test_a_tombstone_at_the_revision_of_a_superseded_compaction_is_removed() -> None:
     engine, store = make_store("b a -a b c b")
     store.compact(4)
     store.step_compaction(1)
@@ -134,7 +134,7 @@ def test_a_tombstone_at_the_revision_of_one_that_is_taken_over_goes_too() -> Non
     assert not store.deleted
 
 
-def test_a_removed_tombstone_that_was_replaced_later_does_no_harm() -> None:
+def test_removing_a_tombstone_does_not_affect_later_puts_of_its_key() -> None:
     engine, store = make_store("a -a b a a")
     store.compact(4)
     run_through(store)
@@ -151,7 +151,7 @@ def test_a_removed_tombstone_that_was_replaced_later_does_no_harm() -> None:
 
 
 @pytest.mark.parametrize("budget", [1, 100])
-def test_a_key_deleted_and_put_in_the_compacted_revision_itself_leaves_its_put_alone(budget: int) -> None:
+def test_a_delete_and_a_put_of_one_key_in_the_compacted_revision_leave_only_the_put(budget: int) -> None:
     engine, store = make_store("a")
     store.delete(b"a")
     store.put(b"a", b"", 0)
@@ -164,7 +164,7 @@ def test_a_key_deleted_and_put_in_the_compacted_revision_itself_leaves_its_put_a
         assert records(engine) == "3 4"
 
 
-def test_what_a_key_held_at_the_last_compaction_goes_when_it_is_replaced() -> None:
+def test_a_record_kept_by_one_compaction_is_removed_by_the_next_if_it_was_replaced() -> None:
     engine, store = make_store("a b c a")
     store.compact(4)
     run_through(store)
@@ -177,7 +177,10 @@ def test_what_a_key_held_at_the_last_compaction_goes_when_it_is_replaced() -> No
 
 
 def expected_records(script: list[str], revision: int) -> str:
-    """What stays: each key's newest word up to the revision, unless it deletes before it, and all that is later."""
+    """Returns the records that a compaction at `revision` must keep, in the format of `records`.
+
+    These are all later records, and each key's newest record up to `revision` unless it is an older tombstone.
+    """
     newest: dict[str, int] = {}
     for main, word in enumerate(script, 2):
         if main <= revision:
@@ -190,7 +193,7 @@ def expected_records(script: list[str], revision: int) -> str:
 
 
 @given(st.data())
-def test_any_order_of_changes_compactions_steps_and_restarts_leaves_what_the_last_compaction_says(
+def test_any_order_of_writes_compactions_steps_and_restarts_leaves_the_expected_records(
     data: st.DataObject,
 ) -> None:
     engine = MemoryEngine()
@@ -219,7 +222,7 @@ def test_any_order_of_changes_compactions_steps_and_restarts_leaves_what_the_las
         assert records(engine) == expected_records(script, store.compacted_revision)
 
 
-def test_revisions_do_not_go_back_when_the_newest_record_is_compacted_away() -> None:
+def test_the_revision_does_not_decrease_when_the_newest_record_is_compacted() -> None:
     engine, store = make_store("a -a")
     store.compact(3)
     run_through(store)

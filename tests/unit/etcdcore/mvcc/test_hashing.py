@@ -1,4 +1,4 @@
-"""The hash of the history. Source: docs/etcd-api.md#compaction."""
+"""Tests the hash of the key history that HashKV returns. Source: docs/etcd-api.md#compaction."""
 
 import pytest
 
@@ -11,7 +11,7 @@ from etcdcore.storage.memory_engine import MemoryEngine
 
 
 def make_store() -> Store:
-    """a@2 a@3 b@4 -b@5 c@6 a@7."""
+    """Returns a store whose revisions 2 to 7 are: put a, put a, put b, delete b, put c, put a."""
     store = Store(MemoryEngine())
     for key in (b"a", b"a", b"b", b"", b"c", b"a"):
         if key:
@@ -41,7 +41,7 @@ def test_crc32c_has_the_known_check_value() -> None:
     assert crc32c(b"6789", crc32c(b"12345")) == 0xE3069283
 
 
-def test_the_hash_is_over_the_tables_name_and_the_stored_bytes() -> None:
+def test_the_hash_covers_the_table_name_and_the_stored_bytes() -> None:
     store = make_store()
     expected = crc32c(
         b"key"
@@ -86,7 +86,7 @@ def test_steps_of_any_size_make_the_same_hash(budget: int) -> None:
 
 
 @pytest.mark.parametrize("revision", range(2, 8))
-def test_members_agree_however_far_their_compaction_has_come(revision: int) -> None:
+def test_the_hash_does_not_depend_on_the_progress_of_a_compaction(revision: int) -> None:
     """A tombstone exactly at the compacted revision is kept in the table, and left out of the hash."""
     waiting = make_store()
     waiting.compact(revision)
@@ -105,8 +105,8 @@ def test_only_the_newest_puts_up_to_the_compacted_revision_count() -> None:
     assert hash_of(store, 5) == expected
 
 
-def test_what_a_compaction_goes_by_is_hashed_before_it_and_remembered() -> None:
-    """As of the compaction before, hence what HashKV said then; a tombstone at its very revision counts."""
+def test_the_hash_for_a_compaction_equals_hashkv_before_that_compaction() -> None:
+    """The hash is relative to the previous compaction, so it includes a tombstone at exactly the new revision."""
     for revision in range(2, 8):
         store, untouched = make_store(), make_store()
         assert store.compact(revision) is None
@@ -134,7 +134,7 @@ def test_compacted_and_future_revisions_are_refused() -> None:
     assert begin_hash(store, 8) == RevisionInFuture()
 
 
-def test_a_compaction_in_between_begins_the_hash_anew_or_refuses_it() -> None:
+def test_a_concurrent_compaction_restarts_the_hash_or_fails_it() -> None:
     store = make_store()
     run = begin_hash(store, 6)
     assert isinstance(run, HashRun)

@@ -1,3 +1,5 @@
+"""Tests the in-memory index entry of one key, mostly on the worked example in its module docstring."""
+
 import gc
 
 import pytest
@@ -15,7 +17,7 @@ def tombstone(entry: KeyIndex, main: int, sub: int) -> None:
 
 
 def example() -> KeyIndex:
-    """The worked example of the module: put (2,0), put (5,0), delete (7,1), put (9,0)."""
+    """Returns the worked example of `key_index`: put (2,0), put (5,0), delete (7,1), put (9,0)."""
     entry = KeyIndex(2, 2, 0, 1, 0)
     put(entry, 5, 0)
     tombstone(entry, 7, 1)
@@ -23,7 +25,7 @@ def example() -> KeyIndex:
     return entry
 
 
-def test_each_change_of_the_worked_example_leaves_the_present_state_of_the_table() -> None:
+def test_each_change_updates_the_current_state_as_in_the_worked_example() -> None:
     entry = KeyIndex(2, 2, 0, 1, 8)
     put(entry, 5, 0, 8)
     assert _present(entry) == (2, 5, 0, 2, 8)
@@ -37,7 +39,7 @@ def _present(entry: KeyIndex) -> tuple[int, int, int, int, int]:
     return (entry.create, entry.mod_main, entry.mod_sub, entry.version, entry.lease)
 
 
-def test_the_history_of_the_worked_example_grows_at_one_end_and_shrinks_at_the_other() -> None:
+def test_the_history_grows_at_the_new_end_and_shrinks_at_the_old_end() -> None:
     entry = example()
     assert entry.items() == [(2, 0), (5, 0), (7, 3), (9, 0)]
     entry.forget_oldest()
@@ -65,22 +67,22 @@ def test_the_garbage_collector_does_not_walk_histories() -> None:
         (99, (9, 0)),
     ],
 )
-def test_the_record_at_each_revision_of_the_worked_example(revision: int, found: tuple[int, int] | None) -> None:
+def test_find_returns_the_record_in_effect_at_each_revision(revision: int, found: tuple[int, int] | None) -> None:
     assert example().find(revision) == found
 
 
-def test_a_deleted_key_is_not_found_now_but_before() -> None:
+def test_a_deleted_key_is_found_only_before_its_deletion() -> None:
     entry = KeyIndex(2, 2, 0, 1, 0)
     tombstone(entry, 7, 0)
     assert (entry.find(8), entry.find(7), entry.find(6)) == (None, None, (2, 0))
 
 
-def test_of_two_records_in_one_revision_the_later_counts() -> None:
+def test_the_later_of_two_records_in_one_revision_wins() -> None:
     entry = KeyIndex(5, 5, 0, 1, 0)
     tombstone(entry, 5, 1)
     put(entry, 9, 0)
     assert entry.find(5) is None
 
 
-def test_no_key_has_only_zeros() -> None:
+def test_the_no_key_placeholder_has_only_zeros() -> None:
     assert (NO_KEY.version, NO_KEY.create, NO_KEY.lease, NO_KEY.find(100)) == (0, 0, 0, None)

@@ -1,3 +1,5 @@
+"""Tests rebuilding the in-memory index from the engine's records."""
+
 from etcdcore.mvcc.engine import KEY, SCAN_BYTES_MAX
 from etcdcore.mvcc.key_index import KeyIndex
 from etcdcore.mvcc.loading import load_index
@@ -14,7 +16,7 @@ def test_an_empty_engine_has_no_keys() -> None:
     assert index == {}
 
 
-def test_records_of_one_key_become_its_history_and_what_was_replaced_is_due() -> None:
+def test_the_records_of_a_key_become_its_history_and_replaced_ones_are_queued_for_compaction() -> None:
     engine = MemoryEngine()
     long_key = b"k" * 130
     engine.append(KEY, record_key(5, 0), encode_record(b"a", 3, encode_mod_field(5), 3, b"v" * 200, 0))
@@ -35,7 +37,7 @@ def test_records_of_one_key_become_its_history_and_what_was_replaced_is_due() ->
     assert keys.between(b"", b"") == [b"a", long_key]
 
 
-def test_more_records_than_one_page_are_all_read() -> None:
+def test_loading_reads_more_records_than_fit_in_one_page() -> None:
     engine = MemoryEngine()
     for number in range(9000):
         engine.append(
@@ -48,7 +50,7 @@ def test_more_records_than_one_page_are_all_read() -> None:
     assert len(index) == 9000
 
 
-def test_records_longer_together_than_one_step_reads_are_all_read() -> None:
+def test_loading_reads_more_bytes_than_fit_in_one_scan() -> None:
     store = Store(MemoryEngine())
     for number in range(6):
         store.put(b"%d" % number, b"v" * (SCAN_BYTES_MAX // 2), 0)

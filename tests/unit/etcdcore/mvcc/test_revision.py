@@ -1,4 +1,4 @@
-"""Record encoding against literal bytes of protobuf. Source: docs/etcd-api.md#compaction."""
+"""Compares the encoding of records with literal protobuf bytes. Source: docs/etcd-api.md#compaction."""
 
 import pytest
 from hypothesis import given
@@ -21,7 +21,7 @@ int64 = st.integers(-(2**63), 2**63 - 1)
 counts = st.integers(1, 2**63 - 1)
 
 
-def test_a_record_key_is_two_big_endian_numbers_and_a_mark() -> None:
+def test_a_record_key_is_two_big_endian_numbers_and_an_optional_tombstone_mark() -> None:
     assert record_key(0x0102, 3) == b"\0\0\0\0\0\0\x01\x02_\0\0\0\0\0\0\0\x03"
     assert tombstone_key(0x0102, 3) == record_key(0x0102, 3) + b"t"
     assert decode_record_key(tombstone_key(7, 9)) == (7, 9, True)
@@ -29,7 +29,7 @@ def test_a_record_key_is_two_big_endian_numbers_and_a_mark() -> None:
 
 
 @pytest.mark.parametrize("key", [b"", b"\0" * 16, b"\0" * 17, b"\0" * 8 + b"_" + b"\0" * 10])
-def test_other_keys_are_refused(key: bytes) -> None:
+def test_malformed_record_keys_are_refused(key: bytes) -> None:
     with pytest.raises(EngineCorrupt):
         decode_record_key(key)
 
@@ -43,7 +43,7 @@ def test_a_record_has_its_fields_in_order_and_leaves_out_zeros() -> None:
 
 
 @given(st.binary(min_size=1, max_size=300), counts, counts, counts, st.binary(max_size=300), int64)
-def test_every_record_survives(key: bytes, create: int, mod: int, version: int, value: bytes, lease: int) -> None:
+def test_every_record_round_trips(key: bytes, create: int, mod: int, version: int, value: bytes, lease: int) -> None:
     record = encode_record(key, create, encode_mod_field(mod), version, value, lease)
     assert decode_record(record) == KeyValue(key, create, mod, version, value, lease)
     after_key = len(encode_tombstone(key))
@@ -51,7 +51,7 @@ def test_every_record_survives(key: bytes, create: int, mod: int, version: int, 
 
 
 @given(st.binary(max_size=40))
-def test_damaged_records_are_refused_or_read(data: bytes) -> None:
+def test_damaged_records_decode_or_raise_engine_corrupt(data: bytes) -> None:
     try:
         decode_record(data)
     except EngineCorrupt:

@@ -1,3 +1,5 @@
+"""Tests the sorted key set that serves range reads."""
+
 import random
 
 import pytest
@@ -28,7 +30,7 @@ def test_any_mix_of_changes_and_intervals_agrees_with_a_set(script: list[tuple[b
         assert len(keys) == len(model)
 
 
-def test_chunks_are_split_when_keys_come_one_by_one() -> None:
+def test_chunks_are_split_as_keys_are_added_one_by_one() -> None:
     keys = SortedKeys()
     count = 3 * CHUNK_KEYS_MAX
     for number in range(0, count, 2):
@@ -54,8 +56,8 @@ def test_an_interval_may_begin_between_two_chunks() -> None:
             assert keys.between(behind, b"", limit)[:5] == keys._chunks[chunk + 1][:5]
 
 
-def test_a_page_touches_only_the_chunks_that_it_is_in() -> None:
-    """Whatever would read one of the others fails, since there is none."""
+def test_a_limited_range_reads_only_the_chunks_that_it_needs() -> None:
+    """The other chunks are replaced by None, so reading one of them raises."""
     keys = SortedKeys()
     names = [b"%06d" % number for number in range(10 * CHUNK_KEYS_MAX)]
     keys.load(list(names))
@@ -69,8 +71,8 @@ def test_a_page_touches_only_the_chunks_that_it_is_in() -> None:
 
 
 @pytest.mark.parametrize("stride", [1, 2, 7, 1001])
-def test_many_keys_go_and_come_again(stride: int) -> None:
-    """Runs of neighbours and keys far apart, in one chunk and over several, with and without an interval between."""
+def test_many_keys_can_be_removed_and_added_again(stride: int) -> None:
+    """Covers adjacent and distant keys, in one chunk and in several, with and without a range read in between."""
     count = 6 * CHUNK_KEYS_MAX
     order = list(range(count))
     random.Random(stride).shuffle(order)
@@ -92,7 +94,7 @@ def test_many_keys_go_and_come_again(stride: int) -> None:
     keys.check_invariants()
 
 
-def test_keys_that_come_and_go_without_a_question_leave_nothing() -> None:
+def test_keys_added_and_removed_without_a_range_read_leave_nothing_behind() -> None:
     keys = SortedKeys()
     for number in range(10 * DROPPED_KEYS_MAX):
         keys.add(b"%09d" % number)
@@ -103,7 +105,7 @@ def test_keys_that_come_and_go_without_a_question_leave_nothing() -> None:
     assert len(keys.between(b"", b"")) == 100
 
 
-def test_loaded_keys_are_in_order_and_come_and_go_like_others() -> None:
+def test_loaded_keys_are_sorted_and_can_be_changed_like_others() -> None:
     keys = SortedKeys()
     count = 3 * CHUNK_KEYS_MAX
     keys.load([b"%06d" % number for number in reversed(range(0, count, 2))])
@@ -118,7 +120,7 @@ def test_loaded_keys_are_in_order_and_come_and_go_like_others() -> None:
     assert keys.between(b"", b"") == [b"%06d" % number for number in range(count) if number % 2 or number % 3]
 
 
-def test_an_empty_set_has_no_intervals() -> None:
+def test_every_range_of_an_empty_set_is_empty() -> None:
     keys = SortedKeys()
     assert keys.between(b"", b"") == []
     keys.add(b"a")

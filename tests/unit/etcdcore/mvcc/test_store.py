@@ -1,4 +1,4 @@
-"""The store across restarts, rollbacks and long histories."""
+"""Tests the MVCC store across restarts, rollbacks and long histories."""
 
 from pathlib import Path
 
@@ -35,7 +35,7 @@ def test_writes_within_a_request_are_seen_before_its_revision_is_current() -> No
     assert store.end_revision() == 2
 
 
-def test_deleting_a_key_that_is_not_there_is_a_bug() -> None:
+def test_deleting_a_missing_key_fails_an_assertion() -> None:
     store = Store(MemoryEngine())
     put(store, b"a")
     store.delete(b"a")
@@ -43,8 +43,7 @@ def test_deleting_a_key_that_is_not_there_is_a_bug() -> None:
         store.delete(b"a")
 
 
-def test_events_need_nothing_read_back() -> None:
-    """An engine that cannot be read serves all writes."""
+def test_writes_produce_events_without_reading_the_engine() -> None:
     engine = MemoryEngine()
     store = Store(engine)
     put(store, b"a")
@@ -55,8 +54,8 @@ def test_events_need_nothing_read_back() -> None:
     assert [event.kv.value for event in events] == [b"w", b"x"]
 
 
-def test_keys_alone_are_told_from_the_index() -> None:
-    """As etcd 3.7 does it: no value is read."""
+def test_a_keys_only_range_is_served_from_the_index() -> None:
+    """No value is read, as in etcd 3.7."""
     engine = MemoryEngine()
     store = Store(engine)
     put(store, b"a", b"b", b"c", value=bytes(1000))
@@ -94,7 +93,7 @@ def test_the_index_is_rebuilt_from_lmdb(tmp_path: Path) -> None:
     engine.close()
 
 
-def test_after_a_failed_commit_a_new_store_is_at_the_last_one() -> None:
+def test_after_a_failed_commit_a_new_store_starts_at_the_last_successful_commit() -> None:
     engine = MemoryEngine()
     store = Store(engine)
     put(store, b"a")
@@ -110,7 +109,7 @@ def test_after_a_failed_commit_a_new_store_is_at_the_last_one() -> None:
     assert again.current_revision == store.current_revision
 
 
-def test_a_foreign_record_stops_the_load() -> None:
+def test_a_malformed_record_stops_the_load() -> None:
     engine = MemoryEngine()
     engine.put(KEY, b"not a revision", b"")
     with pytest.raises(EngineCorrupt):
@@ -133,7 +132,7 @@ def test_old_revisions_of_a_long_history_are_found() -> None:
     assert store.key_at(b"a", 1) is None
 
 
-def test_revisions_that_cannot_be_read_are_refused() -> None:
+def test_compacted_and_future_revisions_are_refused() -> None:
     store = Store(MemoryEngine())
     put(store, b"a")
     put(store, b"a")
@@ -144,7 +143,7 @@ def test_revisions_that_cannot_be_read_are_refused() -> None:
     assert store.key_at(b"a", 2) is None
 
 
-def test_a_history_longer_than_one_step_reads_is_read_whole() -> None:
+def test_a_history_larger_than_one_scan_is_read_completely() -> None:
     store = Store(MemoryEngine())
     values = [bytes([number]) * (SCAN_BYTES_MAX // 2) for number in range(6)]
     for value in values:

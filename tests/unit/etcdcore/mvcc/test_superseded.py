@@ -1,8 +1,10 @@
+"""Tests the queue of keys whose replaced records await compaction."""
+
 from etcdcore.mvcc.key_index import KeyIndex
 from etcdcore.mvcc.superseded import Superseded
 
 
-def test_what_was_taken_leaves_once_it_is_half_of_all() -> None:
+def test_taken_keys_are_dropped_once_they_make_up_half_of_the_list() -> None:
     superseded = Superseded()
     keys = [KeyIndex(number, number, 0, 1, 0) for number in range(5)]
     superseded.keys.extend(keys)

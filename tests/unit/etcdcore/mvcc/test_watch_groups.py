@@ -1,4 +1,4 @@
-"""etcdcore.mvcc.watch_groups: whom a changed key concerns, held against looking at every watcher."""
+"""Compares the lookup of a changed key's watchers with a linear search."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -44,7 +44,7 @@ def _concerned(groups: WatchGroups, key: bytes) -> list[Watcher]:
         max_size=150,
     )
 )
-def test_the_same_watchers_are_found_as_by_looking_at_each(steps: list[tuple[str, object, bytes | None]]) -> None:
+def test_the_lookup_finds_the_same_watchers_as_a_linear_search(steps: list[tuple[str, object, bytes | None]]) -> None:
     groups = WatchGroups()
     present: list[Watcher] = []
     for kind, what, end in steps:
@@ -65,7 +65,7 @@ def test_the_same_watchers_are_found_as_by_looking_at_each(steps: list[tuple[str
     assert groups.is_empty == (not present)
 
 
-def test_of_ten_thousand_intervals_only_a_few_are_looked_at() -> None:
+def test_a_lookup_among_ten_thousand_intervals_needs_few_comparisons() -> None:
     count = 10_000
     groups = WatchGroups()
     for number in range(count):
@@ -74,7 +74,7 @@ def test_of_ten_thousand_intervals_only_a_few_are_looked_at() -> None:
     looked_at = 0
 
     class Key(bytes):
-        """Counts how often it is compared."""
+        """A key that counts its comparisons."""
 
         def __lt__(self, other: bytes) -> bool:
             nonlocal looked_at

@@ -1,4 +1,4 @@
-"""What a client's stream is told, in which order. Source: docs/etcd-api.md#watches."""
+"""Tests which responses the watch hub queues for a stream, and their order. Source: docs/etcd-api.md#watches."""
 
 import pytest
 
@@ -19,7 +19,7 @@ class CountingOutlet(WatchOutlet):
 
 
 class Scene:
-    """A store with a hub and one stream; every write is told at once."""
+    """A store with a watch hub and one stream. Every write is reported to the hub at once."""
 
     def __init__(self) -> None:
         self.store = Store(MemoryEngine())
@@ -60,7 +60,7 @@ def scene() -> Scene:
 
 
 def told(stream: WatchStream) -> list[tuple[int, int, str]]:
-    """Watch id, header revision and what it says, of all that waits."""
+    """Takes all queued responses and returns the watch id, header revision and description of each."""
     return [(response.watch_id, response.revision, describe(response)) for response in stream.take_responses()]
 
 
@@ -75,7 +75,7 @@ def describe(response: WatchResponse) -> str:
     )
 
 
-def test_a_watcher_hears_of_changes_after_its_creation(scene: Scene) -> None:
+def test_a_watcher_receives_the_changes_after_its_creation(scene: Scene) -> None:
     scene.put(b"a")
     scene.hub.create(scene.stream, b"a")
     scene.put(b"a")
@@ -84,7 +84,7 @@ def test_a_watcher_hears_of_changes_after_its_creation(scene: Scene) -> None:
     assert told(scene.stream) == [(0, 2, "created"), (0, 3, "put:a@3"), (0, 5, "delete:a@5")]
 
 
-def test_a_start_revision_brings_history_that_revision_included(scene: Scene) -> None:
+def test_a_start_revision_replays_the_history_from_that_revision_inclusive(scene: Scene) -> None:
     scene.put(b"a")
     scene.put(b"a")
     scene.put(b"b")
@@ -97,7 +97,7 @@ def test_a_start_revision_brings_history_that_revision_included(scene: Scene) ->
     assert told(scene.stream) == [(0, 5, "put:a@3 put:a@5"), (0, 6, "put:a@6")]
 
 
-def test_a_start_in_the_future_is_waited_for(scene: Scene) -> None:
+def test_a_watcher_with_a_future_start_revision_skips_earlier_events(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a", start_revision=4)
     for _ in range(4):
         scene.put(b"a")
@@ -114,7 +114,7 @@ def test_a_start_in_the_future_is_waited_for(scene: Scene) -> None:
         (b"", b"", ""),
     ],
 )
-def test_intervals_are_those_of_a_range(scene: Scene, key: bytes, end: bytes, heard: str) -> None:
+def test_watch_intervals_have_the_same_meaning_as_in_a_range(scene: Scene, key: bytes, end: bytes, heard: str) -> None:
     scene.hub.create(scene.stream, key, end)
     scene.hub.create(scene.stream, key, end, start_revision=1)
     for letter in b"abcd":
@@ -135,7 +135,7 @@ def test_all_events_of_a_revision_come_in_one_response_in_order(scene: Scene) ->
     assert told(scene.stream) == [(0, 2, "created"), (0, 3, "put:z@3 delete:old@3 put:a@3")]
 
 
-def test_filters_drop_kinds_and_responses_that_are_left_empty(scene: Scene) -> None:
+def test_filters_drop_event_types_and_the_responses_left_empty(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a", no_put=True)
     scene.hub.create(scene.stream, b"a", no_delete=True)
     scene.put(b"a")
@@ -143,7 +143,7 @@ def test_filters_drop_kinds_and_responses_that_are_left_empty(scene: Scene) -> N
     assert told(scene.stream)[2:] == [(1, 2, "put:a@2"), (0, 3, "delete:a@3")]
 
 
-def test_former_pairs_go_only_to_those_who_asked(scene: Scene) -> None:
+def test_previous_pairs_are_sent_only_to_watchers_with_prev_kv(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a")
     scene.hub.create(scene.stream, b"a", prev_kv=True)
     scene.put(b"a")
@@ -157,7 +157,7 @@ def test_former_pairs_go_only_to_those_who_asked(scene: Scene) -> None:
     assert formers == {0: [None, None, None], 1: [None, first, KeyValue(b"a", 2, 3, 2, b"v2", 0)]}
 
 
-def test_a_former_pair_that_is_compacted_meanwhile_is_absent(scene: Scene) -> None:
+def test_a_compacted_previous_pair_is_omitted(scene: Scene) -> None:
     scene.put(b"a")
     scene.put(b"a")
     scene.put(b"a")
@@ -193,7 +193,7 @@ def test_an_empty_interval_and_a_negative_start_are_refused(scene: Scene) -> Non
     ]
 
 
-def test_a_canceled_watcher_hears_nothing_more(scene: Scene) -> None:
+def test_a_canceled_watcher_receives_no_more_events(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a")
     scene.hub.create(scene.stream, b"\0", b"\0", start_revision=1)
     scene.hub.cancel(scene.stream, 0)
@@ -204,7 +204,7 @@ def test_a_canceled_watcher_hears_nothing_more(scene: Scene) -> None:
     assert told(scene.stream)[2:] == [(0, 1, "canceled 0"), (1, 1, "canceled 0")]
 
 
-def test_closing_a_stream_forgets_its_watchers(scene: Scene) -> None:
+def test_closing_a_stream_removes_its_watchers(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a")
     scene.put(b"a")
     scene.hub.create(scene.stream, b"b", b"c", start_revision=1)
@@ -237,7 +237,7 @@ def test_compaction_between_creation_and_catching_up_cancels(scene: Scene) -> No
     assert told(scene.stream) == [(0, 3, "created"), (0, 0, "canceled 3")]
 
 
-def test_a_client_that_does_not_read_costs_a_bounded_outbox_and_loses_nothing(scene: Scene) -> None:
+def test_a_client_that_does_not_read_has_a_bounded_queue_and_loses_no_events(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a")
     other = scene.hub.open_stream(CountingOutlet())
     scene.hub.create(other, b"a")
@@ -256,7 +256,7 @@ def test_a_client_that_does_not_read_costs_a_bounded_outbox_and_loses_nothing(sc
     assert revisions == list(range(2, RESPONSES_MAX + 52))
 
 
-def test_history_comes_in_bounded_pieces(scene: Scene) -> None:
+def test_history_is_sent_in_bounded_responses(scene: Scene) -> None:
     for _ in range(REVISIONS_PER_ROUND_MAX + 5):
         scene.put(b"a")
     scene.hub.create(scene.stream, b"a", start_revision=1)
@@ -278,7 +278,7 @@ def test_progress_is_answered_only_when_every_watcher_is_synced(scene: Scene) ->
     assert not scene.hub.request_progress(scene.stream)
 
 
-def test_periodic_progress_goes_to_quiet_synced_watchers_that_want_it(scene: Scene) -> None:
+def test_periodic_progress_goes_only_to_idle_synced_watchers_that_requested_it(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a", progress_notify=True)
     scene.hub.create(scene.stream, b"b", progress_notify=True)
     scene.hub.create(scene.stream, b"c")
@@ -291,7 +291,7 @@ def test_periodic_progress_goes_to_quiet_synced_watchers_that_want_it(scene: Sce
     assert told(scene.stream) == [(0, 2, ""), (1, 2, "")]
 
 
-def test_the_outlet_is_called_once_for_each_filling_of_the_outbox(scene: Scene) -> None:
+def test_the_outlet_is_called_only_when_the_queue_becomes_non_empty(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a")
     scene.put(b"a")
     assert scene.outlet.calls == 1
@@ -313,7 +313,7 @@ def test_a_restored_store_continues_without_gap_or_repetition(scene: Scene) -> N
     assert told(scene.stream) == [(0, 1, "created"), (0, 2, "put:a@2"), (0, 3, "put:b@3"), (0, 4, "put:c@4")]
 
 
-def test_a_store_rolled_back_tells_nothing_twice(scene: Scene) -> None:
+def test_a_store_that_was_rolled_back_sends_no_event_twice(scene: Scene) -> None:
     scene.hub.create(scene.stream, b"a")
     scene.put(b"a")
     scene.put(b"a")
@@ -327,8 +327,8 @@ def test_a_store_rolled_back_tells_nothing_twice(scene: Scene) -> None:
     assert told(scene.stream) == [(0, 1, "created"), (0, 2, "put:a@2"), (0, 3, "put:a@3"), (0, 4, "put:a@4")]
 
 
-def test_events_are_counted_as_often_as_they_are_told_and_streams_while_they_are_open(scene: Scene) -> None:
-    """For /metrics."""
+def test_the_hub_counts_delivered_events_pending_events_and_open_streams(scene: Scene) -> None:
+    """/metrics reports these counts."""
     other = scene.hub.open_stream(CountingOutlet())
     scene.put(b"a")
     scene.hub.create(scene.stream, b"a", start_revision=2)

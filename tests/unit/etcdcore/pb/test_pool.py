@@ -1,4 +1,4 @@
-"""etcdcore.pb: the generated classes keep out of protobuf's default pool."""
+"""Tests that the generated classes stay out of protobuf's default descriptor pool."""
 
 import subprocess
 import sys

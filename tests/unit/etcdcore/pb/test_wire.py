@@ -1,4 +1,4 @@
-"""proto/etcd: names and numbers that clients have hard-coded (docs/etcd-api.md#calls)."""
+"""Tests the method names and field numbers in proto/etcd that clients depend on (docs/etcd-api.md#calls)."""
 
 from etcdcore.pb import files, rpc_pb2
 
@@ -36,7 +36,7 @@ def test_requests_and_responses_are_named_after_their_methods() -> None:
                 assert names[0].endswith("Request") and names[1].endswith("Response"), method.full_name
 
 
-def test_the_numbers_out_of_order_are_etcds() -> None:
+def test_irregular_field_numbers_match_etcds() -> None:
     assert rpc_pb2.Compare(range_end=b"z").SerializeToString() == b"\x82\x04\x01z"
     assert rpc_pb2.WatchResponse(events=[{}]).SerializeToString() == b"\x5a\x00"
     assert rpc_pb2.WatchCreateRequest(fragment=True).SerializeToString() == b"\x40\x01"
@@ -44,5 +44,5 @@ def test_the_numbers_out_of_order_are_etcds() -> None:
     assert rpc_pb2.StatusResponse(dbSizeQuota=1).SerializeToString() == b"\x60\x01"
 
 
-def test_unknown_fields_are_passed_over() -> None:
+def test_unknown_fields_are_skipped() -> None:
     assert rpc_pb2.PutRequest.FromString(b"\n\x01k\xf8\x07\x05").key == b"k"

@@ -1,3 +1,5 @@
+"""Tests the error texts for calls to unknown gRPC methods."""
+
 import pytest
 
 from etcdcore.rpc.calls import Call, MethodTable, UnaryMethod

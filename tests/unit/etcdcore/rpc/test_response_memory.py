@@ -1,4 +1,4 @@
-"""When a server's memory for responses is full, and which clients it disconnects then."""
+"""Tests when a server's response memory counts as full, and which clients the server then disconnects."""
 
 from etcdcore.rpc.response_memory import PROGRESS_BYTES_MIN, STALL_S, Holder, ResponseMemory
 
@@ -25,7 +25,7 @@ def test_only_the_largest_holder_grows_while_the_memory_is_full():
     assert [memory.may_grow(holder) for holder in holders] == [False, True, False]
 
 
-def test_only_a_client_that_takes_too_little_is_disconnected():
+def test_only_a_client_that_reads_too_slowly_is_disconnected():
     memory, (stalled, reading, excused, _) = holders_of(100, 100, 100, 100)
     disconnected = []
     stalled.disconnect = lambda: disconnected.append("stalled")

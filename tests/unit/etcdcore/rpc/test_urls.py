@@ -1,3 +1,5 @@
+"""Tests the parsing of listen URLs."""
+
 import pytest
 
 from etcdcore.rpc.urls import ListenAddress, ListenUrlError, parse_listen_url
@@ -20,6 +22,6 @@ def test_a_listen_url_is_a_host_and_port_or_a_path(url: str, address: ListenAddr
 @pytest.mark.parametrize(
     "url", ["127.0.0.1:2379", "ftp://h:1", "http://host", "unix://", "http://h:99999", "http://h:x"]
 )
-def test_anything_else_is_refused(url: str) -> None:
+def test_invalid_listen_urls_are_refused(url: str) -> None:
     with pytest.raises(ListenUrlError):
         parse_listen_url(url)

@@ -1,4 +1,4 @@
-"""File operations that fail on demand, and shorthands for writing a log without a loop or thread."""
+"""File operations that fail on demand, and functions that write a WAL without an event loop or a thread."""
 
 import errno
 import os
@@ -15,14 +15,14 @@ from etcdcore.storage.wal import Wal, WalGroup
 from etcdcore.types import LogIndex, MemberId, Term
 
 PATIENCE_S: Final = 120.0
-"""How long the two threads of a test wait for each other: a busy machine may leave one of them aside."""
+"""The timeout when one thread of a test waits for another. It is long because a busy machine can starve a thread."""
 
 
 class FaultyFileOps(FileOps):
-    """The real thing, but for a bounded disk, errors by an operation's name, and gates for some operations."""
+    """Real file operations that can simulate a full disk, fail by operation name, or block until a gate is set."""
 
     is_unlocked: ClassVar[bool] = False
-    """Whether the log is written as in the compiled build on Linux."""
+    """If True, the WAL is written without the GIL, as in the compiled build on Linux."""
 
     def __init__(self) -> None:
         self._real: Final = OsFileOps()
@@ -146,7 +146,7 @@ class FaultyFileOps(FileOps):
 
 
 def _stand_in_library(ops: FaultyFileOps) -> WriteLibrary:
-    """What unlocked_writes.c does, in Python and with faults."""
+    """Returns a Python version of unlocked_writes.c that writes through `ops`, and so has its faults."""
     orders: SimpleQueue[tuple[int, bytes, int]] = SimpleQueue()
 
     def send_request(_: int, descriptor: int, data: bytes, size: int, offset: int) -> int:
@@ -181,7 +181,7 @@ def hard_state(term: int, vote: int, commit: int) -> HardState:
 
 
 def persist(wal: Wal, group: WalGroup) -> None:
-    """What the writer thread does with a group."""
+    """Writes a group synchronously, as the writer thread does."""
     for write in group.writes:
         wal.files.write(write, b"".join(write.parts))
     if group.drops:
@@ -189,7 +189,7 @@ def persist(wal: Wal, group: WalGroup) -> None:
 
 
 def append(wal: Wal, *entries: Entry, state: HardState | None = None) -> None:
-    """One group."""
+    """Appends the entries and the hard state as one group."""
     group = WalGroup()
     wal.encode_entries(group, entries)
     if state is not None:
@@ -198,21 +198,21 @@ def append(wal: Wal, *entries: Entry, state: HardState | None = None) -> None:
 
 
 class MortalFileOps(OsFileOps):
-    """The real thing until its process dies; a power failure then takes back the names that no sync made durable."""
+    """Real file operations that simulate a process crash, and a power failure that undoes unsynced renames."""
 
     def __init__(self) -> None:
         super().__init__()
         self._steps_left: int | None = None
         self._unsynced: Final[list[tuple[Path, Path]]] = []
-        """Renames, as the names before and after. What is unlinked goes aside, to come back if need be."""
+        """Unsynced renames as (source, target). An unlink is simulated by a rename, so that it can be undone too."""
         self._aside_count = 0
 
     def live_for(self, steps: int) -> None:
-        """So many more changes of names or syncs of them are carried out; each later one fails."""
+        """Allows `steps` more renames, unlinks or directory syncs. Every later one fails."""
         self._steps_left = steps
 
     def revive(self, power_failed: bool) -> None:
-        """The next process. The names are as they were at the last sync of their directory, if the power failed."""
+        """Simulates a restart. After a power failure, file names revert to the last sync of their directory."""
         self._steps_left = None
         for source, target in reversed(self._unsynced if power_failed else []):
             target.rename(source)

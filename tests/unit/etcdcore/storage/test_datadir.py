@@ -1,4 +1,4 @@
-"""The data directory: one owner, one format, and nothing of others touched."""
+"""Tests the data directory: its lock, its format check, and that other programs' files are left unchanged."""
 
 import fcntl
 import os
@@ -24,7 +24,7 @@ sys.stdin.read()
 """
 
 
-def test_a_new_directory_gets_its_layout_for_its_owner_alone(tmp_path: Path) -> None:
+def test_a_new_directory_gets_its_layout_with_owner_only_permissions(tmp_path: Path) -> None:
     opened = DataDir.open(tmp_path / "deep" / "data")
     assert opened.wal_path == tmp_path / "deep" / "data" / "member" / "wal"
     assert opened.snapshot_path.is_dir()
@@ -60,7 +60,7 @@ def test_the_same_process_is_refused_too(tmp_path: Path) -> None:
     DataDir.open(tmp_path).close()
 
 
-def test_an_owner_that_left_no_pid_is_still_respected(tmp_path: Path) -> None:
+def test_a_lock_without_a_pid_is_still_respected(tmp_path: Path) -> None:
     DataDir.open(tmp_path).close()
     with (tmp_path / "lock").open("r+b") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -69,7 +69,7 @@ def test_an_owner_that_left_no_pid_is_still_respected(tmp_path: Path) -> None:
         assert caught.value.owner_pid is None
 
 
-def test_an_unknown_format_is_refused_and_the_lock_given_back(tmp_path: Path) -> None:
+def test_an_unknown_format_is_refused_and_the_lock_is_released(tmp_path: Path) -> None:
     DataDir.open(tmp_path).close()
     (tmp_path / "member" / "format").write_bytes(b"etcdcore data directory, format 2\n")
     for _ in range(2):
@@ -94,7 +94,7 @@ def test_a_crash_at_any_step_of_the_first_start_leaves_a_directory_that_opens(tm
         DataDir.open(path).close()
 
 
-def test_the_free_space_is_the_file_systems(tmp_path: Path) -> None:
+def test_the_free_space_is_within_the_size_of_the_file_system(tmp_path: Path) -> None:
     opened = DataDir.open(tmp_path)
     stats = os.statvfs(tmp_path)
     assert 0 <= opened.free_bytes() <= stats.f_blocks * stats.f_frsize

@@ -1,4 +1,4 @@
-"""One suite for both engines: what the store may rely on."""
+"""Tests the engine interface on both the memory engine and LMDB, and LMDB's failures and recovery."""
 
 import os
 import resource
@@ -32,7 +32,7 @@ def test_reads_see_the_open_batch(engine: Engine) -> None:
 
 
 @pytest.mark.parametrize("step", ["get", "scan", "put", "delete", "append elsewhere", "commit"])
-def test_what_was_appended_is_there_whatever_comes_next(engine: Engine, step: str) -> None:
+def test_appended_records_survive_any_following_operation(engine: Engine, step: str) -> None:
     engine.append(KEY, b"a", b"1")
     engine.append(KEY, b"b", b"1")
     if step == "get":
@@ -55,24 +55,24 @@ def test_what_was_appended_is_there_whatever_comes_next(engine: Engine, step: st
     assert engine.scan(KEY, b"", b"") == [(b"a", b"1"), (b"b", b"1"), (b"c", b"2" * 70_000), (b"d", b"3")]
 
 
-def test_tables_are_apart(engine: Engine) -> None:
+def test_tables_are_independent(engine: Engine) -> None:
     engine.put(META, b"a", b"1")
     assert engine.get(LEASE, b"a") is None
     assert engine.scan(LEASE, b"", b"") == []
 
 
-def test_empty_values_are_values(engine: Engine) -> None:
+def test_an_empty_value_is_stored(engine: Engine) -> None:
     engine.put(META, b"a", b"")
     assert engine.get(META, b"a") == b""
 
 
-def test_a_put_replaces(engine: Engine) -> None:
+def test_a_put_replaces_the_value(engine: Engine) -> None:
     engine.put(META, b"a", b"1")
     engine.put(META, b"a", b"22")
     assert engine.scan(META, b"", b"") == [(b"a", b"22")]
 
 
-def test_delete_says_whether_there_was_a_key(engine: Engine) -> None:
+def test_delete_returns_whether_the_key_existed(engine: Engine) -> None:
     engine.put(META, b"a", b"1")
     assert engine.delete(META, b"a")
     assert not engine.delete(META, b"a")
@@ -105,7 +105,7 @@ def test_scan_is_bounded_ordered_and_limited(
     assert engine.scan(KEY, start, end, limit, reverse) == expected
 
 
-def test_rollback_goes_back_to_the_last_commit(engine: Engine) -> None:
+def test_rollback_restores_the_last_commit(engine: Engine) -> None:
     engine.put(META, b"a", b"1")
     engine.put(META, b"b", b"1")
     engine.commit()
@@ -117,7 +117,7 @@ def test_rollback_goes_back_to_the_last_commit(engine: Engine) -> None:
     assert engine.get(KEY, b"k") is None
 
 
-def test_a_view_shows_one_commit_whatever_comes_after(engine: Engine) -> None:
+def test_a_view_is_isolated_from_later_commits(engine: Engine) -> None:
     engine.put(META, b"a", b"1")
     engine.put(LEASE, b"l", b"")
     engine.commit()
@@ -146,7 +146,7 @@ def test_a_view_is_read_in_pages_bounded_in_pairs_and_in_bytes(engine: Engine) -
     assert view.page(KEY, b"5\0", 4, 1000) == []
 
 
-def test_a_closed_view_says_so_and_the_engine_closes_those_that_are_left(engine: Engine) -> None:
+def test_reading_a_closed_view_raises_and_closing_the_engine_closes_its_views(engine: Engine) -> None:
     view = engine.open_view()
     left = engine.open_view()
     view.close()
@@ -159,7 +159,7 @@ def test_a_closed_view_says_so_and_the_engine_closes_those_that_are_left(engine:
             left.page(KEY, b"", 1, 1)
 
 
-def test_size_tells_allocated_and_used_bytes(engine: Engine) -> None:
+def test_size_reports_allocated_and_used_bytes(engine: Engine) -> None:
     for number in range(100):
         engine.append(KEY, b"%03d" % number, b"x" * 1000)
     engine.commit()
@@ -167,7 +167,7 @@ def test_size_tells_allocated_and_used_bytes(engine: Engine) -> None:
     assert allocated >= used >= 100_000
 
 
-def test_a_failed_commit_leaves_the_memory_engine_at_the_last_one() -> None:
+def test_a_failed_commit_leaves_the_memory_engine_at_its_last_commit() -> None:
     engine = MemoryEngine()
     engine.put(META, b"a", b"1")
     engine.commit()
@@ -194,7 +194,7 @@ def test_a_crash_of_the_memory_engine_loses_what_was_not_synced() -> None:
 
 
 def an_engine_of_a_megabyte(folder: Path) -> LmdbEngine:
-    """With one record committed."""
+    """Returns an LMDB engine with a map of 1 MiB and one committed record."""
     engine = LmdbEngine(str(folder), map_bytes=1 << 20)
     engine.append(KEY, b"0", b"kept")
     engine.commit()
@@ -213,7 +213,7 @@ def test_a_full_map_is_a_typed_error_and_leaves_lmdb_usable_at_its_last_commit(t
     engine.close()
 
 
-def test_a_commit_fails_if_a_read_has_found_no_room_for_what_was_appended(tmp_path: Path) -> None:
+def test_a_commit_fails_if_a_read_hit_a_full_map_while_flushing_appends(tmp_path: Path) -> None:
     engine = an_engine_of_a_megabyte(tmp_path)
     with pytest.raises(EngineFull):
         for number in range(1, 2000):
@@ -230,7 +230,7 @@ def test_a_commit_fails_if_a_read_has_found_no_room_for_what_was_appended(tmp_pa
 
 
 def test_a_full_disk_at_commit_is_a_typed_error_and_leaves_lmdb_usable_at_its_last_commit(tmp_path: Path) -> None:
-    """A limit on the size of files stands for the full disk."""
+    """A file size limit simulates the full disk."""
     engine = LmdbEngine(str(tmp_path))
     engine.put(META, b"a", b"1")
     engine.commit()
@@ -262,7 +262,7 @@ def test_lmdb_may_be_synced_from_another_thread_while_the_owner_commits(tmp_path
                 engine.append(KEY, b"%08d" % (number * 5 + _), b"x" * 100)
                 engine.commit()
             syncing.result()
-        # What the last sync found committed when it began, at least, is there.
+        # At least everything committed before the last sync began must be present.
     engine.close()
     again = LmdbEngine(str(tmp_path))
     stored = [key for key, _ in again.scan(KEY, b"", b"")]
@@ -282,7 +282,7 @@ engine.close()
 """
 
 
-def test_lmdb_has_the_format_whose_meta_pages_are_kept_whatever_the_environment_says(tmp_path: Path) -> None:
+def test_lmdb_keeps_its_file_format_whatever_library_version_the_environment_selects(tmp_path: Path) -> None:
     # The binding reads the variable when it is imported.
     environment = {**os.environ, "LMDB_DEFAULT_LIB_VERSION": "1"}
     subprocess.run([sys.executable, "-c", ONE_KEY, str(tmp_path)], env=environment, check=True)
@@ -292,8 +292,8 @@ def test_lmdb_has_the_format_whose_meta_pages_are_kept_whatever_the_environment_
 
 
 @pytest.mark.parametrize("commits", [1, 2, 3, 20])
-def test_lmdb_goes_back_to_the_synced_state_at_every_open(tmp_path: Path, commits: int) -> None:
-    """Every key of the synced state is there, however much was rewritten over it since."""
+def test_lmdb_reverts_to_the_synced_state_at_every_open(tmp_path: Path, commits: int) -> None:
+    """Every key has its synced value, however often it was overwritten since."""
     engine = LmdbEngine(str(tmp_path))
     for number in range(500):
         engine.put(META, b"%03d" % number, b"synced")
@@ -333,7 +333,7 @@ def test_a_rewritten_file_opens_without_a_synced_state(tmp_path: Path) -> None:
 
 
 def _hole_filled(engine: Engine, path: Path) -> tuple[int, int]:
-    """Sizes of the file before and after a rewrite that leaves a tenth of what there was."""
+    """Deletes nine tenths of 1,000 records, and returns the file size before and after a rewrite."""
     for number in range(1000):
         engine.put(META, b"%04d" % number, b"x" * 1000)
     engine.commit()
@@ -346,7 +346,7 @@ def _hole_filled(engine: Engine, path: Path) -> tuple[int, int]:
     return before, engine.size()[0]
 
 
-def test_a_rewrite_keeps_what_is_committed_and_gives_room_back(tmp_path: Path) -> None:
+def test_a_rewrite_keeps_committed_data_and_frees_space(tmp_path: Path) -> None:
     engine = LmdbEngine(str(tmp_path))
     before, after = _hole_filled(engine, tmp_path)
     assert after < before // 3
@@ -362,8 +362,8 @@ def test_a_rewrite_keeps_what_is_committed_and_gives_room_back(tmp_path: Path) -
     engine.close()
 
 
-def test_a_crash_of_the_machine_between_the_steps_of_a_swap_loses_nothing(tmp_path: Path) -> None:
-    """The name of the synced state is gone, the new file not yet there: the old one is whole."""
+def test_a_machine_crash_between_the_steps_of_a_swap_loses_nothing(tmp_path: Path) -> None:
+    """The synced-state file is removed and the new data file is not yet renamed, so the old one must be intact."""
     engine = LmdbEngine(str(tmp_path))
     engine.put(META, b"a", b"1")
     engine.commit()
@@ -379,7 +379,7 @@ def test_a_crash_of_the_machine_between_the_steps_of_a_swap_loses_nothing(tmp_pa
     again.close()
 
 
-def test_an_engine_with_an_open_view_says_so(engine: Engine) -> None:
+def test_an_lmdb_engine_reports_an_open_view(engine: Engine) -> None:
     view = engine.open_view()
     assert engine.has_open_view == isinstance(engine, LmdbEngine), "a view of memory is a copy"
     view.close()
@@ -398,7 +398,7 @@ def test_a_rewrite_that_cannot_be_written_is_a_typed_error(tmp_path: Path) -> No
     engine.close()
 
 
-def test_a_successor_is_seen_when_it_is_finished_and_takes_the_place_of_the_engine(engine: Engine) -> None:
+def test_a_successor_becomes_visible_when_finished_and_replaces_the_engine(engine: Engine) -> None:
     engine.put(META, b"a", b"old")
     engine.commit()
     assert engine.open_successor() is None
@@ -419,7 +419,7 @@ def test_a_successor_is_seen_when_it_is_finished_and_takes_the_place_of_the_engi
     assert successor.get(KEY, b"k") == b"v" * 5000
     successor.put(META, b"a", b"later")
     successor.commit()
-    # Whoever has given way once more: the next one beside it shares nothing with it.
+    # A second replacement must share no state with the engine that it replaces.
     successor.open_incoming().finish()
     second = successor.open_successor()
     assert second is not None
@@ -431,7 +431,7 @@ def test_a_successor_is_seen_when_it_is_finished_and_takes_the_place_of_the_engi
     second.close()
 
 
-def test_an_unfinished_successor_and_what_has_given_way_leave_nothing_behind(tmp_path: Path) -> None:
+def test_an_unfinished_successor_and_a_replaced_engine_leave_no_files(tmp_path: Path) -> None:
     engine = LmdbEngine(str(tmp_path))
     engine.put(META, b"a", b"1")
     engine.commit()

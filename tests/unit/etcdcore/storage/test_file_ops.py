@@ -1,4 +1,4 @@
-"""The operating system's file operations."""
+"""Tests `OsFileOps`, the real file operations."""
 
 import errno
 import os
@@ -9,9 +9,7 @@ import pytest
 from etcdcore.storage.file_ops import CLEAR_BYTES, OsFileOps
 
 
-def test_a_synced_write_is_complete_with_one_system_call_and_without(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_synced_write_is_complete_with_and_without_pwritev(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ops = OsFileOps()
     descriptor = ops.create(tmp_path / "file")
     ops.write_synced(descriptor, b"a" * 100_000, 0)
@@ -25,7 +23,7 @@ def test_a_synced_write_is_complete_with_one_system_call_and_without(
     assert ops.read(tmp_path / "file") == b"a" * 50_000 + b"b" * 100_000
 
 
-def test_short_writes_go_on_behind_what_was_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_short_writes_are_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ops = OsFileOps()
     descriptor = ops.create(tmp_path / "file")
     real_write, real_writev = os.pwrite, os.pwritev
@@ -59,7 +57,7 @@ def test_an_error_of_a_synced_write_is_not_hidden(tmp_path: Path, monkeypatch: p
     ops.close(descriptor)
 
 
-def test_allocated_room_is_real_and_reads_as_zeros(tmp_path: Path) -> None:
+def test_allocated_space_has_disk_blocks_and_reads_as_zeros(tmp_path: Path) -> None:
     ops = OsFileOps()
     descriptor = ops.create(tmp_path / "file")
     ops.allocate(descriptor, 0, 1 << 20)
@@ -70,8 +68,8 @@ def test_allocated_room_is_real_and_reads_as_zeros(tmp_path: Path) -> None:
     assert not ops.read(tmp_path / "file").strip(b"\0")
 
 
-def test_a_cleared_file_has_its_length_and_blocks_and_nothing_but_zeros(tmp_path: Path) -> None:
-    """Longer than what is written at once, and not a multiple of it."""
+def test_a_cleared_file_keeps_its_length_and_blocks_and_holds_only_zeros(tmp_path: Path) -> None:
+    """The file is longer than one write of `clear`, and not a multiple of it."""
     ops = OsFileOps()
     length = 2 * CLEAR_BYTES + 12_345
     (tmp_path / "file").write_bytes(b"x" * length)

@@ -1,4 +1,4 @@
-"""The engine in a small address space. Each test has a process of its own, since a limit holds for all threads."""
+"""Tests LMDB in a small address space. Each test runs in its own process, because the limit is process-wide."""
 
 import subprocess
 import sys
@@ -73,7 +73,7 @@ print(count(LmdbEngine(folder)))
     assert run(tmp_path, script).splitlines() == ["the view is closed", "synced to the end", "60"]
 
 
-def test_a_snapshot_that_arrives_outgrows_its_first_map_and_takes_the_place_of_the_engine(tmp_path: Path) -> None:
+def test_an_incoming_snapshot_outgrows_its_first_map_and_replaces_the_engine(tmp_path: Path) -> None:
     script = """
 leave(240)
 engine = LmdbEngine(folder)

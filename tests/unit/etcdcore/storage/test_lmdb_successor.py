@@ -1,4 +1,4 @@
-"""A process, or the machine, dies at each step with which a successor takes the place of an engine."""
+"""Tests a process crash or power failure at each step of replacing an engine with its successor."""
 
 from pathlib import Path
 
@@ -13,7 +13,7 @@ STEPS = 8
 
 
 def _finished(path: Path, ops: MortalFileOps) -> LmdbEngine:
-    """An engine that holds `old`, whose successor holds `new`."""
+    """Returns an engine with the value `old`, whose finished successor has the value `new`."""
     engine = LmdbEngine(str(path), file_ops=ops)
     engine.put(META, b"a", b"old")
     engine.commit()
@@ -26,7 +26,7 @@ def _finished(path: Path, ops: MortalFileOps) -> LmdbEngine:
 
 @pytest.mark.parametrize("power_fails", [False, True])
 @pytest.mark.parametrize("steps", range(STEPS + 1))
-def test_a_crash_leaves_the_successor_as_the_engine_or_ready_to_be_it(
+def test_after_a_crash_the_successor_is_installed_or_can_still_be_installed(
     tmp_path: Path, steps: int, power_fails: bool
 ) -> None:
     ops = MortalFileOps()
@@ -54,7 +54,7 @@ def test_a_crash_leaves_the_successor_as_the_engine_or_ready_to_be_it(
     again.close()
 
 
-def test_a_crash_before_the_end_of_finish_leaves_the_engine_alone(tmp_path: Path) -> None:
+def test_a_crash_before_finish_leaves_the_engine_unchanged(tmp_path: Path) -> None:
     ops = MortalFileOps()
     engine = LmdbEngine(str(tmp_path), file_ops=ops)
     engine.put(META, b"a", b"old")

@@ -1,4 +1,4 @@
-"""What we create is for the owner only, and a directory that exists keeps working for whoever has set it up."""
+"""Tests that new files are private to their owner, and that an existing directory keeps the access it needs."""
 
 import os
 import stat

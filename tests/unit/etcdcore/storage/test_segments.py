@@ -1,4 +1,4 @@
-"""Which segments there are, and where reading must begin."""
+"""Tests how WAL segment files are listed, preallocated, recycled and removed."""
 
 import errno
 from collections.abc import Callable
@@ -37,22 +37,22 @@ def test_names_are_read_back_in_order(tmp_path: Path) -> None:
     ]
 
 
-def test_two_segments_of_one_sequence_are_refused(tmp_path: Path) -> None:
+def test_two_segments_with_the_same_sequence_number_are_refused(tmp_path: Path) -> None:
     (tmp_path / name(1, 1).text).touch()
     (tmp_path / name(1, 50).text).touch()
     with pytest.raises(WalCorrupted, match="segment 0x2 before it is missing or duplicated"):
         list_segments(FaultyFileOps(), tmp_path)
 
 
-def test_reading_begins_in_the_last_segment_that_begins_low_enough() -> None:
-    # The fourth was started after the log's tail had been replaced from below 250 on.
+def test_reading_begins_in_the_last_segment_that_starts_at_or_before_the_index() -> None:
+    # The fourth segment was started after the tail of the log had been overwritten from below index 250.
     segments = [name(0, 1), name(1, 101), name(2, 301), name(3, 250)]
     wanted = {1: 0, 100: 0, 101: 1, 249: 1, 250: 3, 300: 3, 301: 3, 999: 3}
     assert {index: position_of(segments, LogIndex(index)) for index in wanted} == wanted
     assert position_of(segments[1:], LogIndex(100)) == -1
 
 
-def test_a_segment_gets_its_room_before_it_gets_its_name(tmp_path: Path) -> None:
+def test_a_segment_is_allocated_before_it_is_renamed(tmp_path: Path) -> None:
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     ops.calls.clear()
@@ -87,7 +87,7 @@ def test_a_failed_reservation_leaves_nothing_behind(tmp_path: Path) -> None:
     assert (tmp_path / name(1, 5).text).read_bytes()[:11] == b"x" * 10 + b"\0"
 
 
-def test_a_reservation_that_fails_otherwise_is_final(tmp_path: Path) -> None:
+def test_a_reservation_error_other_than_a_full_disk_is_fatal(tmp_path: Path) -> None:
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     ops.errors["sync"] = 5
@@ -95,7 +95,7 @@ def test_a_reservation_that_fails_otherwise_is_final(tmp_path: Path) -> None:
         files.reserve_spare()
 
 
-def test_the_oldest_segment_goes_first_and_one_that_is_gone_already_does_not_matter(tmp_path: Path) -> None:
+def test_dropping_segments_tolerates_one_that_is_already_missing(tmp_path: Path) -> None:
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     dropped = [name(sequence, sequence) for sequence in (1, 2, 3)]
@@ -107,14 +107,14 @@ def test_the_oldest_segment_goes_first_and_one_that_is_gone_already_does_not_mat
 
 
 def fill(directory: Path, segment: SegmentName, length: int = SEGMENT_BYTES) -> int:
-    """A segment full of something; its inode."""
+    """Creates a segment filled with non-zero bytes and returns its inode number."""
     path = directory / segment.text
     path.write_bytes(b"x" * length)
     return path.stat().st_ino
 
 
-def test_one_dropped_segment_becomes_the_next_one_full_of_zeros(tmp_path: Path) -> None:
-    """Its name is durably gone before anything in it changes; one of another size and a second one just go."""
+def test_one_dropped_segment_is_zeroed_and_recycled_as_the_next(tmp_path: Path) -> None:
+    """Its rename is synced before it is zeroed. A segment of another size, and any further one, is deleted."""
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     fill(tmp_path, name(1, 1), SEGMENT_BYTES + 1)
@@ -142,7 +142,7 @@ def test_one_dropped_segment_becomes_the_next_one_full_of_zeros(tmp_path: Path) 
 
 
 class RemovalBetween(FaultyFileOps):
-    """Something else happens while the spare segment gets its name."""
+    """File operations that call `between` just before a file is renamed to be the spare segment."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -154,8 +154,8 @@ class RemovalBetween(FaultyFileOps):
         super().rename(source, target)
 
 
-def test_a_removal_while_the_recycled_segment_is_taken_does_not_take_its_place(tmp_path: Path) -> None:
-    """They run in two threads; here the one runs in the middle of the other."""
+def test_a_concurrent_drop_does_not_replace_the_recycled_segment_that_is_being_taken(tmp_path: Path) -> None:
+    """Dropping and reserving run in different threads. The test runs one in the middle of the other."""
     ops = RemovalBetween()
     files = open_first(tmp_path, ops)
     inode = fill(tmp_path, name(1, 1))
@@ -166,7 +166,7 @@ def test_a_removal_while_the_recycled_segment_is_taken_does_not_take_its_place(t
     assert (tmp_path / "spare.tmp").stat().st_ino == inode
 
 
-def test_none_is_kept_where_room_is_scarce(tmp_path: Path) -> None:
+def test_no_segment_is_recycled_when_disk_space_is_low(tmp_path: Path) -> None:
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     fill(tmp_path, name(1, 1))
@@ -175,7 +175,7 @@ def test_none_is_kept_where_room_is_scarce(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == [name(0, 1).text]
 
 
-def test_where_nothing_can_be_written_in_place_the_segment_goes(tmp_path: Path) -> None:
+def test_a_segment_that_cannot_be_zeroed_for_lack_of_space_is_deleted(tmp_path: Path) -> None:
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     fill(tmp_path, name(1, 1))
@@ -187,7 +187,7 @@ def test_where_nothing_can_be_written_in_place_the_segment_goes(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("operation", ["unlink", "rename", "sync_directory", "clear"])
-def test_a_removal_that_fails_otherwise_is_final(tmp_path: Path, operation: str) -> None:
+def test_any_other_removal_error_is_fatal(tmp_path: Path, operation: str) -> None:
     ops = FaultyFileOps()
     files = open_first(tmp_path, ops)
     fill(tmp_path, name(1, 1))

@@ -1,4 +1,4 @@
-"""Snapshot markers: the newest valid one wins, damaged ones are reported, few are kept."""
+"""Tests snapshot markers: the newest valid one is loaded, damaged ones are reported, and only a few are kept."""
 
 from pathlib import Path
 
@@ -20,7 +20,7 @@ def test_an_empty_store_has_no_snapshot(tmp_path: Path) -> None:
     assert SnapshotStore(tmp_path / "snap").load_newest() == (None, [])
 
 
-def test_the_newest_marker_comes_back_whole(tmp_path: Path) -> None:
+def test_the_newest_marker_is_loaded_intact(tmp_path: Path) -> None:
     store = SnapshotStore(tmp_path)
     for index, term in ((10, 1), (300, 2), (20, 1)):
         store.save(meta(index, term))
@@ -33,7 +33,7 @@ def test_only_the_newest_few_are_kept(tmp_path: Path) -> None:
     assert sorted(tmp_path.iterdir()) == paths[-RETAINED_MAX:]
 
 
-def test_any_damaged_byte_is_noticed_and_the_one_before_is_taken(tmp_path: Path) -> None:
+def test_any_damaged_byte_is_detected_and_the_previous_marker_is_used(tmp_path: Path) -> None:
     store = SnapshotStore(tmp_path)
     store.save(meta(1))
     path = store.save(meta(2))
@@ -49,7 +49,7 @@ def test_any_damaged_byte_is_noticed_and_the_one_before_is_taken(tmp_path: Path)
             assert str(path) in str(problem)
 
 
-def test_a_marker_under_anothers_name_is_unreadable(tmp_path: Path) -> None:
+def test_a_marker_with_the_wrong_file_name_is_unreadable(tmp_path: Path) -> None:
     store = SnapshotStore(tmp_path)
     path = store.save(meta(5))
     path.rename(path.with_name(f"{1:016x}-{6:016x}.snap"))
@@ -59,7 +59,7 @@ def test_a_marker_under_anothers_name_is_unreadable(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("operation", ["create", "write", "sync", "rename"])
-def test_a_failed_save_leaves_the_one_before_in_force(tmp_path: Path, operation: str) -> None:
+def test_a_failed_save_keeps_the_previous_marker(tmp_path: Path, operation: str) -> None:
     ops = FaultyFileOps()
     store = SnapshotStore(tmp_path, ops)
     store.save(meta(5))
@@ -72,7 +72,7 @@ def test_a_failed_save_leaves_the_one_before_in_force(tmp_path: Path, operation:
     assert store.load_newest() == (meta(6), [])
 
 
-def test_a_save_is_synced_before_its_name_and_the_name_before_it_returns(tmp_path: Path) -> None:
+def test_a_save_syncs_the_file_then_renames_it_then_syncs_the_directory(tmp_path: Path) -> None:
     ops = FaultyFileOps()
     store = SnapshotStore(tmp_path, ops)
     ops.calls.clear()

@@ -1,4 +1,4 @@
-"""The log as a whole: reopening, segments, what is cut and what is refused."""
+"""Tests the write-ahead log: reopening, segments, truncation of torn tails, and refusal of damage."""
 
 import errno
 import stat
@@ -52,7 +52,7 @@ def test_a_new_log_opens_with_its_metadata_and_nothing_else(tmp_path: Path) -> N
     assert contents.torn_tail is None
 
 
-def test_the_directory_is_the_owners_alone(tmp_path: Path) -> None:
+def test_the_log_is_accessible_only_to_its_owner(tmp_path: Path) -> None:
     create(tmp_path / "wal")
     assert stat.S_IMODE((tmp_path / "wal").stat().st_mode) == 0o700
     assert [stat.S_IMODE(path.stat().st_mode) for path in files(tmp_path / "wal")] == [0o600]
@@ -68,7 +68,7 @@ def test_creating_and_starting_a_segment_sync_the_directory_after_each_rename(tm
     assert [ops.calls[position + 1] for position in renames] == ["sync_directory"] * len(renames)
 
 
-def test_entries_and_the_last_hard_state_come_back(tmp_path: Path) -> None:
+def test_entries_and_the_last_hard_state_are_recovered(tmp_path: Path) -> None:
     wal = create(tmp_path)
     append(wal, entry(1), entry(2), state=hard_state(1, 2, 0))
     append(wal, entry(3), state=hard_state(3, 2, 2))
@@ -78,7 +78,7 @@ def test_entries_and_the_last_hard_state_come_back(tmp_path: Path) -> None:
     assert again.last_index == 3
 
 
-def test_a_reopened_log_goes_on_where_it_ended(tmp_path: Path) -> None:
+def test_a_reopened_log_continues_where_it_ended(tmp_path: Path) -> None:
     create(tmp_path).files.close()
     for index in range(1, 120):
         wal, contents = reopen(tmp_path)
@@ -102,7 +102,7 @@ def test_every_segment_repeats_metadata_and_hard_state(tmp_path: Path) -> None:
     assert (contents.metadata, contents.hard_state, indexes(contents)) == (METADATA, hard_state(7, 2, 0), [99])
 
 
-def test_opening_behind_a_snapshot_gives_only_what_follows_it(tmp_path: Path) -> None:
+def test_opening_after_a_snapshot_returns_only_later_entries(tmp_path: Path) -> None:
     wal = create(tmp_path)
     for index in range(1, 61):
         append(wal, entry(index, data=b"z" * 200))
@@ -112,7 +112,7 @@ def test_opening_behind_a_snapshot_gives_only_what_follows_it(tmp_path: Path) ->
         opened.files.close()
 
 
-def test_release_drops_only_segments_that_are_wholly_below(tmp_path: Path) -> None:
+def test_release_drops_only_segments_entirely_below_the_index(tmp_path: Path) -> None:
     wal = create(tmp_path)
     for index in range(1, 61):
         append(wal, entry(index, data=b"z" * 200))
@@ -137,8 +137,8 @@ def test_opening_before_the_first_kept_entry_is_refused(tmp_path: Path) -> None:
         reopen(tmp_path)
 
 
-def test_entries_that_come_again_replace_the_tail(tmp_path: Path) -> None:
-    """Raft paper §5.3."""
+def test_entries_with_repeated_indexes_replace_the_tail(tmp_path: Path) -> None:
+    """Source: Raft paper §5.3."""
     wal = create(tmp_path)
     append(wal, entry(1), entry(2), entry(3), entry(4))
     append(wal, entry(2, term=2), entry(3, term=2))
@@ -146,7 +146,7 @@ def test_entries_that_come_again_replace_the_tail(tmp_path: Path) -> None:
     assert contents.entries == [entry(1), entry(2, term=2), entry(3, term=2)]
 
 
-def test_a_tail_replaced_across_segments_reads_right_from_every_index(tmp_path: Path) -> None:
+def test_a_tail_replaced_across_segments_reads_correctly_from_every_index(tmp_path: Path) -> None:
     wal = create(tmp_path)
     for index in range(1, 41):
         append(wal, entry(index, data=b"a" * 300))
@@ -163,7 +163,7 @@ def test_a_tail_replaced_across_segments_reads_right_from_every_index(tmp_path: 
         opened.files.close()
 
 
-def test_an_installed_snapshot_voids_the_log_before_it(tmp_path: Path) -> None:
+def test_an_installed_snapshot_discards_the_earlier_log(tmp_path: Path) -> None:
     wal = create(tmp_path)
     append(wal, *(entry(index) for index in range(1, 21)))
     group = WalGroup()
@@ -175,7 +175,7 @@ def test_an_installed_snapshot_voids_the_log_before_it(tmp_path: Path) -> None:
     assert contents.snapshot_markers == [snapshot(10, term=5)]
 
 
-def test_an_installed_snapshot_may_lie_beyond_the_logs_end(tmp_path: Path) -> None:
+def test_an_installed_snapshot_may_be_beyond_the_end_of_the_log(tmp_path: Path) -> None:
     wal = create(tmp_path)
     append(wal, entry(1), entry(2))
     group = WalGroup()
@@ -186,7 +186,7 @@ def test_an_installed_snapshot_may_lie_beyond_the_logs_end(tmp_path: Path) -> No
     assert (indexes(contents), opened.last_index) == ([101], 101)
 
 
-def test_an_installed_snapshot_that_no_checkpoint_has_followed_is_where_the_log_begins(tmp_path: Path) -> None:
+def test_the_log_begins_at_an_installed_snapshot_that_no_checkpoint_has_followed(tmp_path: Path) -> None:
     wal = create(tmp_path)
     append(wal, entry(1), entry(2), entry(3))
     group = WalGroup()
@@ -198,7 +198,7 @@ def test_an_installed_snapshot_that_no_checkpoint_has_followed_is_where_the_log_
     assert indexes(contents) == list(range(101, 150))
 
 
-def test_a_marker_of_the_logs_own_snapshot_keeps_the_entries(tmp_path: Path) -> None:
+def test_the_marker_of_a_local_snapshot_keeps_the_entries(tmp_path: Path) -> None:
     wal = create(tmp_path)
     append(wal, *(entry(index) for index in range(1, 21)))
     group = WalGroup()
@@ -231,7 +231,7 @@ def test_reservations_left_by_a_crash_are_removed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("is_zeroed", [False, True], ids=["cut off", "zeroed"])
-def test_a_log_torn_at_any_byte_of_its_last_records_starts_and_says_what_it_cut(
+def test_a_log_torn_at_any_byte_of_its_last_records_opens_and_reports_the_truncation(
     tmp_path: Path, is_zeroed: bool
 ) -> None:
     wal = create(tmp_path / "wal")
@@ -276,14 +276,14 @@ def test_a_group_of_many_records_torn_at_any_byte_keeps_its_complete_records(tmp
         reopened.files.close()
 
 
-def test_nothing_of_a_cut_tail_reappears_behind_a_record_of_the_same_length(tmp_path: Path) -> None:
+def test_a_truncated_tail_does_not_reappear_after_a_record_of_the_same_length(tmp_path: Path) -> None:
     wal = create(tmp_path / "wal")
     append(wal, entry(1))
     path = files(tmp_path / "wal")[0]
     second = used_length(path)
     append(wal, entry(2), entry(3))
     data = bytearray(path.read_bytes())
-    # The whole write is cut at its first record, whose length the next append repeats.
+    # The write is truncated at its first record, and the next append has the same length as that record.
     end = used_length(path)
     data[second + 20] ^= 1
     data[end - 1] ^= 1
@@ -346,7 +346,7 @@ def test_a_flipped_bit_before_the_last_record_is_refused_with_file_and_offset(tm
     reopen(tmp_path)
 
 
-def test_any_damage_to_a_segment_that_another_follows_is_refused(tmp_path: Path) -> None:
+def test_any_damage_to_a_segment_other_than_the_last_is_refused(tmp_path: Path) -> None:
     wal = create(tmp_path)
     for index in range(1, 30):
         append(wal, entry(index, data=b"q" * 300))
@@ -379,7 +379,7 @@ def test_a_missing_segment_is_refused(tmp_path: Path) -> None:
         reopen(tmp_path)
 
 
-def test_a_log_without_segments_or_with_a_damaged_first_head_is_refused(tmp_path: Path) -> None:
+def test_a_log_without_segments_or_with_a_damaged_first_header_is_refused(tmp_path: Path) -> None:
     with pytest.raises(WalCorrupted, match="no log segment"):
         reopen(tmp_path)
     create(tmp_path)
@@ -391,7 +391,7 @@ def test_a_log_without_segments_or_with_a_damaged_first_head_is_refused(tmp_path
             reopen(tmp_path)
 
 
-def test_a_strange_file_in_the_directory_is_refused(tmp_path: Path) -> None:
+def test_an_unknown_wal_file_in_the_directory_is_refused(tmp_path: Path) -> None:
     create(tmp_path)
     (tmp_path / "0.wal").write_bytes(b"etcd's own")
     with pytest.raises(WalCorrupted, match="not that of a log segment"):
@@ -411,13 +411,13 @@ def test_segments_of_another_member_are_refused(tmp_path: Path) -> None:
         reopen(tmp_path / "a")
 
 
-def test_appending_behind_a_gap_is_a_bug(tmp_path: Path) -> None:
+def test_appending_after_a_gap_fails_an_assertion(tmp_path: Path) -> None:
     wal = create(tmp_path)
     with pytest.raises(AssertionError):
         append(wal, entry(2))
 
 
-def test_a_full_disk_does_not_hinder_opening_a_torn_log(tmp_path: Path) -> None:
+def test_a_torn_log_opens_on_a_full_disk(tmp_path: Path) -> None:
     wal = create(tmp_path / "wal")
     append(wal, entry(1))
     append(wal, entry(2))
@@ -430,7 +430,7 @@ def test_a_full_disk_does_not_hinder_opening_a_torn_log(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("operation", ["create", "allocate", "write_synced", "rename", "sync_directory"])
-def test_creating_a_log_fails_with_one_error_and_can_be_tried_again(tmp_path: Path, operation: str) -> None:
+def test_a_failed_creation_raises_wal_write_failed_and_can_be_retried(tmp_path: Path, operation: str) -> None:
     ops = FaultyFileOps()
     ops.errors[operation] = 5
     with pytest.raises(WalWriteFailed):
@@ -441,8 +441,8 @@ def test_creating_a_log_fails_with_one_error_and_can_be_tried_again(tmp_path: Pa
     assert reopen(tmp_path / "wal")[1].metadata == METADATA
 
 
-def test_opening_brings_the_tail_to_the_disk(tmp_path: Path) -> None:
-    """The process that wrote it may have died between its write and its sync; what is read must not vanish later."""
+def test_opening_syncs_the_tail(tmp_path: Path) -> None:
+    """The previous process may have died between write and sync, and recovered entries must not vanish later."""
     create(tmp_path)
     ops = FaultyFileOps()
     Wal.open(tmp_path, BEGINNING, SEGMENT_BYTES, ops)
@@ -468,8 +468,8 @@ def test_a_tail_that_cannot_be_read_is_refused_with_a_remedy_and_left_alone(tmp_
     assert indexes(reopen(tmp_path)[1]) == [1]
 
 
-def test_opening_writes_only_bytes_that_the_segment_has_already(tmp_path: Path) -> None:
-    """So a power cut during that write leaves the same log, whichever sectors it has reached."""
+def test_opening_rewrites_only_bytes_that_the_segment_already_has(tmp_path: Path) -> None:
+    """A power failure during that write therefore leaves the same log, whichever sectors were written."""
     wal = Wal.create(tmp_path, METADATA, 1 << 16)
     for index in range(1, 9):
         append(wal, entry(index, data=b"acknowledged" * 300))

@@ -1,4 +1,4 @@
-"""Frames of the log, and how a torn write is told from damage."""
+"""Tests the framing of WAL records, and how a torn write is distinguished from corruption."""
 
 from etcdcore.storage.wal_records import (
     ENTRY,
@@ -12,12 +12,12 @@ from etcdcore.storage.wal_records import (
 )
 
 SEED = 0x1234ABCD
-# The sizes of bodies in each group: in one sector, across sectors, and one of several sectors.
+# Body sizes for each group. The records fit in one sector, cross a sector boundary, or span several sectors.
 GROUPS = [[10, 0, 33], [5], [700, 20, 1500, 40], [1]]
 
 
 def write_groups(groups: list[list[int]]) -> tuple[bytes, list[int]]:
-    """The segment's bytes and each record's offset."""
+    """Encodes groups with the given body sizes, and returns the segment's bytes and the offset of each record."""
     chain = RecordChain(SEED, 0, 0)
     parts: list[bytes] = []
     offsets: list[int] = []
@@ -30,7 +30,7 @@ def write_groups(groups: list[list[int]]) -> tuple[bytes, list[int]]:
 
 
 def judge(data: bytes) -> tuple[int, str | None]:
-    """How many records are valid, and why the rest is no torn write, if it is none."""
+    """Returns the number of valid records and the evidence of corruption, which is None for a clean or torn end."""
     scan = scan_segment(data, SEED)
     return len(scan.records), None if scan.is_clean else find_corruption(data, SEED, scan)
 
@@ -45,7 +45,7 @@ def test_records_read_back_as_written_up_to_the_zeros() -> None:
     assert (scan.is_clean, scan.end) == (True, len(data))
 
 
-def test_a_record_is_valid_only_where_it_was_written() -> None:
+def test_a_record_is_valid_only_with_its_own_offset_and_seed() -> None:
     data, offsets = write_groups(GROUPS)
     assert decode_record(data, offsets[2], SEED) is not None
     assert decode_record(data, offsets[2], SEED + 1) is None
@@ -64,7 +64,7 @@ def test_every_flipped_bit_before_the_last_group_is_corruption() -> None:
             assert count == sum(offset <= at for offset in offsets) - 1, (at, bit)
 
 
-def test_every_flipped_bit_of_the_last_groups_first_record_is_corruption_as_no_sector_is_missing() -> None:
+def test_a_flipped_bit_in_the_first_record_of_the_last_group_is_corruption_if_no_sector_is_missing() -> None:
     data, offsets = write_groups([[100], [900, 50]])
     for at in range(offsets[1], offsets[2]):
         damaged = bytearray(data)
@@ -72,7 +72,7 @@ def test_every_flipped_bit_of_the_last_groups_first_record_is_corruption_as_no_s
         assert judge(bytes(damaged) + bytes(600))[1] is not None, at
 
 
-def test_a_flipped_bit_of_the_very_last_record_looks_torn() -> None:
+def test_a_flipped_bit_in_the_last_record_counts_as_a_torn_write() -> None:
     data, offsets = write_groups(GROUPS)
     for at in range(offsets[-1], len(data)):
         damaged = bytearray(data)
@@ -80,12 +80,12 @@ def test_a_flipped_bit_of_the_very_last_record_looks_torn() -> None:
         assert judge(bytes(damaged) + bytes(600)) == (len(offsets) - 1, None), at
 
 
-def test_a_file_that_ends_or_turns_to_zeros_at_any_byte_is_torn_not_corrupted() -> None:
+def test_a_file_truncated_or_zeroed_from_any_byte_is_torn_not_corrupted() -> None:
     data, offsets = write_groups(GROUPS)
     for at in range(len(data)):
         complete = sum(offset <= at for offset in offsets) - 1
         assert judge(data[:at]) == (complete, None), at
-        # A record that ends in zeros itself may still be complete; the bodies here hold none.
+        # Zeroing could leave a record complete if it ended in zeros, but these bodies contain none.
         zeroed = data[:at] + bytes(len(data) - at + 600)
         assert judge(zeroed) == (complete, None), at
 
@@ -114,7 +114,7 @@ def test_a_missing_sector_of_an_earlier_write_is_corruption() -> None:
     assert (count, reason) == (1, f"valid records follow at offset {offsets[2]}")
 
 
-def test_a_whole_valid_record_inside_a_torn_value_is_not_taken_for_one() -> None:
+def test_a_valid_record_embedded_in_a_torn_value_is_not_mistaken_for_a_record() -> None:
     inner, _ = write_groups([[300]])
     chain = RecordChain(SEED, 0, 0)
     parts: list[bytes] = []
@@ -124,7 +124,7 @@ def test_a_whole_valid_record_inside_a_torn_value_is_not_taken_for_one() -> None
     assert judge(torn) == (1, None)
 
 
-def test_a_valid_record_that_follows_another_one_is_corruption() -> None:
+def test_a_valid_record_with_the_wrong_predecessor_is_corruption() -> None:
     data, offsets = write_groups([[10], [10], [10]])
     other = RecordChain(SEED, offsets[1], 99)
     parts: list[bytes] = []

@@ -1,4 +1,4 @@
-"""Group commit, and what happens when the disk is full or fails."""
+"""Tests the WAL writer: group commit, a full disk, disk failures and killed processes."""
 
 import asyncio
 import errno
@@ -28,12 +28,12 @@ NEVER_S = 3600.0
 
 @pytest.fixture(params=[False, True], ids=["in Python", "unlocked"], autouse=True)
 def is_unlocked(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each promise is kept by both ways of writing."""
+    """Runs every test with both write paths, the Python one and the one without the GIL."""
     monkeypatch.setattr(FaultyFileOps, "is_unlocked", request.param)
 
 
 class Harness:
-    """A writer over faulty files, and all it said."""
+    """A WAL writer on faulty file operations. Records the durable tokens and the events that the writer reports."""
 
     def __init__(self, directory: Path, ops: FaultyFileOps) -> None:
         self.directory: Final = directory
@@ -74,7 +74,7 @@ class Harness:
                 await self._heard.wait()
 
     def contents(self) -> WalContents:
-        """What a restart would find now. Read from a copy, as the log has an owner and opening tidies up."""
+        """Returns what a restart would find now. Reads a copy, because the log is in use and opening modifies it."""
         with TemporaryDirectory() as copy:
             for path in sorted(self.directory.glob("*.wal")):
                 shutil.copy(path, copy)
@@ -100,7 +100,7 @@ def indexes(harness: Harness) -> list[int]:
 # --- group commit ---
 
 
-def test_what_arrives_during_a_write_goes_together_in_the_next(tmp_path: Path) -> None:
+def test_appends_during_a_write_are_grouped_into_the_next_write(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         ops = harness.ops
         ops.writes.clear()
@@ -127,7 +127,7 @@ def test_tokens_are_reported_in_order_and_only_when_durable(tmp_path: Path) -> N
             if index % 3 == 0:
                 await asyncio.sleep(0)
             if harness.durable and index % 40 == 0:
-                # What was reported is in the files already, whatever becomes of this process.
+                # Every reported entry is already in the files, even if this process dies now.
                 assert len(harness.contents().entries) >= harness.durable[-1]
         await harness.until_durable(399)
         assert harness.durable == sorted(set(harness.durable))
@@ -135,7 +135,7 @@ def test_tokens_are_reported_in_order_and_only_when_durable(tmp_path: Path) -> N
     assert indexes(run(tmp_path, story)) == list(range(1, 400))
 
 
-def test_records_without_sync_wait_for_the_next_that_has_it_but_their_token_does_not(tmp_path: Path) -> None:
+def test_records_without_sync_are_reported_at_once_and_written_with_the_next_sync(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         harness.append(1)
         await harness.until_durable(1)
@@ -150,7 +150,7 @@ def test_records_without_sync_wait_for_the_next_that_has_it_but_their_token_does
     assert harness.contents().hard_state == hard_state(1, 2, 1)
 
 
-def test_records_without_sync_behind_a_write_are_reported_with_it(tmp_path: Path) -> None:
+def test_records_without_sync_appended_during_a_write_are_reported_with_it(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         ops = harness.ops
         ops.write_started.clear()
@@ -165,8 +165,8 @@ def test_records_without_sync_behind_a_write_are_reported_with_it(tmp_path: Path
     assert run(tmp_path, story).contents().hard_state == hard_state(1, 2, 1)
 
 
-def test_records_without_sync_that_come_while_the_thread_is_busy_otherwise_are_reported(tmp_path: Path) -> None:
-    """It reserves a segment behind the last write: nobody else would ever look at the token."""
+def test_records_without_sync_appended_during_a_reservation_are_reported(tmp_path: Path) -> None:
+    """The thread is reserving a segment after its last write, so no later write would report the token."""
 
     async def story(harness: Harness) -> None:
         harness.append(1)
@@ -187,7 +187,7 @@ def test_records_without_sync_that_come_while_the_thread_is_busy_otherwise_are_r
     run(tmp_path, story)
 
 
-def test_closing_writes_what_is_pending_and_appending_then_is_refused(tmp_path: Path) -> None:
+def test_closing_writes_pending_records_and_refuses_later_appends(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         harness.append(1)
         harness.writer.append([], hard_state(1, 2, 1), False, 2)
@@ -220,7 +220,7 @@ def test_segments_follow_each_other_and_are_released(tmp_path: Path) -> None:
     assert [meta.index for meta in contents.snapshot_markers] == [90]
 
 
-def test_what_is_appended_while_segments_are_removed_does_not_wait_for_that(tmp_path: Path) -> None:
+def test_appends_do_not_wait_for_the_removal_of_segments(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         harness.ops.removal_gate.clear()
         for index in range(1, 101):
@@ -231,7 +231,7 @@ def test_what_is_appended_while_segments_are_removed_does_not_wait_for_that(tmp_
         await harness.until_durable(101)
         assert harness.ops.calls.count("unlink") == 0
 
-    # Closing does wait: all are gone when it is done.
+    # Closing waits for the removals to finish.
     harness = run(tmp_path, story)
     assert harness.ops.calls.count("unlink") > 5
     assert len(list(tmp_path.glob("*.wal"))) <= 5
@@ -240,19 +240,19 @@ def test_what_is_appended_while_segments_are_removed_does_not_wait_for_that(tmp_
 # --- full disk ---
 
 
-def test_a_full_disk_is_told_before_the_segment_in_use_is(tmp_path: Path) -> None:
+def test_a_full_disk_is_reported_before_the_current_segment_fills_up(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         harness.append(1, size=2500)
         await harness.until_durable(1)
         harness.ops.is_full = True
-        harness.append(2, size=2500)  # takes the reserved segment; another one cannot be reserved
+        harness.append(2, size=2500)  # This uses the reserved segment, and no further one can be reserved.
         await harness.until_durable(2)
         await harness.until_facts(1)
         (full,) = harness.facts
         assert isinstance(full, DiskFull)
         assert not full.blocked
         assert harness.writer.is_disk_full
-        harness.append(3)  # still fits
+        harness.append(3)  # This still fits in the current segment.
         await harness.until_durable(3)
         harness.ops.is_full = False
         harness.writer.retry()
@@ -263,7 +263,7 @@ def test_a_full_disk_is_told_before_the_segment_in_use_is(tmp_path: Path) -> Non
     assert indexes(run(tmp_path, story)) == [1, 2, 3]
 
 
-def test_a_group_that_finds_no_room_waits_in_order_and_is_written_once_there_is_some(tmp_path: Path) -> None:
+def test_groups_blocked_by_a_full_disk_are_written_in_order_once_there_is_space(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         harness.append(1, size=2500)
         await harness.until_durable(1)
@@ -287,7 +287,7 @@ def test_a_group_that_finds_no_room_waits_in_order_and_is_written_once_there_is_
     assert indexes(run(tmp_path, story)) == [1, 2, 3, 4, 5]
 
 
-def test_a_write_that_ran_out_of_room_half_way_is_taken_back_and_repeated(tmp_path: Path) -> None:
+def test_a_write_that_fills_the_disk_halfway_is_undone_and_retried(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         harness.append(1)
         await harness.until_durable(1)
@@ -309,8 +309,8 @@ def test_a_write_that_ran_out_of_room_half_way_is_taken_back_and_repeated(tmp_pa
     assert indexes(run(tmp_path, story)) == [1, 2]
 
 
-def test_removed_segments_make_room_at_once(tmp_path: Path) -> None:
-    """Without the timer, which this harness's writer never sees."""
+def test_removing_segments_retries_a_blocked_write_at_once(tmp_path: Path) -> None:
+    """The retry timer of this harness never fires."""
 
     async def story(harness: Harness) -> None:
         harness.ops.removal_gate.clear()
@@ -333,7 +333,7 @@ def test_removed_segments_make_room_at_once(tmp_path: Path) -> None:
     assert [each.index for each in contents.entries] == list(range(15, 41))
 
 
-def test_closing_on_a_full_disk_ends_and_reports_nothing_durable(tmp_path: Path) -> None:
+def test_closing_on_a_full_disk_finishes_and_reports_nothing_as_durable(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         harness.ops.is_write_full = True
         harness.append(1)
@@ -348,14 +348,14 @@ def test_closing_on_a_full_disk_ends_and_reports_nothing_durable(tmp_path: Path)
 
 
 @pytest.mark.parametrize("operation", ["write_synced", "rename", "sync_directory", "open"])
-def test_any_other_failure_is_final_and_reported_once(tmp_path: Path, operation: str) -> None:
+def test_any_other_failure_is_fatal_and_reported_once(tmp_path: Path, operation: str) -> None:
     async def story(harness: Harness) -> None:
         harness.append(1, size=2500)
         await harness.until_durable(1)
         harness.ops.errors[operation] = errno.EIO
         harness.ops.error_gate.clear()
         harness.append(2, size=2500)
-        harness.append(3, size=10)  # in time: once the thread has failed it would be refused
+        harness.append(3, size=10)  # This would be refused once the thread has failed.
         harness.ops.error_gate.set()
         await harness.until_facts(1)
         harness.ops.errors.clear()
@@ -369,7 +369,7 @@ def test_any_other_failure_is_final_and_reported_once(tmp_path: Path, operation:
     run(tmp_path, story)
 
 
-def test_a_failed_removal_is_final_too(tmp_path: Path) -> None:
+def test_a_failed_removal_is_fatal(tmp_path: Path) -> None:
     async def story(harness: Harness) -> None:
         for index in range(1, 101):
             harness.append(index, size=400)
@@ -388,8 +388,8 @@ def test_a_failed_removal_is_final_too(tmp_path: Path) -> None:
     assert [each.index for each in contents.entries] == list(range(80, 101))
 
 
-def test_no_room_while_the_directory_is_synced_is_final_too(tmp_path: Path) -> None:
-    """The name of the segment may or may not be on the disk: there is nothing to try again."""
+def test_a_full_disk_during_a_directory_sync_is_fatal(tmp_path: Path) -> None:
+    """The segment's name may or may not be durable, so a retry is not safe."""
 
     async def story(harness: Harness) -> None:
         harness.append(1, size=2500)
@@ -437,7 +437,7 @@ asyncio.run(main())
 
 
 class KilledWriter:
-    """A log that a child writes until it is killed, again and again. `kept`: behind so many entries, segments go."""
+    """A log written by child processes that are killed one after another. They retain the last `kept` entries."""
 
     def __init__(self, directory: Path, kept: int, segment_bytes: int) -> None:
         self._directory: Final = directory
@@ -446,7 +446,7 @@ class KilledWriter:
         self.acknowledged = 0
 
     def run(self, entry_count: int) -> None:
-        """Until so many more are acknowledged, and what a restart finds then."""
+        """Runs a child until `entry_count` more entries are acknowledged, kills it, and checks the recovered log."""
         arguments = [str(each) for each in (self._directory, self._after, self._kept, self._segment_bytes)]
         child = subprocess.Popen([sys.executable, "-c", WRITING_CHILD, *arguments], stdout=subprocess.PIPE)
         assert child.stdout is not None
@@ -479,7 +479,7 @@ class KilledWriter:
         return max(self.acknowledged - self._kept // 2, 0)
 
 
-# Its files are the real ones, and so is the way in which this build writes.
+# These tests use real file operations and this build's own write path, so one run is enough.
 once = pytest.mark.parametrize("is_unlocked", [False], indirect=True)
 
 
@@ -491,8 +491,8 @@ def test_no_acknowledged_record_is_lost_when_the_process_is_killed(tmp_path: Pat
 
 
 @once
-def test_nor_when_its_segments_are_recycled_meanwhile(tmp_path: Path) -> None:
-    """The ten segments that are kept are few enough for each to have been another one several times."""
+def test_no_acknowledged_record_is_lost_when_the_process_is_killed_while_recycling_segments(tmp_path: Path) -> None:
+    """Only about ten segments are kept, so each file is recycled several times."""
     writer = KilledWriter(tmp_path / "wal", 2000, 16384)
     for _ in range(5):
         writer.run(8000)

@@ -1,4 +1,4 @@
-"""That a file is written back in pieces with pauses between them, and that a failure is told."""
+"""Tests that a file is written back in pieces with pauses between them, and that failures are reported."""
 
 import ctypes
 import errno
@@ -28,7 +28,7 @@ def test_every_piece_of_the_file_is_written_in_order(tmp_path: Path) -> None:
     assert offsets == [(0, PIECE_BYTES), (PIECE_BYTES, PIECE_BYTES), (2 * PIECE_BYTES, PIECE_BYTES)]
 
 
-def test_the_disk_is_left_to_others_for_as_long_as_a_piece_took(tmp_path: Path) -> None:
+def test_each_piece_is_followed_by_a_pause_as_long_as_its_write(tmp_path: Path) -> None:
     begun: list[float] = []
 
     def write_range(descriptor: int, offset: int, length: int, flags: int) -> int:
@@ -52,11 +52,11 @@ def test_a_failure_names_the_file(tmp_path: Path) -> None:
         assert caught.value.errno == errno.EIO
 
 
-def test_without_the_call_nothing_is_done(tmp_path: Path) -> None:
+def test_write_back_does_nothing_without_the_system_call(tmp_path: Path) -> None:
     write_back(tmp_path / "missing", None)
 
 
-def test_linux_has_the_call_and_takes_it(tmp_path: Path) -> None:
+def test_the_system_call_is_found_exactly_on_linux_and_succeeds(tmp_path: Path) -> None:
     write_range = find_write_range()
     assert (write_range is not None) == (sys.platform == "linux")
     write_back(make_file(tmp_path, 3 * PIECE_BYTES), write_range)

@@ -1,7 +1,4 @@
-"""etcdcore.api.admin.auth: users, roles and logins, as their clients see them (docs/etcd-api.md#users).
-
-The same calls beside a real etcd are in integration/etcd/admin.
-"""
+"""Tests the Auth service (docs/etcd-api.md#users). integration/etcd/admin compares it with a real etcd."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -29,7 +26,7 @@ async def ask(
 
 
 async def enable(client: Client) -> str:
-    """root and u, who reads and writes a; the token of root."""
+    """Enables authentication with the users root and u, where u may read and write key a. Returns root's token."""
     for name in ("root", "u"):
         await ask(client, "UserAdd", pb.AuthUserAddRequest(name=name, password="secret"), pb.AuthUserAddResponse)
     await ask(client, "RoleAdd", pb.AuthRoleAddRequest(name="r"), pb.AuthRoleAddResponse)
@@ -50,7 +47,7 @@ async def login(client: Client, name: str) -> str:
 
 
 @on_loop
-async def test_a_user_does_what_his_role_lets_him_by_the_token_of_his_login(tmp_path: Path) -> None:
+async def test_a_login_token_grants_exactly_the_permissions_of_the_users_roles(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await enable(client)
         token = await login(client, "u")
@@ -66,7 +63,7 @@ async def test_a_user_does_what_his_role_lets_him_by_the_token_of_his_login(tmp_
 
 
 @on_loop
-async def test_a_change_leaves_the_stores_revision_and_takes_that_of_auth_further(tmp_path: Path) -> None:
+async def test_an_auth_change_advances_the_auth_revision_but_not_the_store_revision(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         before = await ask(client, "AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
         added = await ask(client, "UserAdd", pb.AuthUserAddRequest(name="u", password="p"), pb.AuthUserAddResponse)
@@ -76,7 +73,7 @@ async def test_a_change_leaves_the_stores_revision_and_takes_that_of_auth_furthe
 
 
 @on_loop
-async def test_a_user_sees_himself_and_his_roles_and_administrators_see_all(tmp_path: Path) -> None:
+async def test_users_can_read_only_their_own_user_and_roles_but_root_can_list_all_users(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         root = await enable(client)
         token = await login(client, "u")
@@ -98,7 +95,7 @@ async def test_a_user_sees_himself_and_his_roles_and_administrators_see_all(tmp_
 
 
 @on_loop
-async def test_nobody_changes_a_password_not_even_his_own_but_an_administrator(tmp_path: Path) -> None:
+async def test_only_an_administrator_can_change_a_password_and_the_change_invalidates_tokens(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         root = await enable(client)
         token = await login(client, "u")
@@ -113,7 +110,7 @@ async def test_nobody_changes_a_password_not_even_his_own_but_an_administrator(t
 
 
 @on_loop
-async def test_names_that_no_engine_could_keep_are_refused(tmp_path: Path) -> None:
+async def test_names_longer_than_the_engine_key_limit_are_refused(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         name = "n" * (NAME_BYTES_MAX + 1)
         with pytest.raises(Refused, match="invalid auth management"):
@@ -130,7 +127,7 @@ async def test_names_that_no_engine_could_keep_are_refused(tmp_path: Path) -> No
 
 
 @on_loop
-async def test_what_is_no_message_of_the_method_is_refused(tmp_path: Path) -> None:
+async def test_a_malformed_request_is_an_internal_error(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         with pytest.raises(Refused) as refused:
             await client.call(PREFIX + "UserAdd", b"\x0a\xff", pb.AuthUserAddResponse)

@@ -16,7 +16,7 @@ async def add(client: Client, *urls: str) -> pb.MemberAddResponse:
 
 
 @on_loop
-async def test_answers_name_cluster_member_and_term_but_no_revision(tmp_path: Path) -> None:
+async def test_response_headers_have_cluster_id_member_id_and_term_but_no_revision(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         listed = await client.call(
             PREFIX + "MemberList", pb.MemberListRequest(linearizable=True), pb.MemberListResponse
@@ -31,7 +31,7 @@ async def test_answers_name_cluster_member_and_term_but_no_revision(tmp_path: Pa
 
 
 @on_loop
-async def test_a_learner_comes_and_goes(tmp_path: Path) -> None:
+async def test_a_learner_can_be_added_updated_and_removed(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         added = await add(client, "http://b:1", "http://a:1")
         assert (list(added.member.peerURLs), added.member.isLearner) == (["http://a:1", "http://b:1"], True)
@@ -51,14 +51,14 @@ async def test_a_learner_comes_and_goes(tmp_path: Path) -> None:
     [(), ("",), ("a:1",), ("http://a",), ("http://a:1/",), ("http://a:1/p",), ("ftp://a:1",), ("http://a:1", "x")],
 )
 @on_loop
-async def test_urls_that_lead_nowhere_are_refused(tmp_path: Path, urls: tuple[str, ...]) -> None:
+async def test_invalid_peer_urls_are_refused(tmp_path: Path, urls: tuple[str, ...]) -> None:
     async with serving(tmp_path) as client:
         with pytest.raises(Refused, match="given member URLs are invalid"):
             await add(client, *urls)
 
 
 @on_loop
-async def test_a_member_has_one_url_at_least_and_not_too_many(tmp_path: Path) -> None:
+async def test_an_empty_or_too_long_list_of_peer_urls_is_refused(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         urls = [f"http://a:{port}" for port in range(1, PEER_URLS_MAX + 2)]
         with pytest.raises(Refused, match="given member URLs are invalid"):
@@ -70,7 +70,7 @@ async def test_a_member_has_one_url_at_least_and_not_too_many(tmp_path: Path) ->
 
 
 @on_loop
-async def test_a_voter_more_is_refused_while_nobody_could_reach_it(tmp_path: Path) -> None:
+async def test_adding_a_voter_is_refused_if_the_cluster_would_lose_its_quorum(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         request = pb.MemberAddRequest(peerURLs=["http://a:1"])
         with pytest.raises(Refused, match="unhealthy cluster"):

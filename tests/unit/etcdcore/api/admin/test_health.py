@@ -1,3 +1,5 @@
+"""Tests the gRPC health service."""
+
 from etcdcore.api.admin.health import HealthService, add_health
 from etcdcore.errors import INTERNAL, NOT_FOUND
 from etcdcore.pb.health_pb2 import HealthCheckRequest, HealthCheckResponse
@@ -34,24 +36,24 @@ def _told(call: FakeCall) -> list[int]:
     return [HealthCheckResponse.FromString(message).status for message in call.sent]
 
 
-def test_the_server_serves_until_it_says_otherwise() -> None:
+def test_the_status_is_serving_until_it_is_changed() -> None:
     service = HealthService()
     assert _told(_check(service, b"")) == [SERVING]
     service.set_serving("", False)
     assert _told(_check(service, b"")) == [NOT_SERVING]
 
 
-def test_a_service_nobody_has_named_is_not_found() -> None:
+def test_checking_an_unknown_service_fails_with_not_found() -> None:
     call = _check(HealthService(), HealthCheckRequest(service="x").SerializeToString())
     assert call.status is not None and (call.status.code, call.status.text) == (NOT_FOUND, "unknown service")
 
 
-def test_a_request_that_is_none_is_refused() -> None:
+def test_a_malformed_request_is_an_internal_error() -> None:
     call = _check(HealthService(), b"\xff")
     assert call.status is not None and call.status.code == INTERNAL
 
 
-def test_a_watcher_is_told_each_change_once_until_it_leaves() -> None:
+def test_a_watcher_receives_each_change_once_until_it_cancels() -> None:
     service = HealthService()
     call, listener = _watch(service, "")
     service.set_serving("", True)
@@ -63,14 +65,14 @@ def test_a_watcher_is_told_each_change_once_until_it_leaves() -> None:
     assert len(call.sent) == 2
 
 
-def test_an_unknown_service_may_be_watched_until_it_comes() -> None:
+def test_a_service_can_be_watched_before_it_is_registered() -> None:
     service = HealthService()
     call, _ = _watch(service, "later")
     service.set_serving("later", True)
     assert _told(call) == [SERVICE_UNKNOWN, SERVING]
 
 
-def test_a_watcher_that_does_not_read_is_told_the_last_status() -> None:
+def test_a_blocked_watcher_receives_only_the_latest_status() -> None:
     service = HealthService()
     call, listener = _watch(service, "")
     call.is_writable = False

@@ -1,4 +1,4 @@
-"""Source: docs/etcd-api.md#maintenance. The same calls beside a real etcd are in integration/etcd/admin."""
+"""Tests the Maintenance service (docs/etcd-api.md#maintenance). integration/etcd/admin compares it with etcd."""
 
 from pathlib import Path
 
@@ -26,7 +26,7 @@ async def status(client: Client) -> pb.StatusResponse:
 
 
 @on_loop
-async def test_status_tells_what_clients_decide_by(tmp_path: Path) -> None:
+async def test_status_reports_versions_leader_raft_indexes_and_sizes(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         member = client.services.member
         await until(lambda: member.admin_state.members.cluster_version != "")
@@ -39,7 +39,7 @@ async def test_status_tells_what_clients_decide_by(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_an_alarm_is_among_the_errors_until_it_is_taken_back(tmp_path: Path) -> None:
+async def test_a_nospace_alarm_appears_in_status_and_blocks_puts_until_it_is_deactivated(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         own = client.services.member.member_id
         assert await alarm(client, pb.AlarmRequest.ACTIVATE, pb.NOSPACE, own) == [(own, pb.NOSPACE)]
@@ -54,7 +54,7 @@ async def test_an_alarm_is_among_the_errors_until_it_is_taken_back(tmp_path: Pat
 
 
 @on_loop
-async def test_hashkv_is_of_a_revision_and_says_which(tmp_path: Path) -> None:
+async def test_hashkv_hashes_up_to_a_revision_and_reports_that_revision(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         for value in (b"1", b"2"):
             await client.call(PUT, pb.PutRequest(key=b"a", value=value), pb.PutResponse)
@@ -69,7 +69,7 @@ async def test_hashkv_is_of_a_revision_and_says_which(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_defragmenting_and_moving_the_leader_are_answered_without_a_header(tmp_path: Path) -> None:
+async def test_defragment_and_move_leader_responses_have_no_header(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         member = client.services.member
         done = await client.call(PREFIX + "Defragment", pb.DefragmentRequest(), pb.DefragmentResponse)
@@ -84,7 +84,9 @@ async def test_defragmenting_and_moving_the_leader_are_answered_without_a_header
 
 @pytest.mark.parametrize("is_told", [False, True])
 @on_loop
-async def test_health_checks_hear_of_a_defragmentation_if_they_are_to(tmp_path: Path, is_told: bool) -> None:
+async def test_defragmentation_changes_the_health_status_only_with_stop_on_defrag(
+    tmp_path: Path, is_told: bool
+) -> None:
     async with serving(tmp_path, ApiSettings(stop_on_defrag=is_told)) as client:
         heard: list[int] = []
         health = client.services.health
@@ -101,7 +103,7 @@ async def test_health_checks_hear_of_a_defragmentation_if_they_are_to(tmp_path: 
 
 
 @on_loop
-async def test_downgrades_are_answered(tmp_path: Path) -> None:
+async def test_a_downgrade_can_be_validated_enabled_and_cancelled(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await until(lambda: client.services.member.admin_state.members.cluster_version != "")
 

@@ -1,3 +1,5 @@
+"""Tests the gRPC server reflection service."""
+
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
@@ -41,7 +43,7 @@ def test_services_are_listed_by_name(path: str) -> None:
     ]
 
 
-def test_a_file_comes_with_all_it_imports() -> None:
+def test_a_file_is_returned_with_all_its_imports() -> None:
     by_symbol = _file_names(_ask(ServerReflectionRequest(file_containing_symbol="v3lockpb.Lock")))
     assert len(by_symbol) == len(set(by_symbol)) > 2
     assert _file_names(_ask(ServerReflectionRequest(file_by_filename=by_symbol[0]))) == by_symbol
@@ -61,14 +63,14 @@ def test_methods_messages_and_enums_are_found(symbol: str) -> None:
         ServerReflectionRequest(file_containing_extension=ExtensionRequest(containing_type="a.B", extension_number=1)),
     ],
 )
-def test_what_is_not_there_is_not_found(request_: ServerReflectionRequest) -> None:
+def test_unknown_symbols_files_and_extensions_are_not_found(request_: ServerReflectionRequest) -> None:
     assert _ask(request_).error_response.error_code == NOT_FOUND
 
 
-def test_a_type_without_extensions_says_so() -> None:
+def test_listing_the_extensions_of_a_type_without_any_succeeds() -> None:
     response = _ask(ServerReflectionRequest(all_extension_numbers_of_type="mvccpb.KeyValue"))
     assert response.all_extension_numbers_response.base_type_name == "mvccpb.KeyValue"
 
 
-def test_a_question_about_nothing_is_refused() -> None:
+def test_an_empty_request_is_an_invalid_argument() -> None:
     assert _ask(ServerReflectionRequest(host="h")).error_response.error_code == INVALID_ARGUMENT

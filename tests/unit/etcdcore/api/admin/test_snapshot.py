@@ -1,4 +1,4 @@
-"""etcdcore.api.admin.snapshot: the stream of docs/etcd-api.md#maintenance."""
+"""Tests the Maintenance.Snapshot stream (docs/etcd-api.md#maintenance)."""
 
 import asyncio
 import hashlib
@@ -42,7 +42,7 @@ async def read_all(stream: Stream) -> list[pb.SnapshotResponse]:
 
 
 def records(responses: list[pb.SnapshotResponse]) -> list[tuple[int, bytes]]:
-    """Revision and key of each record in the file."""
+    """Returns the revision and key of each record in the streamed snapshot file."""
     database = Database(FileSource(io.BytesIO(b"".join(response.blob for response in responses[:-1]))))
     database.check()
     keys = dict(database.root.buckets())[b"key"]
@@ -50,7 +50,7 @@ def records(responses: list[pb.SnapshotResponse]) -> list[tuple[int, bytes]]:
 
 
 @on_loop
-async def test_blobs_count_down_and_the_digest_comes_last(tmp_path: Path) -> None:
+async def test_remaining_bytes_count_down_and_the_last_blob_is_the_digest(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await fill(client, 200)
         responses = await read_all(begin(client))
@@ -70,7 +70,7 @@ async def test_blobs_count_down_and_the_digest_comes_last(tmp_path: Path) -> Non
 
 
 @on_loop
-async def test_the_file_is_of_the_moment_of_the_call(tmp_path: Path) -> None:
+async def test_a_snapshot_holds_the_state_at_the_time_of_the_call(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await fill(client, 50)
         stream = begin(client)
@@ -81,7 +81,7 @@ async def test_the_file_is_of_the_moment_of_the_call(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_slow_client_gets_no_more_than_it_takes(tmp_path: Path) -> None:
+async def test_the_stream_pauses_while_the_client_does_not_read(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await fill(client, 300)
         stream = begin(client)
@@ -92,8 +92,8 @@ async def test_a_slow_client_gets_no_more_than_it_takes(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_two_at_once_are_both_whole(tmp_path: Path) -> None:
-    """Issue 18055 of etcd: two snapshots in a short time."""
+async def test_two_concurrent_snapshots_are_both_complete(tmp_path: Path) -> None:
+    """Covers etcd issue 18055, in which two snapshots are taken in quick succession."""
     async with serving(tmp_path) as client:
         await fill(client, 100)
         first, second = begin(client), begin(client)
@@ -103,7 +103,7 @@ async def test_two_at_once_are_both_whole(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_one_more_than_the_bound_is_refused_and_a_cancelled_one_makes_room(tmp_path: Path) -> None:
+async def test_a_snapshot_beyond_the_limit_is_refused_until_another_is_cancelled(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await fill(client, 10)
         streams = [begin(client) for _ in range(SNAPSHOTS_MAX)]
@@ -122,7 +122,7 @@ async def test_one_more_than_the_bound_is_refused_and_a_cancelled_one_makes_room
 
 
 @on_loop
-async def test_a_client_that_goes_ends_the_thread_and_leaves_no_file(
+async def test_cancelling_the_call_stops_the_export_and_leaves_no_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(export, "PAGE_RECORDS", 1)
@@ -156,7 +156,9 @@ def _open_temporary_files(folder: Path) -> list[str]:
 
 
 @on_loop
-async def test_a_full_disk_fails_the_call_and_nothing_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_full_disk_fails_the_snapshot_but_not_the_member(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(export.Export, "run", _run_on_a_full_disk)
     async with serving(tmp_path) as client:
         with pytest.raises(Refused, match="No space left") as refused:

@@ -1,4 +1,4 @@
-"""etcdcore.api.calls.gate: who may call what (docs/etcd-api.md#users)."""
+"""Tests the gate, which authenticates and authorizes every call (docs/etcd-api.md#users)."""
 
 import asyncio
 from collections.abc import Mapping
@@ -43,7 +43,7 @@ UNAUTHENTICATED = 16
 
 
 async def enable(member: Member) -> None:
-    """root; and u, who may do all below a."""
+    """Enables authentication with the users root and u, where u may read and write the keys with prefix a."""
     for command in (
         commands.user_add("root", b"h"),
         commands.user_grant_role("root", "root"),
@@ -65,7 +65,7 @@ def call_with(**metadata: str) -> FakeCall:
 
 
 @on_loop
-async def test_a_caller_is_whom_his_token_names_in_any_of_its_places(tmp_path: Path) -> None:
+async def test_a_token_identifies_the_caller_in_either_metadata_key(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         gate = Gate(member, ApiSettings())
         found = gate.identify(call_with(token="rubbish"))
@@ -83,7 +83,7 @@ async def test_a_caller_is_whom_his_token_names_in_any_of_its_places(tmp_path: P
 
 
 @on_loop
-async def test_a_certificates_name_is_the_user_if_there_is_no_token_and_the_server_asks_for_certificates(
+async def test_with_client_cert_auth_the_common_name_is_the_user_unless_there_is_a_token(
     tmp_path: Path,
 ) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
@@ -103,7 +103,7 @@ async def test_a_certificates_name_is_the_user_if_there_is_no_token_and_the_serv
 
 
 @on_loop
-async def test_commands_are_put_in_the_callers_name_only_when_somebody_will_ask(tmp_path: Path) -> None:
+async def test_a_single_member_attaches_the_caller_only_when_authentication_is_enabled(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         gate = Gate(member, ApiSettings())
         put, nobody = Put(b"a", b""), Identity("", 0)
@@ -120,8 +120,8 @@ async def test_commands_are_put_in_the_callers_name_only_when_somebody_will_ask(
 
 
 @on_loop
-async def test_beside_other_members_every_command_is_in_somebodys_name(tmp_path: Path) -> None:
-    """They may have seen authentication enabled that this one has not."""
+async def test_a_member_of_a_larger_cluster_attaches_the_caller_to_every_command(tmp_path: Path) -> None:
+    """Other members may already have enabled authentication without this member knowing."""
     async with running(quick_config(tmp_path)) as (member, _):
         member.admin_state.members.add(ClusterMember(7, "", ("http://127.0.0.1:1",), (), False))
         admitted = Gate(member, ApiSettings()).attach_caller(Identity("", 0), Put(b"a", b""))
@@ -129,7 +129,7 @@ async def test_beside_other_members_every_command_is_in_somebodys_name(tmp_path:
 
 
 @on_loop
-async def test_alarms_refuse_before_the_log(tmp_path: Path) -> None:
+async def test_alarms_refuse_commands_before_they_enter_the_log(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         gate, nobody = Gate(member, ApiSettings()), Identity("", 0)
         await member.admin.activate_alarm(member.member_id, ALARM_NOSPACE)
@@ -141,7 +141,7 @@ async def test_alarms_refuse_before_the_log(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_follower_refuses_no_put_for_an_alarm_that_is_over(tmp_path: Path) -> None:
+async def test_a_lagging_follower_accepts_a_put_after_the_alarm_was_deactivated(tmp_path: Path) -> None:
     async with ensemble(tmp_path, PATIENT) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
@@ -156,7 +156,7 @@ async def test_a_follower_refuses_no_put_for_an_alarm_that_is_over(tmp_path: Pat
 
 
 @on_loop
-async def test_a_follower_serves_a_read_behind_a_change_of_permissions(tmp_path: Path) -> None:
+async def test_a_lagging_follower_serves_a_read_that_a_new_permission_allows(tmp_path: Path) -> None:
     async with ensemble(tmp_path, PATIENT) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
@@ -170,7 +170,7 @@ async def test_a_follower_serves_a_read_behind_a_change_of_permissions(tmp_path:
 
 
 @on_loop
-async def test_reads_are_checked_at_the_revision_at_which_they_are_served(tmp_path: Path) -> None:
+async def test_reads_are_checked_against_the_current_permissions_and_auth_revision(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         gate = Gate(member, ApiSettings())
         await enable(member)
@@ -188,7 +188,7 @@ async def test_reads_are_checked_at_the_revision_at_which_they_are_served(tmp_pa
 
 
 @on_loop
-async def test_the_interceptors_checks_come_first(tmp_path: Path) -> None:
+async def test_the_hasleader_and_client_api_version_metadata_are_checked(tmp_path: Path) -> None:
     config = MemberConfig(tmp_path, tick_ms=5, segment_bytes=1 << 16, strict_reconfig_check=False)
     async with running(config) as (member, _):
         gate = Gate(member, ApiSettings())
@@ -196,7 +196,7 @@ async def test_the_interceptors_checks_come_first(tmp_path: Path) -> None:
         assert gate.check_call(call_with(client_api_version="3.6")) is None
         assert gate.check_call(call_with(client_api_version="ok \xc3\xa9")) is None
         assert gate.check_call(call_with(client_api_version="\xff\xfe")) == InvalidClientApiVersion()
-        # A second voter that is not there: the leader finds that it has no quorum, and steps down.
+        # The second voter does not exist, so the leader loses its quorum and steps down.
         await member.admin.add_member(["http://127.0.0.1:1"], False, 5)
         await until(lambda: not member.has_leader)
         assert gate.check_call(call_with(hasleader="true")) == NoLeader()
@@ -204,7 +204,7 @@ async def test_the_interceptors_checks_come_first(tmp_path: Path) -> None:
 
 
 async def _become_learner(member: Member) -> None:
-    """The member is told that it is one, as if it had joined so."""
+    """Marks the member as a learner in its own member table, as if it had joined as one."""
     await member.admin.publish()
     members = member.admin_state.members
     own = members.members[member.member_id]
@@ -214,7 +214,7 @@ async def _become_learner(member: Member) -> None:
 
 
 @on_loop
-async def test_a_learner_serves_its_own_state_and_nothing_else(tmp_path: Path) -> None:
+async def test_a_learner_serves_serializable_reads_and_status_but_refuses_other_calls(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await _become_learner(client.services.member)
         serializable = pb.RangeRequest(key=b"a", serializable=True)
@@ -229,7 +229,7 @@ async def test_a_learner_serves_its_own_state_and_nothing_else(tmp_path: Path) -
             ("/etcdserverpb.Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse),
             ("/v3lockpb.Lock/Lock", v3lock_pb2.LockRequest(name=b"a"), v3lock_pb2.LockResponse),
             ("/v3electionpb.Election/Leader", v3election_pb2.LeaderRequest(), v3election_pb2.LeaderResponse),
-            # Whoever balances calls by health passes a learner by.
+            # This keeps load balancers that check health from sending calls to a learner.
             ("/grpc.health.v1.Health/Check", health_pb2.HealthCheckRequest(), health_pb2.HealthCheckResponse),
         ]
         for path, request, kind in refused:
@@ -242,7 +242,7 @@ async def test_a_learner_serves_its_own_state_and_nothing_else(tmp_path: Path) -
 
 
 @on_loop
-async def test_a_snapshot_may_be_taken_of_a_learner(tmp_path: Path) -> None:
+async def test_a_learner_serves_snapshots(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await _become_learner(client.services.member)
         stream = client.open(SNAPSHOT_PATH)
@@ -251,8 +251,8 @@ async def test_a_snapshot_may_be_taken_of_a_learner(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_renewing_a_lease_needs_write_on_its_keys(tmp_path: Path) -> None:
-    """V3AuthWithLeaseRenew."""
+async def test_renewing_a_lease_requires_write_permission_on_its_keys(tmp_path: Path) -> None:
+    """Source: etcd's test V3AuthWithLeaseRenew."""
     async with serving(tmp_path) as client:
         member = client.services.member
         for lease_id, key in ((11, b"a"), (12, b"z")):
@@ -279,8 +279,7 @@ async def test_renewing_a_lease_needs_write_on_its_keys(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_each_method_of_the_api_refuses_a_caller_whom_it_does_not_know(tmp_path: Path) -> None:
-    """For whatever the table offers: an empty request with a token of nobody."""
+async def test_every_method_except_authenticate_health_and_reflection_refuses_an_invalid_token(tmp_path: Path) -> None:
     open_to_all = ("/etcdserverpb.Auth/Authenticate", "/grpc.")
     async with running(quick_config(tmp_path)) as (member, _):
         await enable(member)
@@ -300,12 +299,12 @@ async def test_each_method_of_the_api_refuses_a_caller_whom_it_does_not_know(tmp
                     assert answer.canceled and "invalid auth token" in answer.cancel_reason, path
                     raise Refused(UNAUTHENTICATED, answer.cancel_reason)
             assert "invalid auth token" in refused.value.text, f"{path}: {refused.value}"
-            # Lock and Election are clients of the server themselves, and lose the code on the way, as etcd's do.
+            # Lock and Election act as clients of the server and lose the status code, as they do in etcd.
             assert refused.value.code == UNAUTHENTICATED or path.startswith("/v3"), f"{path}: {refused.value}"
 
 
 def _request_of(path: str) -> bytes:
-    """Enough to pass the checks that come before anybody is identified."""
+    """Returns a minimal request that passes the validation that precedes authentication."""
     requests: dict[str, Message] = {
         "Range": pb.RangeRequest(key=b"k"),
         "RangeStream": pb.RangeRequest(key=b"k"),

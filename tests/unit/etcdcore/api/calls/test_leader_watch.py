@@ -1,4 +1,4 @@
-"""etcdcore.api.calls.leader_watch: streams that asked for a leader end without one."""
+"""Tests that streams which require a leader (`hasleader` metadata) end when the member has none."""
 
 from etcdcore.api.calls.leader_watch import LeaderWatch
 from etcdcore.api.calls.refused_stream import REFUSED
@@ -12,7 +12,7 @@ def _open(watch: LeaderWatch, metadata: dict[str, str]) -> FakeCall:
     return call
 
 
-def test_only_streams_that_asked_end_three_election_timeouts_after_the_leader_was_lost() -> None:
+def test_only_streams_that_require_a_leader_end_three_election_timeouts_after_its_loss() -> None:
     watch = LeaderWatch(1.0)
     asked, over = _open(watch, {"hasleader": "true"}), _open(watch, {"hasleader": "true"})
     others = [_open(watch, {}), _open(watch, {"hasleader": "false"})]
@@ -26,7 +26,7 @@ def test_only_streams_that_asked_end_three_election_timeouts_after_the_leader_wa
     assert not over.is_done and not any(call.is_done for call in others)
 
 
-def test_a_leader_found_again_in_time_saves_the_streams() -> None:
+def test_streams_stay_open_if_a_leader_is_elected_in_time() -> None:
     watch = LeaderWatch(1.0)
     asked = _open(watch, {"hasleader": "true"})
     for now_s, has_leader in ((0.0, False), (2.9, False), (3.0, True), (5.9, False)):

@@ -1,4 +1,4 @@
-"""etcdcore.api.calls.tasks: a call by an async function ends with it, and the function with its call."""
+"""Tests async handlers. A call ends when its handler returns, and a handler is cancelled with its call."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -47,7 +47,7 @@ async def _forever(request: bytes, call: Call) -> bytes:
 
 
 @on_loop
-async def test_what_the_function_returns_is_the_answer() -> None:
+async def test_the_return_value_of_the_handler_is_the_response() -> None:
     async def handler(request: bytes, call: Call) -> bytes:
         await asyncio.sleep(0)
         return request * 2
@@ -68,7 +68,7 @@ async def test_what_the_function_returns_is_the_answer() -> None:
         (ZeroDivisionError("secret"), (13, "ZeroDivisionError in a handler")),
     ],
 )
-async def test_what_it_raises_is_the_status(error: Exception, status: tuple[int, str]) -> None:
+async def test_an_exception_of_the_handler_becomes_the_status(error: Exception, status: tuple[int, str]) -> None:
     async with _serving() as calls:
         call = FakeCall()
         TaskMethod("/s/m", calls, _raising(error)).call(b"", call)
@@ -77,13 +77,13 @@ async def test_what_it_raises_is_the_status(error: Exception, status: tuple[int,
 
 
 @on_loop
-async def test_the_function_is_cancelled_with_its_call_and_makes_room_for_others(
+async def test_cancelling_a_call_cancels_its_handler_and_frees_its_slot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(tasks, "CALLS_MAX", 2)
     async with _serving() as calls:
         method = TaskMethod("/s/m", calls, _forever)
-        for turns in (0, 1, 3):  # 0: before the task has had its first step
+        for turns in (0, 1, 3):  # With 0, the task has not started yet.
             gone = [FakeCall(), FakeCall()]
             for call in gone:
                 method.call(b"", call)
@@ -101,7 +101,7 @@ async def test_the_function_is_cancelled_with_its_call_and_makes_room_for_others
 
 
 @on_loop
-async def test_what_runs_when_the_services_end_is_told_so() -> None:
+async def test_running_and_late_calls_fail_as_unavailable_when_the_services_stop() -> None:
     call, late = FakeCall(), FakeCall()
     async with _serving() as calls:
         method = TaskMethod("/s/m", calls, _forever)
@@ -136,7 +136,7 @@ async def test_a_stream_waits_for_a_client_that_does_not_read() -> None:
 
 @on_loop
 @pytest.mark.parametrize(("count", "size"), [(INPUT_MESSAGES_MAX + 1, 1), (6, INPUT_BYTES_MAX // 5)])
-async def test_more_messages_than_a_handler_takes_end_the_call(count: int, size: int) -> None:
+async def test_overflowing_the_input_queue_ends_the_call(count: int, size: int) -> None:
     async def handler(stream: CallStream) -> None:
         await asyncio.Event().wait()
 
@@ -152,7 +152,7 @@ async def test_more_messages_than_a_handler_takes_end_the_call(count: int, size:
 
 
 @on_loop
-async def test_a_server_stream_needs_its_request() -> None:
+async def test_a_server_streaming_call_requires_a_request() -> None:
     async def handler(request: bytes, stream: CallStream) -> None:
         await stream.send(request)
         await stream.send(request)

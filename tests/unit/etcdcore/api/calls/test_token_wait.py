@@ -1,4 +1,4 @@
-"""etcdcore.api.calls.token_wait: a token is good at every member as soon as one has given it out."""
+"""Tests that a token is valid on every member as soon as one member has issued it."""
 
 import asyncio
 from pathlib import Path
@@ -21,7 +21,7 @@ from tests.waiting import until
 
 @pytest.mark.parametrize("knows_of_users", [True, False])
 @on_loop
-async def test_a_member_that_lags_takes_a_fresh_token(knows_of_users: bool, tmp_path: Path) -> None:
+async def test_a_lagging_member_accepts_a_new_token(knows_of_users: bool, tmp_path: Path) -> None:
     async with ensemble(tmp_path, PATIENT) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
@@ -55,7 +55,7 @@ async def test_a_member_that_lags_takes_a_fresh_token(knows_of_users: bool, tmp_
 
 
 @on_loop
-async def test_forged_indexes_are_refused_and_take_bounded_room(tmp_path: Path) -> None:
+async def test_tokens_with_a_forged_log_index_are_refused_and_hold_bounded_memory(tmp_path: Path) -> None:
     forged = {"token": "abcdefghijklmnop.999999"}
     async with serving(tmp_path) as client:
         await enable(client.services.member)
@@ -65,7 +65,8 @@ async def test_forged_indexes_are_refused_and_take_bounded_room(tmp_path: Path) 
             for call in calls:
                 client.services.table.unary[PUT].call(request, call)
             assert "too many requests" in str(calls[-1].status)
-            await until(lambda: all(call.is_done for call in calls))  # noqa: B023  # it is awaited at once
+            # noqa: B023  # The lambda is used within this iteration.
+            await until(lambda: all(call.is_done for call in calls))
             assert "invalid auth token" in str(calls[0].status)
         for index in ("999999", "", "-1", "²", "9" * 5000):
             with pytest.raises(Refused, match="invalid auth token"):

@@ -1,4 +1,4 @@
-"""etcdcore.api.codec.header: as the generated class writes it."""
+"""Compares the encoding of response headers with that of the generated protobuf class."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ from tests.unit.etcdcore.member.fakes import on_loop, quick_config, running
 
 @on_loop
 @pytest.mark.parametrize("revision", [0, 1, 127, 128, 1 << 40])
-async def test_a_header_names_cluster_member_revision_and_term(tmp_path: Path, revision: int) -> None:
+async def test_a_header_has_cluster_id_member_id_revision_and_term(tmp_path: Path, revision: int) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         headers = Headers(member)
         expected = pb.ResponseHeader(
@@ -22,6 +22,6 @@ async def test_a_header_names_cluster_member_revision_and_term(tmp_path: Path, r
         assert pb.PutResponse.FromString(headers.now()).header.revision == member.revision()
 
 
-def test_inside_a_transaction_a_header_has_a_revision_only() -> None:
+def test_a_header_inside_a_transaction_has_only_a_revision() -> None:
     expected = pb.PutResponse(header=pb.ResponseHeader(revision=300)).SerializeToString()
     assert encode_revision_header(300) == expected

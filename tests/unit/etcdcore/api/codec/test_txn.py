@@ -1,4 +1,4 @@
-"""etcdcore.api.codec.txn and codec.kv: the codecs by hand say what the generated classes say."""
+"""Compares the specialized codecs for KV requests and transactions with the generated protobuf classes."""
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -80,7 +80,7 @@ _TXNS: st.SearchStrategy[rpc_pb2.TxnRequest] = st.recursive(
 
 
 def _fields(command: Command) -> object:
-    """All that makes two commands equal."""
+    """Returns all fields of a command, in a form that can be compared for equality."""
     if command is EMPTY_OP:
         return "empty"
     if isinstance(command, Txn):
@@ -91,25 +91,25 @@ def _fields(command: Command) -> object:
 
 
 @given(_RANGES)
-def test_ranges_are_read_as_by_the_generated_classes(request: rpc_pb2.RangeRequest) -> None:
+def test_ranges_decode_as_with_the_generated_classes(request: rpc_pb2.RangeRequest) -> None:
     data = request.SerializeToString()
     assert _fields(kv_codec.decode_range(data)) == _fields(generated.slow_range(data))
 
 
 @given(_PUTS)
-def test_puts_are_read_as_by_the_generated_classes(request: rpc_pb2.PutRequest) -> None:
+def test_puts_decode_as_with_the_generated_classes(request: rpc_pb2.PutRequest) -> None:
     data = request.SerializeToString()
     assert _fields(kv_codec.decode_put(data)) == _fields(generated.slow_put(data))
 
 
 @given(_DELETES)
-def test_deletes_are_read_as_by_the_generated_classes(request: rpc_pb2.DeleteRangeRequest) -> None:
+def test_deletes_decode_as_with_the_generated_classes(request: rpc_pb2.DeleteRangeRequest) -> None:
     data = request.SerializeToString()
     assert _fields(kv_codec.decode_delete_range(data)) == _fields(generated.slow_delete_range(data))
 
 
 @given(_TXNS)
-def test_transactions_are_read_as_by_the_generated_classes(request: rpc_pb2.TxnRequest) -> None:
+def test_transactions_decode_as_with_the_generated_classes(request: rpc_pb2.TxnRequest) -> None:
     data = request.SerializeToString()
     assert _fields(decode_txn(data)) == _fields(generated.slow_txn(data))
 
@@ -131,11 +131,11 @@ _DAMAGED = st.binary(max_size=40) | st.builds(
 
 
 @given(_DAMAGED)
-@example(b"\n\x01k\n\x01l")  # a field twice: the last one counts
+@example(b"\n\x01k\n\x01l")  # If a field occurs twice, the last value wins.
 @example(b"\x12\x04\x12\x02\n\x00\x12\x02\x12\x00")
 @example(b"\n\x05P\x01P\x02P")
 @example(b"\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x7f")
-def test_whatever_the_bytes_both_ways_say_the_same(data: bytes) -> None:
+def test_both_decoders_agree_on_damaged_input(data: bytes) -> None:
     for fast, slow in (
         (kv_codec.decode_put, generated.slow_put),
         (kv_codec.decode_range, generated.slow_range),
@@ -145,7 +145,7 @@ def test_whatever_the_bytes_both_ways_say_the_same(data: bytes) -> None:
         assert _outcome(fast, data) == _outcome(slow, data)
 
 
-def test_nesting_past_every_limit_is_a_transaction_that_no_check_lets_pass() -> None:
+def test_an_extremely_nested_transaction_decodes_to_a_depth_that_validation_refuses() -> None:
     data = b""
     for _ in range(400):
         data = rpc_pb2.RequestOp().SerializeToString() + b"\x22" + encode_varint(len(data)) + data
@@ -212,7 +212,7 @@ def _txn_response(header: rpc_pb2.ResponseHeader, result: TxnResult) -> rpc_pb2.
 
 
 @given(st.builds(TxnResult, _REVISIONS, st.booleans(), st.lists(_RESULTS, max_size=4)))
-def test_results_are_written_as_by_the_generated_classes(result: TxnResult) -> None:
+def test_results_encode_as_with_the_generated_classes(result: TxnResult) -> None:
     header = rpc_pb2.ResponseHeader(cluster_id=1 << 63, member_id=3, revision=result.revision, raft_term=2)
     expected = _txn_response(header, result).SerializeToString()
     encoded = header.SerializeToString()

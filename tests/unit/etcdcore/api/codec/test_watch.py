@@ -1,4 +1,4 @@
-"""etcdcore.api.codec.watch: responses as the generated classes write them, cut where they are too large."""
+"""Compares the encoding of watch responses with that of the generated classes, and tests fragmentation."""
 
 from pathlib import Path
 
@@ -53,7 +53,7 @@ def _message(event: KeyEvent) -> kv_pb2.Event:
 
 
 @given(_EVENTS)
-def test_events_are_written_as_by_the_generated_classes(event: KeyEvent) -> None:
+def test_events_encode_as_with_the_generated_classes(event: KeyEvent) -> None:
     assert encode_event(event) == pb.WatchResponse(events=[_message(event)]).SerializeToString()
 
 
@@ -62,7 +62,7 @@ def _put(value: bytes) -> KeyEvent:
 
 
 @on_loop
-async def test_every_field_has_its_place_and_zero_ones_none(tmp_path: Path) -> None:
+async def test_every_kind_of_response_encodes_as_with_the_generated_classes(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         encoder = WatchEncoder(Headers(member), 1 << 20)
 
@@ -86,7 +86,7 @@ async def test_every_field_has_its_place_and_zero_ones_none(tmp_path: Path) -> N
 
 
 @on_loop
-async def test_fragments_keep_within_the_limit_where_single_events_do(tmp_path: Path) -> None:
+async def test_fragments_respect_the_limit_unless_a_single_event_exceeds_it(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         encoder = WatchEncoder(Headers(member), 1000)
         events = [_put(bytes(300)) for _ in range(7)] + [_put(bytes(3000))]

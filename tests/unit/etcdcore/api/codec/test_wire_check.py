@@ -1,4 +1,4 @@
-"""etcdcore.api.codec.wire_check: what is wrong with bytes, in the words of etcd's generated code."""
+"""Tests that malformed protobuf messages are refused with the error texts of etcd's generated code."""
 
 from typing import cast
 
@@ -28,7 +28,7 @@ CREATE = cast(Descriptor, pb.WatchCreateRequest.DESCRIPTOR)
         (b"\xa3\x06\x08\x01", "unexpected EOF"),
     ],
 )
-def test_what_etcd_refuses_is_refused_in_its_words(data: bytes, text: str) -> None:
+def test_malformed_messages_are_refused_with_etcds_error_text(data: bytes, text: str) -> None:
     with pytest.raises(WireError, match="^" + text.replace("(", "\\(").replace(")", "\\)") + "$"):
         check_wire(RANGE, data)
     with pytest.raises(MessageInvalid) as refused:
@@ -37,7 +37,7 @@ def test_what_etcd_refuses_is_refused_in_its_words(data: bytes, text: str) -> No
     assert refused.value.in_stream == f"grpc: failed to unmarshal the received message: {text}"
 
 
-def test_messages_in_messages_are_looked_at() -> None:
+def test_nested_messages_are_checked() -> None:
     put = b"\x08\x01"
     operation = b"\x12" + bytes([len(put)]) + put
     data = b"\x12" + bytes([len(operation)]) + operation
@@ -45,7 +45,7 @@ def test_messages_in_messages_are_looked_at() -> None:
         check_wire(TXN, data)
 
 
-def test_unknown_fields_and_groups_and_both_forms_of_repeated_numbers_are_well() -> None:
+def test_unknown_fields_groups_and_packed_or_unpacked_repeated_numbers_are_accepted() -> None:
     check_wire(RANGE, b"\xa3\x06\xa3\x06\x08\x01\xa4\x06\xa4\x06\x0a\x01k\xa1\x0612345678")
     check_wire(CREATE, b"\x28\x01\x28\x00\x2a\x02\x00\x01")
     assert parse(pb.RangeRequest, b"\xa0\x06\x01\x0a\x01k").key == b"k"

@@ -1,4 +1,4 @@
-"""Large KV responses: their limit, their revision, and the requests that overtake them."""
+"""Tests large KV responses: their size limit, their pinned revision, and that small requests overtake them."""
 
 import asyncio
 from random import Random
@@ -39,7 +39,7 @@ MARK = pb.RequestOp(request_put=pb.PutRequest(key=b"mark", value=b"1"))
 
 
 class BackloggedCall(FakeCall):
-    """A call whose client reads only when the test says so."""
+    """A call that is backlogged until the test sets `is_reading`."""
 
     is_reading = False
 
@@ -164,7 +164,7 @@ def test_reads_in_steps_between_later_writes_equal_reads_in_one_step(seed, monke
         ),
     ],
 )
-async def test_a_response_past_the_limit_is_refused_and_nothing_is_applied(tmp_path, path, request_):
+async def test_a_response_above_the_limit_is_refused_and_nothing_is_applied(tmp_path, path, request_):
     async with serving(tmp_path, ApiSettings(response_bytes_max=MIB)) as client:
         member = await fill(client, 30, 50_000)
         with pytest.raises(Refused) as refusal:
@@ -174,7 +174,7 @@ async def test_a_response_past_the_limit_is_refused_and_nothing_is_applied(tmp_p
 
 
 @on_loop
-async def test_a_sort_with_a_small_limit_is_served_over_more_than_the_limit(tmp_path):
+async def test_a_sorted_range_with_a_small_limit_may_scan_more_bytes_than_the_response_limit(tmp_path):
     async with serving(tmp_path, ApiSettings(response_bytes_max=MIB)) as client:
         await fill(client, 30, 50_000)
         wanted = pb.RangeRequest(key=b"k", range_end=b"l", sort_order=2, sort_target=4, limit=1)
@@ -183,7 +183,7 @@ async def test_a_sort_with_a_small_limit_is_served_over_more_than_the_limit(tmp_
 
 
 @on_loop
-async def test_a_write_whose_response_outgrows_the_limit_says_that_it_was_applied(tmp_path):
+async def test_an_applied_write_with_an_oversized_response_reports_that_it_was_applied(tmp_path):
     async with serving(tmp_path, ApiSettings(response_bytes_max=MIB)) as client:
         large = pb.RequestOp(request_put=pb.PutRequest(key=b"k", value=bytes(600_000)))
         with pytest.raises(Refused) as refusal:
@@ -250,7 +250,7 @@ async def test_a_long_range_keeps_its_revision_through_a_delete_and_a_compaction
 
 @on_loop
 @pytest.mark.parametrize("is_compacted", [False, True])
-async def test_long_responses_survive_another_store_if_it_has_their_revision(tmp_path, is_compacted):
+async def test_long_responses_survive_a_store_rebuild_unless_their_revision_is_compacted(tmp_path, is_compacted):
     async with serving(tmp_path) as client:
         member = await fill(client, 50, 100_000)
         read = begin(client, RANGE, ALL, BackloggedCall())
@@ -279,7 +279,7 @@ async def test_many_long_ranges_share_the_memory_and_all_are_answered(tmp_path):
         member = await fill(client, 30, 100_000)
         memory = client.services.table.memory
         calls = [begin(client, RANGE, ALL) for _ in range(20)]
-        calls[3].is_done = True  # Its client has gone.
+        calls[3].is_done = True  # This client has disconnected.
         peak_bytes = 0
         while not all(call.is_done for call in calls):
             peak_bytes = max(peak_bytes, memory.held_bytes)
@@ -310,7 +310,7 @@ async def test_a_put_overtakes_writes_that_visit_many_keys(tmp_path):
 
 
 @on_loop
-async def test_a_range_stream_cuts_its_pieces_by_size(tmp_path):
+async def test_a_range_stream_splits_its_responses_by_size(tmp_path):
     async with serving(tmp_path) as client:
         await fill(client, 10, MIB)
         stream = client.open(RANGE_STREAM)
@@ -352,7 +352,7 @@ async def test_previous_values_from_the_history_come_in_bounded_responses(tmp_pa
 
 
 @on_loop
-async def test_the_watchers_of_a_closed_stream_are_forgotten_over_many_iterations(tmp_path):
+async def test_the_watchers_of_a_closed_stream_are_removed_over_many_event_loop_iterations(tmp_path):
     async with serving(tmp_path) as client:
         hub = client.services.member.watch_hub
         stream = client.open(watch.WATCH)
@@ -367,7 +367,7 @@ async def test_the_watchers_of_a_closed_stream_are_forgotten_over_many_iteration
 
 
 @on_loop
-async def test_the_keys_of_a_lease_past_the_limit_are_refused(tmp_path):
+async def test_listing_the_keys_of_a_lease_is_refused_above_the_response_limit(tmp_path):
     async with serving(tmp_path, ApiSettings(response_bytes_max=MIB)) as client:
         member = client.services.member
         await decide(member, LeaseGrant(7, 100))

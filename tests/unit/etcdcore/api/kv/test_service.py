@@ -1,4 +1,4 @@
-"""etcdcore.api.kv.service: the KV service, as its clients see it (docs/etcd-api.md)."""
+"""Tests the KV service from a client's point of view (docs/etcd-api.md)."""
 
 import asyncio
 from pathlib import Path
@@ -43,14 +43,14 @@ async def test_a_put_is_read_back_with_all_its_fields(tmp_path: Path) -> None:
 
 @on_loop
 @pytest.mark.parametrize("serializable", [False, True])
-async def test_a_missing_key_is_an_empty_answer(tmp_path: Path, serializable: bool) -> None:
+async def test_a_missing_key_gives_an_empty_response(tmp_path: Path, serializable: bool) -> None:
     async with serving(tmp_path) as client:
         found = await get(client, b"k", serializable=serializable)
         assert (found.count, len(found.kvs), found.header.revision) == (0, 0, 1)
 
 
 @on_loop
-async def test_a_physical_compaction_is_answered_when_what_it_removes_is_gone(tmp_path: Path) -> None:
+async def test_a_physical_compaction_is_answered_after_the_old_records_are_removed(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         for _ in range(700):
             last = await put(client, b"k")
@@ -72,7 +72,7 @@ async def test_a_request_larger_than_the_limit_is_refused_after_its_other_checks
 
 
 @on_loop
-async def test_transactions_that_only_read_do_not_enter_the_log(tmp_path: Path) -> None:
+async def test_read_only_transactions_bypass_the_log_unless_they_are_nested(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         await put(client, b"k")
         applied = client.services.member.applied_index
@@ -87,13 +87,13 @@ async def test_transactions_that_only_read_do_not_enter_the_log(tmp_path: Path) 
 
 
 @on_loop
-async def test_a_write_that_the_disk_holds_up_is_given_up_and_later_done_all_the_same(tmp_path: Path) -> None:
+async def test_a_write_on_a_stalled_disk_times_out_but_is_applied_later(tmp_path: Path) -> None:
     disk = FaultyFileOps()
     async with serving(tmp_path, ApiSettings(request_timeout_s=2.0), disk) as client:
         await put(client, b"k")
         disk.gate.clear()
         try:
-            for _ in range(2):  # the first is with the disk, the second waits behind it
+            for _ in range(2):  # The first put is being written to disk, and the second queues behind it.
                 with pytest.raises(Refused) as refused:
                     await put(client, b"late")
                 assert (refused.value.code, refused.value.text) == (14, "etcdserver: request timed out")
@@ -105,7 +105,7 @@ async def test_a_write_that_the_disk_holds_up_is_given_up_and_later_done_all_the
 
 
 class Asking(Recorder):
-    """Makes a call at the first revision that is applied, while those committed with it still wait."""
+    """A listener that makes a call when the first revision is applied, while later committed ones are pending."""
 
     def __init__(self, client: Client, path: str, request: Message) -> None:
         super().__init__()
@@ -122,7 +122,7 @@ class Asking(Recorder):
 
 
 class Leaving(Asking):
-    """Is gone at the next revision."""
+    """Makes the call like its base class, and disconnects at the next revision."""
 
     def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
         if self.call is not None:
@@ -138,7 +138,7 @@ LINEARIZABLE = {
 
 @on_loop
 @pytest.mark.parametrize("path", LINEARIZABLE)
-async def test_a_linearizable_read_waits_for_all_that_is_committed_when_it_comes(tmp_path: Path, path: str) -> None:
+async def test_a_linearizable_read_waits_for_everything_committed_before_it_arrived(tmp_path: Path, path: str) -> None:
     async with serving(tmp_path, entry_commands_max=1) as client:
         asking = Asking(client, path, LINEARIZABLE[path])
         client.services.member.subscribe(asking)
@@ -151,7 +151,7 @@ async def test_a_linearizable_read_waits_for_all_that_is_committed_when_it_comes
 
 @on_loop
 @pytest.mark.parametrize("path", LINEARIZABLE)
-async def test_a_client_that_has_gone_is_not_answered(tmp_path: Path, path: str) -> None:
+async def test_a_disconnected_client_is_not_answered(tmp_path: Path, path: str) -> None:
     async with serving(tmp_path, entry_commands_max=1) as client:
         asking = Leaving(client, path, LINEARIZABLE[path])
         client.services.member.subscribe(asking)
@@ -160,7 +160,7 @@ async def test_a_client_that_has_gone_is_not_answered(tmp_path: Path, path: str)
 
 
 @on_loop
-async def test_what_is_no_message_is_an_internal_error(tmp_path: Path) -> None:
+async def test_a_malformed_request_is_an_internal_error(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         for path in (RANGE, PUT, DELETE_RANGE, TXN, COMPACT):
             with pytest.raises(Refused) as refused:

@@ -1,4 +1,4 @@
-"""etcdcore.api.lease.service: grants, renewals and ends of leases (docs/etcd-api.md#leases)."""
+"""Tests the Lease service: granting, renewing, revoking and expiring leases (docs/etcd-api.md#leases)."""
 
 import asyncio
 import time
@@ -41,7 +41,7 @@ async def keys(client: Client) -> list[bytes]:
 
 
 @on_loop
-async def test_a_grant_without_an_id_gets_a_new_positive_one_and_at_least_the_minimum(tmp_path: Path) -> None:
+async def test_a_grant_without_an_id_gets_a_new_positive_id_and_at_least_the_minimum_ttl(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         first, second = await grant(client, 1), await grant(client, -5)
         assert first.ID > 0 and second.ID > 0 and first.ID != second.ID
@@ -49,7 +49,7 @@ async def test_a_grant_without_an_id_gets_a_new_positive_one_and_at_least_the_mi
 
 
 @on_loop
-async def test_grants_of_taken_ids_and_endless_times_are_refused(tmp_path: Path) -> None:
+async def test_a_grant_with_an_existing_id_or_an_excessive_ttl_is_refused(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         assert (await grant(client, 100, -7)).ID == -7
         for ttl_s, lease_id, refusal in (
@@ -75,7 +75,7 @@ async def test_a_revocation_deletes_the_keys_in_one_revision(tmp_path: Path) -> 
 
 
 @on_loop
-async def test_renewals_are_answered_in_order_and_a_missing_lease_has_no_time(tmp_path: Path) -> None:
+async def test_renewals_are_answered_in_order_and_a_missing_lease_has_ttl_zero(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         long, short = await grant(client, 100), await grant(client, 50)
         stream = client.open(KEEP_ALIVE)
@@ -89,8 +89,8 @@ async def test_renewals_are_answered_in_order_and_a_missing_lease_has_no_time(tm
 
 
 @on_loop
-async def test_a_renewal_does_not_wait_for_what_the_disk_holds_up(tmp_path: Path) -> None:
-    """As in etcd 3.7, where it no longer waits for the log to be applied."""
+async def test_a_renewal_does_not_wait_for_a_stalled_disk(tmp_path: Path) -> None:
+    """This matches etcd 3.7, where a renewal does not wait for the log to be applied."""
     disk = FaultyFileOps()
     async with serving(tmp_path, ApiSettings(request_timeout_s=2.0), disk) as client:
         granted = await grant(client, 100)
@@ -106,7 +106,7 @@ async def test_a_renewal_does_not_wait_for_what_the_disk_holds_up(tmp_path: Path
 
 
 @on_loop
-async def test_renewals_of_a_client_that_does_not_read_wait(tmp_path: Path) -> None:
+async def test_renewals_queue_up_to_a_limit_while_the_client_does_not_read(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         granted = await grant(client, 100)
         stream = client.open(KEEP_ALIVE)
@@ -125,7 +125,7 @@ async def test_renewals_of_a_client_that_does_not_read_wait(tmp_path: Path) -> N
 
 
 @on_loop
-async def test_a_renewal_of_a_lease_that_has_run_out_waits_until_it_is_revoked(tmp_path: Path) -> None:
+async def test_a_renewal_of_an_expired_lease_waits_until_the_lease_is_revoked(tmp_path: Path) -> None:
     async with serving(tmp_path, ApiSettings(lease_ttl_min_s=1)) as client:
         granted = await grant(client, 1)
         await attach(client, b"k", granted.ID)
@@ -142,7 +142,7 @@ async def test_a_renewal_of_a_lease_that_has_run_out_waits_until_it_is_revoked(t
 
 
 @on_loop
-async def test_a_lease_without_renewal_takes_its_keys_along(tmp_path: Path) -> None:
+async def test_an_expired_lease_deletes_its_keys(tmp_path: Path) -> None:
     async with serving(tmp_path, ApiSettings(lease_ttl_min_s=1)) as client:
         granted = await grant(client, 1)
         await attach(client, b"k", granted.ID)
@@ -151,7 +151,7 @@ async def test_a_lease_without_renewal_takes_its_keys_along(tmp_path: Path) -> N
 
 
 @on_loop
-async def test_time_to_live_tells_what_is_left_and_the_keys_in_order(tmp_path: Path) -> None:
+async def test_time_to_live_reports_the_remaining_ttl_and_the_sorted_keys(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
         granted = await grant(client, 100)
         for key in (b"b", b"a"):
@@ -175,7 +175,7 @@ async def test_leases_are_listed_by_expiry(tmp_path: Path) -> None:
         assert [one.ID for one in listed.leases] == [ids[1], ids[2], ids[0]]
 
 
-def test_ids_of_leases_are_read_as_by_the_generated_classes() -> None:
+def test_lease_ids_decode_as_with_the_generated_classes() -> None:
     for lease_id in (0, 1, 127, 128, 1 << 62, -1, -(1 << 63)):
         assert decode_lease_id(pb.LeaseRevokeRequest(ID=lease_id).SerializeToString()) == lease_id
     assert decode_lease_id(b"\x08\x01\x08\x02") == 2
@@ -183,14 +183,14 @@ def test_ids_of_leases_are_read_as_by_the_generated_classes() -> None:
 
 
 @on_loop
-async def test_a_leader_that_was_paused_renews_nothing_on_its_own(tmp_path: Path) -> None:
-    """The others have gone on without it. A tick before the request does not make it sure again."""
+async def test_a_leader_that_was_paused_does_not_renew_leases_without_a_quorum(tmp_path: Path) -> None:
+    """The other members have elected a new leader. A tick before the request must not restore the old one's trust."""
     async with ensemble(tmp_path, PATIENT) as three:
         await decide(await three.leader(), LeaseGrant(7, 100))
         old = await three.leader()
         async with client_of(old) as client:
             three.cut.add(old.config.name)
-            time.sleep((PAUSE_TICKS + 1) * old.config.tick_ms / 1000)  # noqa: ASYNC251  # the pause
+            time.sleep((PAUSE_TICKS + 1) * old.config.tick_ms / 1000)  # noqa: ASYNC251  # Pauses the member.
             before, after = client.open(KEEP_ALIVE), client.open(KEEP_ALIVE)
             before.write(pb.LeaseKeepAliveRequest(ID=7))
             old.tick()
@@ -202,8 +202,8 @@ async def test_a_leader_that_was_paused_renews_nothing_on_its_own(tmp_path: Path
 
 
 @on_loop
-async def test_a_leader_says_that_a_lease_is_gone_only_if_a_quorum_confirms_it(tmp_path: Path) -> None:
-    """Another member may have granted it. A client that hears TTL 0 gives its lease up for good."""
+async def test_a_leader_reports_a_missing_lease_only_after_a_quorum_confirms_its_leadership(tmp_path: Path) -> None:
+    """A newer leader may have granted the lease, and a client that receives TTL 0 abandons its lease permanently."""
     async with ensemble(tmp_path, PATIENT) as three:
         await decide(await three.leader(), LeaseGrant(7, 100))
         old = await three.leader()
@@ -220,7 +220,7 @@ async def test_a_leader_says_that_a_lease_is_gone_only_if_a_quorum_confirms_it(t
 
 
 @on_loop
-async def test_a_member_that_lags_lists_all_keys_of_a_lease(tmp_path: Path) -> None:
+async def test_a_lagging_member_lists_all_keys_of_a_lease(tmp_path: Path) -> None:
     async with ensemble(tmp_path, PATIENT) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)

@@ -1,4 +1,4 @@
-"""A call over its life. Conversations with real clients are in integration/etcd/http2."""
+"""Tests the life cycle of a gRPC call on HTTP/2. integration/etcd/http2 tests it with real clients."""
 
 import asyncio
 from collections.abc import Callable
@@ -31,7 +31,7 @@ REQUEST: Final = (
 
 
 class Asked(UnaryMethod):
-    """Keeps the calls."""
+    """A unary method that records its requests and calls, and leaves replying to the test."""
 
     def __init__(self) -> None:
         super().__init__(PATH)
@@ -44,7 +44,7 @@ class Asked(UnaryMethod):
 
 
 class Socket(asyncio.WriteTransport):
-    """Keeps the kinds of the frames of each write."""
+    """A transport that records the frame types of each write."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -60,7 +60,7 @@ class Socket(asyncio.WriteTransport):
 
 
 def greeted(has_call: bool) -> tuple[H2Protocol, Asked, Socket]:
-    """A connection with a socket, and with a call that waits for its answer if one is wanted."""
+    """Returns a connection after its handshake, with its method and socket. `has_call` adds one unanswered call."""
     table, method, socket = MethodTable(), Asked(), Socket()
     table.add(method)
     protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
@@ -75,7 +75,7 @@ def greeted(has_call: bool) -> tuple[H2Protocol, Asked, Socket]:
 
 
 def converse(talk: Callable[[H2Protocol, Asked], None]) -> MethodTable:
-    """On a connection without a socket, greeted already and with the head of one request."""
+    """Runs `script` on a connection without a socket that has received the headers of one request."""
     table = MethodTable()
     method = Asked()
     table.add(method)
@@ -92,14 +92,14 @@ def converse(talk: Callable[[H2Protocol, Asked], None]) -> MethodTable:
 
 
 def status(protocol: H2Protocol) -> str:
-    """The last word on the stream."""
+    """Returns the last `grpc-status` in the connection's pending output."""
     frames = parse_frames(protocol.connection.take_bytes())
     decoder = Decoder()
     blocks = [decoder.decode(frame[3]) for frame in frames if frame[0] == HEADERS]
     return {str(name): str(value) for block in blocks for name, value in block}["grpc-status"]
 
 
-def test_a_request_in_pieces_is_handed_over_once_and_nothing_of_it_stays_counted() -> None:
+def test_a_request_split_across_frames_is_delivered_once_and_its_buffer_is_released() -> None:
     def talk(protocol: H2Protocol, method: Asked) -> None:
         message = encode_message(b"request")
         protocol.data_received(encode_frame(DATA, 0, 1, message[:3]))
@@ -113,7 +113,7 @@ def test_a_request_in_pieces_is_handed_over_once_and_nothing_of_it_stays_counted
     assert converse(talk).handled == {(PATH, OK): 1}
 
 
-def test_a_unary_method_is_called_once_whatever_comes_behind_its_message() -> None:
+def test_a_second_request_message_fails_a_unary_call() -> None:
     def talk(protocol: H2Protocol, method: Asked) -> None:
         protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, 2 * encode_message(b"request")))
         assert len(method.requests) <= 1
@@ -123,7 +123,7 @@ def test_a_unary_method_is_called_once_whatever_comes_behind_its_message() -> No
 
 
 @on_loop
-async def test_the_answer_to_a_ping_leaves_with_the_response_that_is_waited_for() -> None:
+async def test_a_ping_ack_is_sent_together_with_the_pending_response() -> None:
     protocol, method, socket = greeted(has_call=True)
     protocol.data_received(encode_ping(bytes(8), False))
     method.calls[0].reply(b"answer")
@@ -132,7 +132,7 @@ async def test_the_answer_to_a_ping_leaves_with_the_response_that_is_waited_for(
 
 
 @on_loop
-async def test_pings_are_answered_though_the_open_call_never_is() -> None:
+async def test_pings_are_answered_even_if_the_open_call_never_is() -> None:
     protocol, _, socket = greeted(has_call=True)
     for _ in range(2):
         protocol.data_received(encode_ping(bytes(8), False))
@@ -149,7 +149,7 @@ async def test_without_a_call_a_ping_is_answered_at_once() -> None:
 
 
 @on_loop
-async def test_nothing_else_waits_with_the_answer_to_a_ping() -> None:
+async def test_a_delayed_ping_ack_does_not_delay_other_frames() -> None:
     protocol, _, socket = greeted(has_call=True)
     protocol.data_received(encode_ping(bytes(8), False) + encode_settings([]))
     assert socket.writes == [[PING, SETTINGS]]
@@ -170,7 +170,7 @@ class PausableSocket(Socket):
 
 @on_loop
 @pytest.mark.usefixtures("one_step_per_slice")
-async def test_a_deep_pipeline_is_taken_in_order_and_its_end_in_steps_while_others_are_served() -> None:
+async def test_a_deep_pipeline_is_read_in_order_and_cancelled_in_slices_while_others_are_served() -> None:
     table, method, socket = MethodTable(), Asked(), PausableSocket()
     table.add(method)
     protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)

@@ -1,4 +1,4 @@
-"""Source: grpc/doc/PROTOCOL-HTTP2.md."""
+"""Tests gRPC's message framing, timeouts and status texts. Source: grpc/doc/PROTOCOL-HTTP2.md."""
 
 import gzip
 from urllib.parse import unquote
@@ -9,7 +9,7 @@ from etcdcore.errors import INTERNAL, RESOURCE_EXHAUSTED
 from etcdcore.rpc.h2.grpc_messages import MessageReader, decode_timeout_ms, encode_message, encode_status_text
 
 
-def test_messages_come_out_whole_however_they_were_cut() -> None:
+def test_messages_are_reassembled_however_the_bytes_are_split() -> None:
     messages = [b"", b"a", b"b" * 300]
     data = b"".join(encode_message(message) for message in messages)
     for size in (1, 2, 7, len(data)):
@@ -34,7 +34,7 @@ def test_a_message_past_the_limit_is_refused_by_its_length_alone() -> None:
     assert reader.buffered_bytes == 0
 
 
-def test_gzip_is_unpacked_up_to_the_limit() -> None:
+def test_gzip_is_decompressed_up_to_the_limit() -> None:
     packed = gzip.compress(b"x" * 1000)
     data = b"\x01" + len(packed).to_bytes(4, "big") + packed
     assert MessageReader(1000, "gzip").receive(data) == [b"x" * 1000]
@@ -64,7 +64,7 @@ def test_timeouts_have_a_number_and_a_unit(text: str, timeout_ms: float) -> None
 
 
 @pytest.mark.parametrize("text", ["", "1", "S", "-1S", "1.5S", "123456789S", "1s", "²S", " 1S"])
-def test_anything_else_is_no_timeout(text: str) -> None:
+def test_malformed_timeouts_are_rejected(text: str) -> None:
     assert decode_timeout_ms(text) is None
 
 

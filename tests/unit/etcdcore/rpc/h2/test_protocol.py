@@ -1,4 +1,4 @@
-"""One HTTP/2 connection between the socket and the calls. Conversations are in integration/etcd/http2."""
+"""Tests `H2Protocol` on a real socket. integration/etcd/http2 tests it with real clients."""
 
 import asyncio
 import socket
@@ -14,7 +14,7 @@ from etcdcore.rpc.limits import RpcLimits
 
 
 class Owner(H2Owner):
-    """Knows the one connection."""
+    """The owner of a single connection. It sets `closed` when the connection closes."""
 
     def __init__(self) -> None:
         self.closed = asyncio.Event()
@@ -29,8 +29,8 @@ class Owner(H2Owner):
         raise AssertionError("nobody asks for a page here")
 
 
-def test_a_connection_that_the_client_has_just_cut_can_be_told_to_go_away() -> None:
-    """On asyncio's own loop too, whose transport raises where uvloop's says that the connection is lost."""
+def test_go_away_succeeds_on_a_connection_that_the_client_has_just_closed() -> None:
+    """Runs on asyncio's own loop, whose transport raises an error where uvloop's reports a lost connection."""
 
     async def run() -> None:
         owner = Owner()
@@ -48,7 +48,7 @@ def test_a_connection_that_the_client_has_just_cut_can_be_told_to_go_away() -> N
         async with asyncio.timeout(60):
             while SETTINGS_ACK not in greeting:
                 greeting += await asyncio.get_running_loop().sock_recv(client, 1000)
-        # Closed, not reset: the kernel takes GOAWAY and resets in answer to it, and then there is nothing to shut down.
+        # The client closes normally. Its kernel answers our GOAWAY with a reset, so our shutdown finds no connection.
         client.close()
         opened[0].go_away()
         async with asyncio.timeout(60):

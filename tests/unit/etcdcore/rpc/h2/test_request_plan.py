@@ -1,3 +1,5 @@
+"""Tests how request headers select a gRPC method, plain HTTP or a refusal."""
+
 import pytest
 
 from etcdcore.errors import INTERNAL, INVALID_ARGUMENT, UNIMPLEMENTED
@@ -18,19 +20,19 @@ def _plan(path: str = "/kv.KV/Range", method: str = "POST", **headers: str) -> R
     return plan_request(table, RequestHead(method, "http", "here", path, named, -1))
 
 
-def test_a_call_has_its_method_and_its_timeout() -> None:
+def test_a_plan_has_the_method_and_the_timeout_of_the_call() -> None:
     plan = _plan(grpc_timeout="5S")
     assert plan.is_grpc and plan.fault is None and plan.unary_method is not None and plan.timeout_ms == 5000
     assert _plan().timeout_ms < 0
 
 
 @pytest.mark.parametrize("content_type", ["application/grpc+proto", "application/grpc;charset=utf-8"])
-def test_subtypes_and_parameters_are_grpc(content_type: str) -> None:
+def test_content_type_subtypes_and_parameters_are_accepted_as_grpc(content_type: str) -> None:
     assert _plan(content_type=content_type).fault is None
 
 
 @pytest.mark.parametrize("content_type", ["", "text/html", "application/json"])
-def test_other_types_are_plain_http(content_type: str) -> None:
+def test_other_content_types_are_plain_http(content_type: str) -> None:
     assert not _plan(content_type=content_type).is_grpc
 
 
@@ -45,7 +47,7 @@ def test_other_types_are_plain_http(content_type: str) -> None:
         (_plan("/k/Range"), UNIMPLEMENTED, "unknown service k"),
     ],
 )
-def test_what_cannot_be_served_is_refused(plan: RequestPlan, code: int, text: str) -> None:
+def test_unsupported_requests_are_refused(plan: RequestPlan, code: int, text: str) -> None:
     assert plan.fault is not None and plan.fault.code == code and text in plan.fault.text
 
 
