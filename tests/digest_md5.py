@@ -22,29 +22,29 @@ def proofs(user: str, password: str, nonce: str, uri: str, realm: str, authzid: 
     key = md5(b":".join(words)).digest() + f":{nonce}:{CNONCE}".encode()
     if authzid is not None:
         key += f":{authzid}".encode()
-    asked, answered = (
+    response_digest, rspauth_digest = (
         md5(f"{md5(key).hexdigest()}:{nonce}:00000001:{CNONCE}:auth:{md5(request.encode()).hexdigest()}".encode())
         for request in (f"AUTHENTICATE:{uri}", f":{uri}")
     )
-    return asked.hexdigest(), answered.hexdigest()
+    return response_digest.hexdigest(), rspauth_digest.hexdigest()
 
 
 def answer(challenge: bytes, user: str, password: str, changes: dict[str, str | None] | None = None) -> bytes:
     """Returns the client's response to `challenge`. `changes` overrides directives, and a value of None omits one."""
-    told = read_directives(challenge)
+    offered = read_directives(challenge)
     changes = changes or {}
     uri = changes.get("digest-uri") or "zookeeper/zk-sasl-md5"
-    asked, _ = proofs(user, password, told["nonce"], uri, told["realm"], changes.get("authzid"))
+    response_digest, _ = proofs(user, password, offered["nonce"], uri, offered["realm"], changes.get("authzid"))
     directives: dict[str, str | None] = {
         "charset": "utf-8",
         "username": user,
-        "realm": told["realm"],
-        "nonce": told["nonce"],
+        "realm": offered["realm"],
+        "nonce": offered["nonce"],
         "nc": "00000001",
         "cnonce": CNONCE,
         "digest-uri": uri,
         "maxbuf": "65536",
-        "response": asked,
+        "response": response_digest,
         "qop": "auth",
         **changes,
     }

@@ -74,7 +74,7 @@ def ask_http(server, path, body=None):
 
 def send_unread(port, count, path=RANGE, request=ALL):
     """Opens a connection, makes so many calls and reads nothing."""
-    encoder = Client(greets=False)
+    encoder = Client(handshake=False)
     head = [(":method", "POST"), (":scheme", "http"), (":path", path), (":authority", "here")]
     frames = [PREFACE, encode_settings([])]
     for stream_id in range(1, 2 * count, 2):

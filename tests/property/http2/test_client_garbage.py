@@ -31,6 +31,6 @@ def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cu
             client.resume_output()
         sent += client.take_bytes()
         client.check_invariants()
-        outcomes.append((listener.heard, listener.bodies, client.is_broken, client.broken_text, client.can_open))
+        outcomes.append((listener.events, listener.bodies, client.is_broken, client.broken_text, client.can_open))
         assert not sent.startswith(PREFACE)
     assert outcomes[0] == outcomes[1]

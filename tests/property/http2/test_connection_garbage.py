@@ -8,7 +8,7 @@ from etcdcore.http2.connection import Connection
 from etcdcore.http2.frames import encode_frame, encode_settings
 from etcdcore.http2.header_encoder import ResponseFields
 from tests.scale import scaled
-from tests.unit.etcdcore.http2.client import Audience, parse_frames
+from tests.unit.etcdcore.http2.client import RecordingListener, parse_frames
 
 HEAD = ResponseFields([(b":status", b"200")], is_common=True)
 TRAILERS = ResponseFields([(b"grpc-status", b"0")], is_common=True)
@@ -29,10 +29,10 @@ HTTP2 = PREFACE + encode_settings([])
 @given(conversation=conversations, cut=st.integers(1, 64), answers=st.booleans())
 def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cut: int, answers: bool) -> None:
     data = HTTP2 + conversation
-    heard = []
+    outcomes = []
     for size in (len(data), cut):
-        audience = Audience()
-        server = Connection(audience, 50)
+        listener = RecordingListener()
+        server = Connection(listener, 50)
         sent = b""
         for at in range(0, len(data), size):
             server.receive_bytes(data[at : at + size], 0)
@@ -43,14 +43,14 @@ def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cu
                 server.output.respond(stream, HEAD, bytes(70_000), TRAILERS)
         sent += server.take_bytes()
         server.check_invariants()
-        heard.append((audience.heard, server.is_broken, server.broken_text, parse_frames(sent)))
-    assert heard[0] == heard[1]
+        outcomes.append((listener.events, server.is_broken, server.broken_text, parse_frames(sent)))
+    assert outcomes[0] == outcomes[1]
 
 
 @settings(max_examples=scaled(300), deadline=None)
 @given(data=st.binary(max_size=200))
 def test_garbage_is_never_more_than_a_violation(data: bytes) -> None:
-    server = Connection(Audience(), 50)
+    server = Connection(RecordingListener(), 50)
     server.receive_bytes(data, 0)
     parse_frames(server.take_bytes())
     server.check_invariants()
@@ -65,10 +65,10 @@ def test_garbage_is_never_more_than_a_violation(data: bytes) -> None:
 def test_data_never_leaves_past_a_window_and_arrives_in_order(
     body: bytes, stream_window: int, widenings: list[tuple[bool, int]]
 ) -> None:
-    server = Connection(audience := Audience(), 50)
+    server = Connection(listener := RecordingListener(), 50)
     request = encode_frame(1, 5, 1, b"\x83\x86\x84")
     server.receive_bytes(PREFACE + encode_settings([(4, stream_window)]) + request, 0)
-    server.output.respond(audience.streams[1], HEAD, body, TRAILERS)
+    server.output.respond(listener.streams[1], HEAD, body, TRAILERS)
     allowed, received, has_ended = stream_window, b"", False
     for is_stream, increment in [*widenings, (True, len(body))]:
         for kind, flags, _, payload in parse_frames(server.take_bytes()):

@@ -59,7 +59,7 @@ def test_no_data_passes_a_window_as_the_client_counts_it_and_all_of_it_comes(scr
     sent = dict.fromkeys(STREAM_IDS, 0)
     for stream_id in STREAM_IDS:
         client.request(stream_id, POST)
-        client.server.output.send_head(client.audience.streams[stream_id], HEAD, False)
+        client.server.output.send_head(client.listener.streams[stream_id], HEAD, False)
     for action, argument in script:
         if action == "settings":
             assert isinstance(argument, list)
@@ -77,12 +77,12 @@ def test_no_data_passes_a_window_as_the_client_counts_it_and_all_of_it_comes(scr
             assert isinstance(argument, tuple)
             stream_id, size = argument
             sent[stream_id] += size
-            client.server.output.send_data(client.audience.streams[stream_id], bytes(size))
+            client.server.output.send_data(client.listener.streams[stream_id], bytes(size))
         else:
             windows.take(client)
         client.server.check_invariants()
     for stream_id in STREAM_IDS:
-        client.server.output.send_trailers(client.audience.streams[stream_id], TRAILERS)
+        client.server.output.send_trailers(client.listener.streams[stream_id], TRAILERS)
     windows.take(client)
     windows.connection += 1 << 30
     client.send(encode_window_update(0, 1 << 30))

@@ -34,13 +34,13 @@ class FakeCall(Call):
     def __init__(self, metadata: Mapping[str, str] | None = None) -> None:
         super().__init__({} if metadata is None else metadata, "test:1")
         self.sent: Final[list[bytes]] = []
-        self.something: Final = asyncio.Event()
+        self.changed: Final = asyncio.Event()
         self.status: Refused | None = None
 
     def send(self, message: bytes) -> None:
         if not self.is_done:
             self.sent.append(message)
-            self.something.set()
+            self.changed.set()
 
     def reply(self, message: bytes) -> None:
         self.send(message)
@@ -48,7 +48,7 @@ class FakeCall(Call):
 
     def finish(self) -> None:
         self.is_done = True
-        self.something.set()
+        self.changed.set()
 
     def fail(self, code: int, text: str) -> None:
         if not self.is_done:
@@ -73,8 +73,8 @@ class Stream:
             while self._taken == len(self.call.sent):
                 if self.call.is_done:
                     raise self.call.status or EOFError()
-                self.call.something.clear()
-                await self.call.something.wait()
+                self.call.changed.clear()
+                await self.call.changed.wait()
         self._taken += 1
         return kind.FromString(self.call.sent[self._taken - 1])
 
@@ -115,8 +115,8 @@ class Client:
         method.call(request if isinstance(request, bytes) else request.SerializeToString(), call)
         async with asyncio.timeout(60):
             while not call.is_done:
-                call.something.clear()
-                await call.something.wait()
+                call.changed.clear()
+                await call.changed.wait()
         if call.status is not None:
             raise call.status
         return kind.FromString(call.sent[0])

@@ -37,7 +37,7 @@ async def create(stream: Stream, request: pb.WatchCreateRequest) -> pb.WatchResp
     return response
 
 
-async def told(stream: Stream) -> tuple[int, list[tuple[str, bytes, int]]]:
+async def read_events(stream: Stream) -> tuple[int, list[tuple[str, bytes, int]]]:
     """Reads the next response and returns its watch id and the type, key and revision of each event."""
     response = await stream.read(pb.WatchResponse)
     return response.watch_id, [
@@ -55,9 +55,9 @@ async def test_the_created_response_comes_first_and_ids_count_from_zero(tmp_path
         await put(client, b"a")
         await put(client, b"bb")
         await delete(client, b"a")
-        assert await told(stream) == (0, [("put", b"a", 2)])
-        assert await told(stream) == (1, [("put", b"bb", 3)])
-        assert await told(stream) == (0, [("delete", b"a", 4)])
+        assert await read_events(stream) == (0, [("put", b"a", 2)])
+        assert await read_events(stream) == (1, [("put", b"bb", 3)])
+        assert await read_events(stream) == (0, [("delete", b"a", 4)])
         assert await stream.is_silent()
 
 
@@ -88,9 +88,9 @@ async def test_a_watcher_receives_the_history_from_its_start_revision_and_then_n
             await put(client, b"a")
         stream = client.open(watch.WATCH)
         await create(stream, _CREATE(key=b"a", start_revision=3))
-        assert await told(stream) == (0, [("put", b"a", 3), ("put", b"a", 4)])
+        assert await read_events(stream) == (0, [("put", b"a", 3), ("put", b"a", 4)])
         await put(client, b"a")
-        assert await told(stream) == (0, [("put", b"a", 5)])
+        assert await read_events(stream) == (0, [("put", b"a", 5)])
 
 
 @on_loop
@@ -105,7 +105,7 @@ async def test_a_watch_below_the_compacted_revision_is_cancelled_with_that_revis
         assert (cancelled.canceled, cancelled.created, cancelled.compact_revision) == (True, False, 4)
         assert (cancelled.header.revision, cancelled.cancel_reason) == (0, "")
         await create(stream, _CREATE(key=b"a", start_revision=4))
-        assert await told(stream) == (1, [("put", b"a", 4), ("put", b"a", 5)])
+        assert await read_events(stream) == (1, [("put", b"a", 4), ("put", b"a", 5)])
 
 
 @on_loop
@@ -145,8 +145,8 @@ async def test_all_events_of_a_revision_come_together(tmp_path: Path) -> None:
         ops = [pb.RequestOp(request_put=pb.PutRequest(key=b"a%d" % number)) for number in range(3)]
         await client.call(TXN, pb.TxnRequest(success=ops), pb.TxnResponse)
         await delete(client, b"a", b"b")
-        assert await told(stream) == (0, [("put", b"a%d" % number, 2) for number in range(3)])
-        assert await told(stream) == (0, [("delete", b"a%d" % number, 3) for number in range(3)])
+        assert await read_events(stream) == (0, [("put", b"a%d" % number, 2) for number in range(3)])
+        assert await read_events(stream) == (0, [("delete", b"a%d" % number, 3) for number in range(3)])
 
 
 @on_loop
@@ -205,19 +205,19 @@ async def test_a_client_that_does_not_read_catches_up_from_history_and_does_not_
         count = 3 * RESPONSES_MAX
         for _ in range(count):
             await put(client, b"a")
-        heard: list[int] = []
-        while len(heard) < count:
-            heard += [revision for _, _, revision in (await told(quick))[1]]
-        assert heard == list(range(2, count + 2))
+        received: list[int] = []
+        while len(received) < count:
+            received += [revision for _, _, revision in (await read_events(quick))[1]]
+        assert received == list(range(2, count + 2))
         assert await slow.is_silent()
         assert client.services.watches.hub.unsynced_count == 1
         slow.set_writable(True)
-        heard = []
-        while len(heard) < count:
-            heard += [revision for _, _, revision in (await told(slow))[1]]
-        assert heard == list(range(2, count + 2))
+        received = []
+        while len(received) < count:
+            received += [revision for _, _, revision in (await read_events(slow))[1]]
+        assert received == list(range(2, count + 2))
         await put(client, b"a")
-        assert await told(slow) == (0, [("put", b"a", count + 2)])
+        assert await read_events(slow) == (0, [("put", b"a", count + 2)])
 
 
 @on_loop
@@ -234,11 +234,11 @@ async def test_a_watch_continues_across_a_store_rebuild_without_gaps_or_duplicat
         await until(lambda: member.store is not former)
         await member.wait_writable()
         await put(client, b"a", b"3")
-        heard: list[tuple[int, bytes]] = []
-        while len(heard) < 3:
+        received: list[tuple[int, bytes]] = []
+        while len(received) < 3:
             response = await stream.read(pb.WatchResponse)
-            heard += [(event.kv.mod_revision, event.prev_kv.value) for event in response.events]
-        assert heard == [(2, b""), (3, b"1"), (4, b"2")]
+            received += [(event.kv.mod_revision, event.prev_kv.value) for event in response.events]
+        assert received == [(2, b""), (3, b"1"), (4, b"2")]
         assert await stream.is_silent()
 
 
@@ -278,7 +278,7 @@ async def test_a_half_closed_stream_still_receives_events(tmp_path: Path) -> Non
         await create(stream, _CREATE(key=b"a"))
         stream.listener.input_ended()
         await put(client, b"a")
-        assert await told(stream) == (0, [("put", b"a", 2)])
+        assert await read_events(stream) == (0, [("put", b"a", 2)])
 
 
 @on_loop
@@ -309,5 +309,5 @@ async def test_watchers_of_the_same_change_receive_identical_bytes(tmp_path: Pat
         for stream in streams:
             await create(stream, _CREATE(key=b"a"))
         await put(client, b"a")
-        await asyncio.gather(*(told(stream) for stream in streams))
+        await asyncio.gather(*(read_events(stream) for stream in streams))
         assert len({stream.call.sent[1] for stream in streams}) == 1

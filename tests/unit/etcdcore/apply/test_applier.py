@@ -122,12 +122,12 @@ def test_collecting_events_does_not_affect_the_state() -> None:
 def test_apply_plain_has_the_same_effect_as_apply(txn: Txn, is_plain: bool) -> None:
     """`apply_plain` changes nothing if the transaction is not plain."""
     states = []
-    for briefly in (True, False):
+    for uses_apply_plain in (True, False):
         engine = MemoryEngine()
         applier = Applier(Store(engine), Lessor(engine))
         apply(applier, LeaseGrant(7, 60), Put(b"a", b"1"), Put(b"b", b"1", 7), Put(b"c", b"1"))
         events: list[KeyEvent] = []
-        if briefly:
+        if uses_apply_plain:
             assert applier.apply_plain(txn, events) == (applier.store.current_revision if is_plain else 0)
         elif is_plain:
             assert txn_of(applier.apply(txn, events)).revision == applier.store.current_revision
@@ -193,7 +193,7 @@ def test_a_put_on_a_missing_lease_is_refused_and_leaves_no_trace(applier: Applie
     ("target", "actual"),
     [(TARGET_VERSION, 2), (TARGET_CREATE, 2), (TARGET_MOD, 4), (TARGET_LEASE, 7), (TARGET_VALUE, b"m")],
 )
-@pytest.mark.parametrize("missing", ["never was", "deleted", "is there"])
+@pytest.mark.parametrize("missing", ["never created", "deleted", "present"])
 def test_every_compare_operator_works_on_every_target(
     applier: Applier, target: int, actual: int | bytes, missing: str
 ) -> None:
@@ -202,13 +202,13 @@ def test_every_compare_operator_works_on_every_target(
     key = b"k"
     if missing == "deleted":
         apply(applier, DeleteRange(b"k"))
-    elif missing == "never was":
+    elif missing == "never created":
         key = b"nothing"
-    if missing != "is there":
+    if missing != "present":
         actual = 0 if target != TARGET_VALUE else b""
     below: int | bytes = actual - 1 if isinstance(actual, int) else b"a"
     above: int | bytes = actual + 1 if isinstance(actual, int) else b"z"
-    never = missing != "is there" and target == TARGET_VALUE
+    never = missing != "present" and target == TARGET_VALUE
     expected = {
         (EQUAL, actual): True,
         (EQUAL, above): False,

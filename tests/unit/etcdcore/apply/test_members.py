@@ -16,7 +16,7 @@ from etcdcore.errors import EngineCorrupt, MemberExists, MemberNotFound, NotLear
 from etcdcore.mvcc.engine import CLUSTER, MEMBERS, MEMBERS_REMOVED
 from etcdcore.storage.memory_engine import MemoryEngine
 
-FOUNDER = ClusterMember(0x8E9E05C52164694D, "default", ("http://localhost:2380",), (), False)
+INITIAL_MEMBER = ClusterMember(0x8E9E05C52164694D, "default", ("http://localhost:2380",), (), False)
 
 
 def _other(member_id: int, is_learner: bool = False, name: str = "", url: str = "") -> ClusterMember:
@@ -46,8 +46,8 @@ def test_a_member_is_stored_as_json_in_gos_format() -> None:
 
 def test_the_initial_member_is_listed_at_once_but_stored_only_with_the_first_change() -> None:
     engine = MemoryEngine()
-    members = Members(engine, [FOUNDER])
-    assert members.listed() == [FOUNDER]
+    members = Members(engine, [INITIAL_MEMBER])
+    assert members.listed() == [INITIAL_MEMBER]
     assert engine.scan(MEMBERS, b"", b"") == []
     members.check_invariants()
     members.add(_other(5, is_learner=True))
@@ -57,7 +57,7 @@ def test_the_initial_member_is_listed_at_once_but_stored_only_with_the_first_cha
 
 
 def test_duplicate_ids_duplicate_urls_and_too_many_learners_are_refused() -> None:
-    members = Members(MemoryEngine(), [FOUNDER])
+    members = Members(MemoryEngine(), [INITIAL_MEMBER])
     members.add(_other(5, is_learner=True))
     assert members.check_add(_other(5), 1) == MemberExists()
     assert members.check_add(_other(6, url="http://localhost:2380"), 1) == PeerUrlsExist()
@@ -68,39 +68,39 @@ def test_duplicate_ids_duplicate_urls_and_too_many_learners_are_refused() -> Non
 
 def test_the_id_of_a_removed_member_cannot_be_reused() -> None:
     engine = MemoryEngine()
-    members = Members(engine, [FOUNDER])
+    members = Members(engine, [INITIAL_MEMBER])
     members.add(_other(5))
     members.remove(5)
     assert members.check_add(_other(5), 1) == MemberNotFound()
     assert members.check_remove(5) == MemberNotFound()
     assert engine.get(MEMBERS_REMOVED, b"5") == b"removed"
-    assert Members(engine, [FOUNDER]).removed == {5}
+    assert Members(engine, [INITIAL_MEMBER]).removed == {5}
     members.check_invariants()
 
 
 def test_only_a_learner_can_be_promoted() -> None:
-    members = Members(MemoryEngine(), [FOUNDER])
+    members = Members(MemoryEngine(), [INITIAL_MEMBER])
     members.add(_other(5, is_learner=True))
-    assert members.check_promote(FOUNDER.member_id) == NotLearner()
+    assert members.check_promote(INITIAL_MEMBER.member_id) == NotLearner()
     assert members.check_promote(6) == MemberNotFound()
     assert members.check_promote(5) is None
     members.promote(5)
-    assert [member.member_id for member in members.voters()] == [5, FOUNDER.member_id]
+    assert [member.member_id for member in members.voters()] == [5, INITIAL_MEMBER.member_id]
     members.check_invariants()
 
 
 def test_an_update_cannot_take_the_peer_url_of_another_member() -> None:
-    members = Members(MemoryEngine(), [FOUNDER])
+    members = Members(MemoryEngine(), [INITIAL_MEMBER])
     members.add(_other(5))
     assert members.check_update(5, ["http://localhost:2380"]) == PeerUrlsExist()
     assert members.check_update(6, ["x"]) == MemberNotFound()
-    assert members.check_update(5, ["http://m5:2380"]) is None, "its own"
+    assert members.check_update(5, ["http://m5:2380"]) is None, "a member may keep its own URL"
     members.update(5, ["http://new:1"])
     assert members.members[5].peer_urls == ("http://new:1",)
 
 
 def test_attributes_are_set_only_for_current_members() -> None:
-    members = Members(MemoryEngine(), [FOUNDER])
+    members = Members(MemoryEngine(), [INITIAL_MEMBER])
     members.add(_other(5))
     members.set_attributes(5, "five", ["http://c:1"])
     members.set_attributes(6, "six", [])
@@ -132,22 +132,22 @@ def test_the_strict_reconfig_check_counts_only_started_members(
 
 
 def test_the_only_voter_cannot_be_removed() -> None:
-    members = Members(MemoryEngine(), [FOUNDER])
-    assert not members.can_remove(FOUNDER.member_id)
+    members = Members(MemoryEngine(), [INITIAL_MEMBER])
+    assert not members.can_remove(INITIAL_MEMBER.member_id)
     members.add(_other(5, name="five"))
-    assert members.can_remove(FOUNDER.member_id)
+    assert members.can_remove(INITIAL_MEMBER.member_id)
 
 
 def test_versions_are_stored_as_etcd_stores_them() -> None:
     engine = MemoryEngine()
-    members = Members(engine, [FOUNDER])
+    members = Members(engine, [INITIAL_MEMBER])
     assert (members.cluster_version, members.downgrade_target) == ("", "")
     members.set_cluster_version("3.6.0")
     members.set_downgrade("3.5.0")
     assert engine.get(CLUSTER, b"clusterVersion") == b"3.6.0"
     stored = engine.get(CLUSTER, b"downgrade")
     assert stored is not None and json.loads(stored) == {"target-version": "3.5.0", "enabled": True}
-    again = Members(engine, [FOUNDER])
+    again = Members(engine, [INITIAL_MEMBER])
     assert (again.cluster_version, again.downgrade_target) == ("3.6.0", "3.5.0")
     members.set_downgrade("")
-    assert Members(engine, [FOUNDER]).downgrade_target == ""
+    assert Members(engine, [INITIAL_MEMBER]).downgrade_target == ""

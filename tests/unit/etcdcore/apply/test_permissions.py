@@ -145,7 +145,7 @@ def test_only_administrators_change_users_and_roles(applier: Applier) -> None:
     ):
         assert refusal(applier, command) == PermissionDenied()
         assert refusal(applier, command, "") == UserNameEmpty()
-        assert refusal(applier, command, "nobody") == UserNotFound()
+        assert refusal(applier, command, "unknown") == UserNotFound()
     assert refusal(applier, admin.user_add("x", b"h"), "root") is None
 
 

@@ -27,7 +27,7 @@ def test_the_public_key_verifies_a_signed_token_until_it_expires(method: str, ke
     assert signer.can_sign and not verifier.can_sign
     token = signer.sign("u", 7, 1000.0)
     assert verifier.verify(token, 1059.0) == ("u", 7)
-    assert verifier.verify(token, 1060.0) is None, "its time is over"
+    assert verifier.verify(token, 1060.0) is None, "the token has expired"
     assert verifier.verify(token[:-4] + "AAAA", 1000.0) is None
     assert verifier.verify("no token", 1000.0) is None
 

@@ -42,7 +42,7 @@ def test_a_role_is_stored_as_etcds_own_message() -> None:
     message = auth_pb2.Role(name=b"r")
     for permission in role.permissions:
         stored = message.keyPermission.add()
-        stored.permType = permission.kind  # type: ignore[assignment]  # an enum is an int
+        stored.permType = permission.kind
         stored.key = permission.key
         stored.range_end = permission.range_end
     assert encode_role(role) == message.SerializeToString(deterministic=True)

@@ -62,7 +62,7 @@ def test_enabling_needs_a_root_user_with_the_role_root(engine: MemoryEngine) -> 
     assert auth.enable() == RootRoleMissing()
     auth.grant_role("root", "root")
     assert auth.enable() is None and auth.enable() is None
-    assert auth.revision == 3, "enabling does not count"
+    assert auth.revision == 3, "enabling does not advance the revision"
 
 
 def test_disabling_twice_advances_the_revision_once(auth: AuthStore) -> None:
@@ -142,7 +142,7 @@ def test_a_user_has_the_permissions_of_the_granted_roles(
     expected = None if is_allowed else PermissionDenied()
     assert auth.check("u", auth.revision, key, range_end, kind) == expected
     assert auth.check("root", auth.revision, key, range_end, kind) is None
-    assert auth.check("nobody", auth.revision, key, range_end, kind) == PermissionDenied()
+    assert auth.check("unknown", auth.revision, key, range_end, kind) == PermissionDenied()
     assert auth.check("", 0, key, range_end, kind) == UserNameEmpty()
 
 
@@ -159,7 +159,7 @@ def test_a_check_at_an_old_auth_revision_is_refused_even_for_root(auth: AuthStor
 def test_any_user_with_the_root_role_is_an_administrator(auth: AuthStore) -> None:
     assert auth.check_admin("root") is None
     assert auth.check_admin("u") == PermissionDenied()
-    assert auth.check_admin("nobody") == UserNotFound()
+    assert auth.check_admin("unknown") == UserNotFound()
     assert auth.check_admin("") == UserNameEmpty()
     auth.grant_role("u", "root")
     assert auth.check_admin("u") is None
@@ -187,4 +187,4 @@ def test_changing_the_password_of_a_no_password_user_has_no_effect(auth: AuthSto
     assert auth.users["n"].password == b""
     user = auth.check_login("n")
     assert not isinstance(user, CoreError) and user.no_password
-    assert auth.check_login("nobody") == AuthenticationFailed()
+    assert auth.check_login("unknown") == AuthenticationFailed()

@@ -16,7 +16,7 @@ from etcdcore.raft.messages import ConfState
 from etcdcore.storage.memory_engine import MemoryEngine
 from etcdcore.types import MemberId
 
-PATIENCE_S = 60.0
+WAIT_TIMEOUT_S = 60.0
 
 
 def engine_with(count: int) -> MemoryEngine:
@@ -80,11 +80,11 @@ class _HeldFile(io.FileIO):
     def __init__(self, path: Path) -> None:
         super().__init__(str(path), "w+")
         self.is_written = Event()
-        self.goes_on = Event()
+        self.released = Event()
 
     def write(self, data: Any) -> int:
         self.is_written.set()
-        assert self.goes_on.wait(PATIENCE_S)
+        assert self.released.wait(WAIT_TIMEOUT_S)
         return super().write(data) or 0
 
 
@@ -101,10 +101,10 @@ def test_closing_the_view_stops_a_running_export(tmp_path: Path) -> None:
     with _HeldFile(tmp_path / "db") as file:
         thread = Thread(target=run, args=(export_to(cast(BinaryIO, file), view),))
         thread.start()
-        assert file.is_written.wait(PATIENCE_S)
+        assert file.is_written.wait(WAIT_TIMEOUT_S)
         view.close()
-        file.goes_on.set()
-        thread.join(PATIENCE_S)
+        file.released.set()
+        thread.join(WAIT_TIMEOUT_S)
         assert not thread.is_alive()
     assert len(errors) == 1
 

@@ -23,7 +23,7 @@ from etcdcore.storage.lmdb_engine import LmdbEngine
 from tests.unit.etcdcore.member.fakes import decide, on_loop, quick_config, running
 
 
-async def answers(member: Member, *commands: Command) -> None:
+async def apply_all(member: Member, *commands: Command) -> None:
     for command in commands:
         assert not isinstance(await decide(member, command), CoreError)
 
@@ -32,7 +32,7 @@ async def make_snapshot(folder: Path) -> Path:
     """Writes a snapshot with overwritten, deleted and leased keys, compacted at revision 4, and returns its path."""
     path = folder / "snapshot.db"
     async with running(quick_config(folder / "source")) as (member, _):
-        await answers(
+        await apply_all(
             member,
             Put(b"a", b"1", 0),
             Put(b"a", b"2", 0),
@@ -82,10 +82,10 @@ async def test_a_restored_member_has_every_revision_and_lease(tmp_path: Path) ->
             assert not isinstance(found, CoreError)
             assert [(pair.key, pair.mod_revision, pair.lease) for pair in found.kvs] == [(b"b", 4, 77), (b"c", 6, 0)]
             assert member.lease_time_to_live(77)[1] == 3600
-            await answers(member, Put(b"after", b"", 0))
+            await apply_all(member, Put(b"after", b"", 0))
     engine = LmdbEngine(str(tmp_path / "restored" / "member" / "db"))
-    founder = ClusterMember(expected, "default", ["http://localhost:2380"], (), False)
-    assert Members(engine, ()).listed() == [founder]
+    initial_member = ClusterMember(expected, "default", ["http://localhost:2380"], (), False)
+    assert Members(engine, ()).listed() == [initial_member]
     engine.close()
 
 
@@ -126,7 +126,7 @@ async def test_a_bumped_revision_can_be_bumped_again(tmp_path: Path) -> None:
     assert (await asyncio.to_thread(restore, second)).revision == 26
     async with running(quick_config(tmp_path / "again")) as (member, _):
         assert member.revision() == 26
-        await answers(member, Txn([], [Put(b"d", b"", 0)], []))
+        await apply_all(member, Txn([], [Put(b"d", b"", 0)], []))
         member.store.check_invariants()
 
 
@@ -198,7 +198,7 @@ async def test_keys_attached_to_a_missing_lease_stay_writable(tmp_path: Path) ->
     write_snapshot(snapshot, {b"key": [(record_key(2, 0), record)], b"meta": []})
     restore(replace(config_for(snapshot, tmp_path), skip_hash_check=True))
     async with running(quick_config(tmp_path / "restored")) as (member, _):
-        await answers(member, Put(b"k", b"w", 0), DeleteRange(b"k", b""))
+        await apply_all(member, Put(b"k", b"w", 0), DeleteRange(b"k", b""))
 
 
 @pytest.mark.parametrize(

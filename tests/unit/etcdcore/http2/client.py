@@ -36,52 +36,54 @@ def parse_frames(data: bytes) -> list[Frame]:
     return frames
 
 
-class Audience(ConnectionListener):
+class RecordingListener(ConnectionListener):
     """Records the callbacks of a server connection in order."""
 
     def __init__(self) -> None:
-        self.heard: Final[list[tuple[str, int, object]]] = []
+        self.events: Final[list[tuple[str, int, object]]] = []
         self.streams: Final[dict[int, Stream]] = {}
         self.heads: Final[dict[int, RequestHead]] = {}
 
     def request_received(self, stream: Stream, head: RequestHead) -> None:
         self.streams[stream.stream_id] = stream
         self.heads[stream.stream_id] = head
-        self.heard.append(("request", stream.stream_id, stream.is_request_ended))
+        self.events.append(("request", stream.stream_id, stream.is_request_ended))
 
     def body_received(self, stream: Stream, data: bytes) -> None:
-        self.heard.append(("body", stream.stream_id, data))
+        self.events.append(("body", stream.stream_id, data))
 
     def request_ended(self, stream: Stream) -> None:
-        self.heard.append(("ended", stream.stream_id, None))
+        self.events.append(("ended", stream.stream_id, None))
 
     def stream_reset(self, stream: Stream, code: int) -> None:
-        self.heard.append(("reset", stream.stream_id, code))
+        self.events.append(("reset", stream.stream_id, code))
 
     def stream_writable(self, stream: Stream) -> None:
-        self.heard.append(("writable", stream.stream_id, None))
+        self.events.append(("writable", stream.stream_id, None))
 
     def ping_received(self) -> None:
-        self.heard.append(("ping", 0, None))
+        self.events.append(("ping", 0, None))
 
 
 class Client:
-    """Drives a server connection, and completes the handshake first unless `greets` is False.
+    """Drives a server connection, and completes the handshake first unless `handshake` is False.
 
     `frames` returns the frames that the server has sent since the previous call.
     """
 
-    def __init__(self, streams_max: int = 100, greets: bool = True, settings: tuple[tuple[int, int], ...] = ()) -> None:
-        self.audience: Final = Audience()
-        self.server: Final = Connection(self.audience, streams_max)
+    def __init__(
+        self, streams_max: int = 100, handshake: bool = True, settings: tuple[tuple[int, int], ...] = ()
+    ) -> None:
+        self.listener: Final = RecordingListener()
+        self.server: Final = Connection(self.listener, streams_max)
         self.encoder: Final = Encoder()
         self.decoder: Final = Decoder()
         self.now_ms = 0
-        if greets:
+        if handshake:
             self.send(PREFACE + encode_settings(settings))
-            greeting = self.frames()
-            assert [frame[0] for frame in greeting] == [SETTINGS, 8, SETTINGS]
-            assert greeting[2][1] == FLAG_ACK
+            server_frames = self.frames()
+            assert [frame[0] for frame in server_frames] == [SETTINGS, 8, SETTINGS]
+            assert server_frames[2][1] == FLAG_ACK
             self.send(encode_frame(SETTINGS, FLAG_ACK, 0, b""))
 
     def send(self, data: bytes) -> None:

@@ -50,14 +50,14 @@ def _data(frames: list[Frame], stream_id: int) -> bytes:
 
 
 def test_input_may_arrive_one_byte_at_a_time() -> None:
-    client = Client(greets=False)
+    client = Client(handshake=False)
     for byte in PREFACE + encode_settings([]) + encode_frame(HEADERS, 5, 1, client.block(GET)):
         client.send(bytes([byte]))
-    assert client.audience.heard == [("request", 1, True)]
+    assert client.listener.events == [("request", 1, True)]
 
 
 def test_anything_but_the_preface_ends_the_connection() -> None:
-    client = Client(greets=False)
+    client = Client(handshake=False)
     client.send(b"PRI * HTTP/1.1\r\n")
     assert client.server.is_broken
     assert _codes(client.frames(), GOAWAY) == [PROTOCOL_ERROR]
@@ -67,8 +67,8 @@ def test_a_unary_response_is_sent_as_headers_data_and_trailers() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     client.send(encode_frame(DATA, FLAG_END_STREAM, 1, b"hello"))
-    assert client.audience.heard == [("request", 1, False), ("body", 1, b"hello"), ("ended", 1, None)]
-    client.server.output.respond(client.audience.streams[1], HEAD, b"world", TRAILERS)
+    assert client.listener.events == [("request", 1, False), ("body", 1, b"hello"), ("ended", 1, None)]
+    client.server.output.respond(client.listener.streams[1], HEAD, b"world", TRAILERS)
     head, data, trailers = client.frames()
     assert client.fields(head) == [(":status", "200"), ("content-type", "application/grpc")]
     assert data == (DATA, 0, 1, b"world")
@@ -81,7 +81,7 @@ def test_repeated_response_headers_decode_the_same_from_fewer_bytes() -> None:
     sizes = []
     for stream_id in (1, 3, 5):
         client.request(stream_id, POST)
-        client.server.output.respond(client.audience.streams[stream_id], HEAD, b"x", TRAILERS)
+        client.server.output.respond(client.listener.streams[stream_id], HEAD, b"x", TRAILERS)
         frames = client.frames()
         assert client.fields(frames[0]) == [(":status", "200"), ("content-type", "application/grpc")]
         assert client.fields(frames[2]) == [("grpc-status", "0")]
@@ -94,7 +94,7 @@ def test_a_client_without_a_header_table_is_sent_plain_fields() -> None:
     client.decoder.max_allowed_table_size = 0
     for stream_id in (1, 3):
         client.request(stream_id, POST)
-        client.server.output.respond(client.audience.streams[stream_id], HEAD, b"x", TRAILERS)
+        client.server.output.respond(client.listener.streams[stream_id], HEAD, b"x", TRAILERS)
         frames = client.frames()
         assert client.fields(frames[0]) == [(":status", "200"), ("content-type", "application/grpc")]
         assert client.fields(frames[2]) == [("grpc-status", "0")]
@@ -103,7 +103,7 @@ def test_a_client_without_a_header_table_is_sent_plain_fields() -> None:
 def test_a_response_waits_for_its_stream_window() -> None:
     client = Client(settings=((SETTINGS_INITIAL_WINDOW_SIZE, 10),))
     client.request(1, POST)
-    client.server.output.respond(client.audience.streams[1], HEAD, b"0123456789abcdef", TRAILERS)
+    client.server.output.respond(client.listener.streams[1], HEAD, b"0123456789abcdef", TRAILERS)
     frames = client.frames()
     assert [frame[0] for frame in frames] == [HEADERS, DATA]
     assert _data(frames, 1) == b"0123456789"
@@ -121,7 +121,7 @@ def test_a_response_waits_for_its_stream_window() -> None:
 def test_a_smaller_initial_window_may_leave_a_stream_below_zero() -> None:
     client = Client(settings=((SETTINGS_INITIAL_WINDOW_SIZE, 4),))
     client.request(1, POST)
-    client.server.output.respond(client.audience.streams[1], HEAD, b"0123456789", TRAILERS)
+    client.server.output.respond(client.listener.streams[1], HEAD, b"0123456789", TRAILERS)
     client.send(encode_settings([(SETTINGS_INITIAL_WINDOW_SIZE, 0)]) + encode_window_update(1, 4))
     assert _data(client.frames(), 1) == b"0123"
     client.send(encode_window_update(1, 1))
@@ -132,8 +132,8 @@ def test_streams_share_the_connection_window_in_turn() -> None:
     client = Client(settings=((SETTINGS_INITIAL_WINDOW_SIZE, 1 << 20),))
     for stream_id in (1, 3):
         client.request(stream_id, POST)
-        client.server.output.send_head(client.audience.streams[stream_id], HEAD, False)
-        client.server.output.send_data(client.audience.streams[stream_id], bytes(100_000))
+        client.server.output.send_head(client.listener.streams[stream_id], HEAD, False)
+        client.server.output.send_data(client.listener.streams[stream_id], bytes(100_000))
     first = client.frames()
     assert len(_data(first, 1)) + len(_data(first, 3)) == 65_535
     client.send(encode_window_update(0, 60_000))
@@ -144,13 +144,13 @@ def test_streams_share_the_connection_window_in_turn() -> None:
 def test_a_throttled_stream_is_notified_when_it_becomes_writable() -> None:
     client = Client()
     client.request(1, POST)
-    stream = client.audience.streams[1]
+    stream = client.listener.streams[1]
     client.server.output.send_head(stream, HEAD, False)
     client.server.output.send_data(stream, bytes(65_535))
     client.server.output.send_data(stream, bytes(STREAM_PENDING_BYTES_HIGH))
     assert stream.is_throttled
     client.send(encode_window_update(0, 50_000) + encode_window_update(1, 50_000))
-    assert client.audience.heard[-1] == ("writable", 1, None)
+    assert client.listener.events[-1] == ("writable", 1, None)
     assert not stream.is_throttled
 
 
@@ -159,18 +159,18 @@ def test_a_stream_is_throttled_when_the_connection_has_too_much_pending_data() -
     count = CONNECTION_PENDING_BYTES_HIGH // 50_000 + 1
     for number in range(count):
         client.request(2 * number + 1, POST)
-        client.server.output.send_data(client.audience.streams[2 * number + 1], bytes(50_000))
-    last = client.audience.streams[2 * count - 1]
-    assert last.is_throttled and not client.audience.streams[1].is_throttled
+        client.server.output.send_data(client.listener.streams[2 * number + 1], bytes(50_000))
+    last = client.listener.streams[2 * count - 1]
+    assert last.is_throttled and not client.listener.streams[1].is_throttled
     client.send(encode_window_update(2 * count - 1, 50_000))
-    assert client.audience.heard[-1] == ("writable", 2 * count - 1, None)
+    assert client.listener.events[-1] == ("writable", 2 * count - 1, None)
 
 
 def test_a_full_socket_holds_data_back_but_not_pings() -> None:
     client = Client()
     client.request(1, POST)
     client.server.hold_output()
-    client.server.output.respond(client.audience.streams[1], HEAD, b"data", TRAILERS)
+    client.server.output.respond(client.listener.streams[1], HEAD, b"data", TRAILERS)
     client.send(encode_ping(b"12345678", False))
     held = parse_frames(client.server.take_bytes())
     assert [frame[0] for frame in held] == [HEADERS, PING]
@@ -182,7 +182,7 @@ def test_one_step_of_output_is_bounded() -> None:
     client = Client(settings=((SETTINGS_INITIAL_WINDOW_SIZE, 1 << 24),))
     client.send(encode_window_update(0, 1 << 24))
     client.request(1, POST)
-    client.server.output.respond(client.audience.streams[1], HEAD, bytes(4 << 20), TRAILERS)
+    client.server.output.respond(client.listener.streams[1], HEAD, bytes(4 << 20), TRAILERS)
     assert len(client.server.take_bytes()) < OUTPUT_STEP_BYTES + 20_000
     client.server.resume_output()
     assert len(client.server.take_bytes()) < OUTPUT_STEP_BYTES + 20_000
@@ -191,7 +191,7 @@ def test_one_step_of_output_is_bounded() -> None:
 def test_headers_larger_than_a_frame_are_split_into_continuations() -> None:
     client = Client()
     client.request(1)
-    stream = client.audience.streams[1]
+    stream = client.listener.streams[1]
     client.server.output.send_head(stream, ResponseFields([(b":status", b"200"), (b"x", b"y" * 40_000)]), True)
     kinds = [(frame[0], frame[1]) for frame in client.frames()]
     assert kinds == [(HEADERS, FLAG_END_STREAM), (CONTINUATION, 0), (CONTINUATION, FLAG_END_HEADERS)]
@@ -200,7 +200,7 @@ def test_headers_larger_than_a_frame_are_split_into_continuations() -> None:
 def test_an_early_response_resets_the_unfinished_request_without_error() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
-    client.server.output.respond(client.audience.streams[1], HEAD, b"", TRAILERS)
+    client.server.output.respond(client.listener.streams[1], HEAD, b"", TRAILERS)
     frames = client.frames()
     assert _codes(frames, RST_STREAM) == [NO_ERROR]
     client.send(encode_frame(DATA, 0, 1, b"was under way"))
@@ -210,7 +210,7 @@ def test_an_early_response_resets_the_unfinished_request_without_error() -> None
 def test_the_stream_window_is_replenished_as_data_is_consumed() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
-    stream = client.audience.streams[1]
+    stream = client.listener.streams[1]
     sent = 0
     while sent < STREAM_WINDOW - 16_384:
         client.send(encode_frame(DATA, 0, 1, bytes(16_384)))
@@ -237,21 +237,21 @@ def test_data_past_the_stream_window_resets_the_stream() -> None:
         client.send(encode_frame(DATA, 0, 1, bytes(16_384)))
     client.send(encode_frame(DATA, 0, 1, b"x"))
     assert _codes(client.frames(), RST_STREAM) == [FLOW_CONTROL_ERROR]
-    assert client.audience.heard[-1] == ("reset", 1, FLOW_CONTROL_ERROR)
+    assert client.listener.events[-1] == ("reset", 1, FLOW_CONTROL_ERROR)
 
 
 def test_padding_is_stripped_from_data() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     client.send(encode_frame(DATA, FLAG_PADDED | FLAG_END_STREAM, 1, b"\x03data\0\0\0"))
-    assert ("body", 1, b"data") in client.audience.heard
+    assert ("body", 1, b"data") in client.listener.events
 
 
 def test_trailers_end_a_request() -> None:
     client = Client()
     client.request(1, POST, is_end=False)
     client.request(1, (("checksum", "1"),))
-    assert client.audience.heard[-1] == ("ended", 1, None)
+    assert client.listener.events[-1] == ("ended", 1, None)
 
 
 @pytest.mark.parametrize(
@@ -272,9 +272,9 @@ def test_a_malformed_request_is_reset_without_notifying_the_listener(fields: tup
     client = Client()
     client.request(1, GET + fields)
     assert _codes(client.frames(), RST_STREAM) == [PROTOCOL_ERROR]
-    assert client.audience.heard == []
+    assert client.listener.events == []
     client.request(3)
-    assert client.audience.heard == [("request", 3, True)]
+    assert client.listener.events == [("request", 3, True)]
 
 
 @pytest.mark.parametrize("missing", range(3))
@@ -304,15 +304,15 @@ def test_a_stream_reset_is_reported_once() -> None:
     client = Client()
     client.request(1)
     client.send(encode_rst_stream(1, CANCEL) + encode_rst_stream(1, CANCEL))
-    assert client.audience.heard == [("request", 1, True), ("reset", 1, CANCEL)]
-    client.server.output.respond(client.audience.streams[1], HEAD, b"too late", TRAILERS)
+    assert client.listener.events == [("request", 1, True), ("reset", 1, CANCEL)]
+    client.server.output.respond(client.listener.streams[1], HEAD, b"too late", TRAILERS)
     assert client.frames() == []
 
 
 def test_headers_on_a_closed_stream_are_a_connection_error() -> None:
     client = Client()
     client.request(1)
-    client.server.output.respond(client.audience.streams[1], HEAD, b"", TRAILERS)
+    client.server.output.respond(client.listener.streams[1], HEAD, b"", TRAILERS)
     client.frames()
     client.request(1)
     assert _codes(client.frames(), GOAWAY) == [STREAM_CLOSED]
@@ -339,7 +339,7 @@ def test_a_violation_ends_the_connection_with_its_reason(frame: bytes) -> None:
     assert client.server.is_broken
     assert _codes(client.frames(), GOAWAY) == [PROTOCOL_ERROR]
     client.request(9)
-    assert client.audience.heard == []
+    assert client.listener.events == []
 
 
 def test_goaway_lets_open_streams_finish_and_accepts_no_new_ones() -> None:
@@ -347,10 +347,10 @@ def test_goaway_lets_open_streams_finish_and_accepts_no_new_ones() -> None:
     client.request(1)
     client.server.go_away()
     client.request(3)
-    assert client.audience.heard == [("request", 1, True)]
+    assert client.listener.events == [("request", 1, True)]
     frames = client.frames()
     assert frames == [(GOAWAY, 0, 0, bytes([0, 0, 0, 1, 0, 0, 0, 0]))]
-    client.server.output.respond(client.audience.streams[1], HEAD, b"last", TRAILERS)
+    client.server.output.respond(client.listener.streams[1], HEAD, b"last", TRAILERS)
     assert _data(client.frames(), 1) == b"last"
 
 
@@ -414,7 +414,7 @@ def test_responses_earn_credit_for_the_pings_that_follow_them() -> None:
     client = Client()
     for stream_id in range(1, 3 * CREDIT_MAX, 2):
         client.request(stream_id)
-        client.server.output.respond(client.audience.streams[stream_id], HEAD, b"x", TRAILERS)
+        client.server.output.respond(client.listener.streams[stream_id], HEAD, b"x", TRAILERS)
         client.send(encode_ping(bytes(8), False) + encode_window_update(0, 5))
         client.frames()
     assert not client.server.is_broken
@@ -441,7 +441,7 @@ def test_an_oversized_header_list_resets_only_its_stream() -> None:
     client.request(1, (*GET, *[("indexed", "v" * 3000)] * 40))
     assert _codes(client.frames(), RST_STREAM) == [ENHANCE_YOUR_CALM]
     client.request(3)
-    assert client.audience.heard == [("request", 3, True)]
+    assert client.listener.events == [("request", 3, True)]
 
 
 def test_the_arrival_time_of_an_incomplete_frame_is_tracked() -> None:

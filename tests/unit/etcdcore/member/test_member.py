@@ -34,7 +34,7 @@ from etcdcore.storage.file_ops import OsFileOps
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME
 from tests.unit.etcdcore.member.ensemble import ensemble
 from tests.unit.etcdcore.member.fakes import Answer, Recorder, contents, decide, on_loop, quick_config, running, submit
-from tests.unit.etcdcore.storage.fakes import PATIENCE_S, FaultyFileOps
+from tests.unit.etcdcore.storage.fakes import WAIT_TIMEOUT_S, FaultyFileOps
 from tests.waiting import until
 
 
@@ -298,7 +298,7 @@ class _FailsOnce(OsFileOps):
         if os.readlink(f"/proc/self/fd/{descriptor}").endswith("marker.tmp"):
             self.marker_count += 1
             if self.marker_count == 1:
-                assert self.goes_on.wait(PATIENCE_S)
+                assert self.goes_on.wait(WAIT_TIMEOUT_S)
                 raise OSError(errno.EIO, "Input/output error, injected")
         super().sync(descriptor)
 

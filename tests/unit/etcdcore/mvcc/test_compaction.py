@@ -32,7 +32,7 @@ def records(engine: MemoryEngine) -> str:
     return " ".join(words)
 
 
-def run_through(store: Store, budget: int = 1) -> None:
+def finish_compaction(store: Store, budget: int = 1) -> None:
     while not store.step_compaction(budget):
         store.check_invariants()
     store.check_invariants()
@@ -61,17 +61,17 @@ def test_the_newest_record_of_each_key_stays_but_not_an_old_tombstone(
 ) -> None:
     engine, store = make_store(script)
     assert store.compact(revision) is None
-    run_through(store, budget)
+    finish_compaction(store, budget)
     assert records(engine) == left
 
 
 def test_compacting_again_removes_the_tombstone_that_was_kept() -> None:
     engine, store = make_store("a -a b")
     store.compact(3)
-    run_through(store)
+    finish_compaction(store)
     assert b"a" in store.index
     store.compact(4)
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "4"
     assert list(store.index) == [b"b"]
     assert store.keys_between(b"\0", b"\0") == [b"b"]
@@ -83,7 +83,7 @@ def test_a_key_put_again_while_compaction_runs_is_kept() -> None:
     store.compact(5)
     store.put(b"a", b"new", 0)
     store.end_revision()
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "5 6"
     pair = store.current_pair(b"a")
     assert pair is not None and (pair.create_revision, pair.version) == (6, 1)
@@ -108,7 +108,7 @@ def test_a_compaction_resumes_after_a_restart() -> None:
     again = Store(engine)
     assert (again.compacted_revision, again.current_revision) == (7, 8)
     assert again.compaction is not None
-    run_through(again)
+    finish_compaction(again)
     assert records(engine) == "5 -7 8"
     assert Store(engine).compaction is None
 
@@ -118,7 +118,7 @@ def test_a_newer_compaction_supersedes_an_unfinished_one() -> None:
     store.compact(4)
     store.step_compaction(1)
     store.compact(7)
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "6 7"
 
 
@@ -129,7 +129,7 @@ def test_a_tombstone_at_the_revision_of_a_superseded_compaction_is_removed() -> 
     assert store.compaction is not None
     assert records(engine) == "2 -4 5 6 7"
     store.compact(6)
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "5 6 7"
     assert not store.deleted
 
@@ -137,7 +137,7 @@ def test_a_tombstone_at_the_revision_of_a_superseded_compaction_is_removed() -> 
 def test_removing_a_tombstone_does_not_affect_later_puts_of_its_key() -> None:
     engine, store = make_store("a -a b a a")
     store.compact(4)
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "4 5 6"
     assert store.key_at(b"a", 4) is None
     found = store.key_at(b"a", 5)
@@ -146,7 +146,7 @@ def test_removing_a_tombstone_does_not_affect_later_puts_of_its_key() -> None:
     for other in (store, Store(engine)):
         other.check_invariants()
     store.compact(6)
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "4 6"
 
 
@@ -160,19 +160,19 @@ def test_a_delete_and_a_put_of_one_key_in_the_compacted_revision_leave_only_the_
     store.end_revision()
     for revision in (3, 4):
         store.compact(revision)
-        run_through(store, budget)
+        finish_compaction(store, budget)
         assert records(engine) == "3 4"
 
 
 def test_a_record_kept_by_one_compaction_is_removed_by_the_next_if_it_was_replaced() -> None:
     engine, store = make_store("a b c a")
     store.compact(4)
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "2 3 4 5"
     store.put(b"b", b"", 0)
     store.end_revision()
     store.compact(6)
-    run_through(store)
+    finish_compaction(store)
     assert records(engine) == "4 5 6"
 
 
@@ -217,7 +217,7 @@ def test_any_order_of_writes_compactions_steps_and_restarts_leaves_the_expected_
                 script.append(action)
             store.end_revision()
         store.check_invariants()
-    run_through(store, 3)
+    finish_compaction(store, 3)
     if store.compacted_revision > 0:
         assert records(engine) == expected_records(script, store.compacted_revision)
 
@@ -225,13 +225,13 @@ def test_any_order_of_writes_compactions_steps_and_restarts_leaves_the_expected_
 def test_the_revision_does_not_decrease_when_the_newest_record_is_compacted() -> None:
     engine, store = make_store("a -a")
     store.compact(3)
-    run_through(store)
+    finish_compaction(store)
     engine.commit()
     again = Store(engine)
     assert again.current_revision == 3
     again.put(b"b", b"", 0)
     again.end_revision()
     again.compact(4)
-    run_through(again)
+    finish_compaction(again)
     engine.commit()
     assert Store(engine).current_revision == 4

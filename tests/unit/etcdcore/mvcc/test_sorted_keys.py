@@ -15,14 +15,14 @@ small = st.binary(max_size=2)
 def test_any_mix_of_changes_and_intervals_agrees_with_a_set(script: list[tuple[bytes, bool, bytes, bytes]]) -> None:
     keys = SortedKeys()
     model: set[bytes] = set()
-    for key, asks, start, end in script:
+    for key, is_read, start, end in script:
         if key in model:
             keys.discard(key)
             model.discard(key)
         else:
             keys.add(key)
             model.add(key)
-        if asks:
+        if is_read:
             expected = sorted(k for k in model if k >= start and (not end or k < end))
             assert keys.between(start, end) == expected
             assert keys.between(start, end, 2) == expected[:2]
@@ -62,7 +62,7 @@ def test_a_limited_range_reads_only_the_chunks_that_it_needs() -> None:
     names = [b"%06d" % number for number in range(10 * CHUNK_KEYS_MAX)]
     keys.load(list(names))
     for number in [0, *range(4, len(keys._chunks))]:
-        keys._chunks[number] = None  # type: ignore[call-overload]
+        keys._chunks[number] = None
     start = CHUNK_KEYS_MAX >> 1
     for limit in (1, 100, CHUNK_KEYS_MAX):
         assert keys.between(names[start], b"", limit) == names[start : start + limit]

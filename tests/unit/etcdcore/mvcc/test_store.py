@@ -47,7 +47,7 @@ def test_writes_produce_events_without_reading_the_engine() -> None:
     engine = MemoryEngine()
     store = Store(engine)
     put(store, b"a")
-    engine.scan = engine.get = None  # type: ignore[method-assign, assignment]  # a fake in one line
+    engine.scan = engine.get = None
     events: list[KeyEvent] = []
     store.put(b"a", b"w", 0, events)
     store.put(b"b", b"x", 0, events)
@@ -59,7 +59,7 @@ def test_a_keys_only_range_is_served_from_the_index() -> None:
     engine = MemoryEngine()
     store = Store(engine)
     put(store, b"a", b"b", b"c", value=bytes(1000))
-    engine.scan = engine.get = None  # type: ignore[method-assign, assignment]  # a fake in one line
+    engine.scan = engine.get = None
     pairs, count = store.collect(b"a", b"c", 2, 1, keys_only=True)
     assert (pairs, count) == ([KeyValue(b"a", 2, 2, 1, b"", 0)], 2)
 

@@ -9,12 +9,12 @@ from etcdcore.mvcc.watch_stream import Watcher, WatchStream
 from etcdcore.types import PUT, KeyEvent, KeyValue
 
 
-class _Deaf(WatchOutlet):
+class _NullOutlet(WatchOutlet):
     def responses_ready(self) -> None:
         return
 
 
-_STREAM = WatchStream(_Deaf())
+_STREAM = WatchStream(_NullOutlet())
 _KEYS = st.binary(max_size=2).map(lambda key: bytes(byte % 5 for byte in key)) | st.binary(max_size=2)
 
 
@@ -26,7 +26,7 @@ def _event(key: bytes) -> KeyEvent:
     return KeyEvent(PUT, KeyValue(key, 1, 1, 1, b"", 0), None)
 
 
-def _concerned(groups: WatchGroups, key: bytes) -> list[Watcher]:
+def _watchers_of(groups: WatchGroups, key: bytes) -> list[Watcher]:
     touched: list[WatchGroup] = []
     groups.collect(_event(key), touched)
     for group in touched:
@@ -39,7 +39,7 @@ def _concerned(groups: WatchGroups, key: bytes) -> list[Watcher]:
         st.one_of(
             st.tuples(st.just("add"), _KEYS, st.none() | _KEYS),
             st.tuples(st.just("remove"), st.integers(0, 1000), st.none()),
-            st.tuples(st.just("ask"), _KEYS, st.none()),
+            st.tuples(st.just("lookup"), _KEYS, st.none()),
         ),
         max_size=150,
     )
@@ -57,7 +57,7 @@ def test_the_lookup_finds_the_same_watchers_as_a_linear_search(steps: list[tuple
             assert isinstance(what, int)
             groups.remove(present.pop(what % len(present)))
         elif isinstance(what, bytes):
-            found = _concerned(groups, what)
+            found = _watchers_of(groups, what)
             assert len(found) == len(set(found))
             assert set(found) == {watcher for watcher in present if watcher.covers(what)}
         groups.check_invariants()
@@ -70,39 +70,39 @@ def test_a_lookup_among_ten_thousand_intervals_needs_few_comparisons() -> None:
     groups = WatchGroups()
     for number in range(count):
         groups.add(_watcher(b"/%05d/" % number, b"/%05d0" % number, number))
-    assert [watcher.watch_id for watcher in _concerned(groups, b"/00777/x")] == [777]
-    looked_at = 0
+    assert [watcher.watch_id for watcher in _watchers_of(groups, b"/00777/x")] == [777]
+    comparison_count = 0
 
     class Key(bytes):
         """A key that counts its comparisons."""
 
         def __lt__(self, other: bytes) -> bool:
-            nonlocal looked_at
-            looked_at += 1
+            nonlocal comparison_count
+            comparison_count += 1
             return bytes(self) < other
 
         def __le__(self, other: bytes) -> bool:
-            nonlocal looked_at
-            looked_at += 1
+            nonlocal comparison_count
+            comparison_count += 1
             return bytes(self) <= other
 
         def __gt__(self, other: bytes) -> bool:
-            nonlocal looked_at
-            looked_at += 1
+            nonlocal comparison_count
+            comparison_count += 1
             return bytes(self) > other
 
         def __ge__(self, other: bytes) -> bool:
-            nonlocal looked_at
-            looked_at += 1
+            nonlocal comparison_count
+            comparison_count += 1
             return bytes(self) >= other
 
     key = Key(b"/05000/x")
-    assert [watcher.watch_id for watcher in _concerned(groups, key)] == [5000]
-    assert looked_at <= 4 * 14 + FRESH_MAX, looked_at
+    assert [watcher.watch_id for watcher in _watchers_of(groups, key)] == [5000]
+    assert comparison_count <= 4 * 14 + FRESH_MAX, comparison_count
 
 
 def test_new_intervals_are_found_before_and_after_they_join_the_array() -> None:
     groups = WatchGroups()
     for number in range(5 * FRESH_MAX):
         groups.add(_watcher(b"%03d" % number, None, number))
-        assert sorted(watcher.watch_id for watcher in _concerned(groups, b"999")) == list(range(number + 1))
+        assert sorted(watcher.watch_id for watcher in _watchers_of(groups, b"999")) == list(range(number + 1))

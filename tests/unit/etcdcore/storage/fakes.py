@@ -14,7 +14,7 @@ from etcdcore.storage.unlocked_writes import UnlockedWrites, WriteLibrary
 from etcdcore.storage.wal import Wal, WalGroup
 from etcdcore.types import LogIndex, MemberId, Term
 
-PATIENCE_S: Final = 120.0
+WAIT_TIMEOUT_S: Final = 120.0
 """The timeout when one thread of a test waits for another. It is long because a busy machine can starve a thread."""
 
 
@@ -73,7 +73,7 @@ class FaultyFileOps(FileOps):
     def allocate(self, descriptor: int, offset: int, length: int) -> None:
         self._call("allocate")
         self.allocation_started.set()
-        assert self.allocation_gate.wait(PATIENCE_S)
+        assert self.allocation_gate.wait(WAIT_TIMEOUT_S)
         if self.is_full:
             raise OSError(errno.ENOSPC, "No space left on device")
         self._real.allocate(descriptor, offset, length)
@@ -84,7 +84,7 @@ class FaultyFileOps(FileOps):
 
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
         self.write_started.set()
-        assert self.gate.wait(PATIENCE_S)
+        assert self.gate.wait(WAIT_TIMEOUT_S)
         if self.is_write_full:
             self._real.write_synced(descriptor, data[: len(data) // 2], offset)
             raise OSError(errno.ENOSPC, "No space left on device")
@@ -93,7 +93,7 @@ class FaultyFileOps(FileOps):
         self._real.write_synced(descriptor, data, offset)
 
     def unlocked_writes(self) -> UnlockedWrites | None:
-        return UnlockedWrites(_stand_in_library(self)) if self.is_unlocked else None
+        return UnlockedWrites(_fake_library(self)) if self.is_unlocked else None
 
     def clear(self, path: Path) -> None:
         self._call("clear")
@@ -136,28 +136,28 @@ class FaultyFileOps(FileOps):
     def _wait_to_remove(self, path: Path) -> None:
         if path.suffix == ".wal":
             self.removal_started.set()
-            assert self.removal_gate.wait(PATIENCE_S)
+            assert self.removal_gate.wait(WAIT_TIMEOUT_S)
 
     def _call(self, name: str) -> None:
         self.calls.append(name)
         if name in self.errors:
-            assert self.error_gate.wait(PATIENCE_S)
+            assert self.error_gate.wait(WAIT_TIMEOUT_S)
             raise OSError(self.errors[name], f"{os.strerror(self.errors[name])}, injected")
 
 
-def _stand_in_library(ops: FaultyFileOps) -> WriteLibrary:
+def _fake_library(ops: FaultyFileOps) -> WriteLibrary:
     """Returns a Python version of unlocked_writes.c that writes through `ops`, and so has its faults."""
-    orders: SimpleQueue[tuple[int, bytes, int]] = SimpleQueue()
+    requests: SimpleQueue[tuple[int, bytes, int]] = SimpleQueue()
 
     def send_request(_: int, descriptor: int, data: bytes, size: int, offset: int) -> int:
         assert len(data) == size
-        orders.put((descriptor, data, offset))
+        requests.put((descriptor, data, offset))
         return 0
 
     def serve(_: int, results: int, timeout_ms: int) -> int:
         while True:
             try:
-                descriptor, data, offset = orders.get(timeout=None if timeout_ms < 0 else timeout_ms / 1000)
+                descriptor, data, offset = requests.get(timeout=None if timeout_ms < 0 else timeout_ms / 1000)
             except Empty:
                 return 0
             if not data:
@@ -197,7 +197,7 @@ def append(wal: Wal, *entries: Entry, state: HardState | None = None) -> None:
     persist(wal, group)
 
 
-class MortalFileOps(OsFileOps):
+class CrashingFileOps(OsFileOps):
     """Real file operations that simulate a process crash, and a power failure that undoes unsynced renames."""
 
     def __init__(self) -> None:
@@ -207,11 +207,11 @@ class MortalFileOps(OsFileOps):
         """Unsynced renames as (source, target). An unlink is simulated by a rename, so that it can be undone too."""
         self._aside_count = 0
 
-    def live_for(self, steps: int) -> None:
+    def crash_after(self, steps: int) -> None:
         """Allows `steps` more renames, unlinks or directory syncs. Every later one fails."""
         self._steps_left = steps
 
-    def revive(self, power_failed: bool) -> None:
+    def restart(self, power_failed: bool) -> None:
         """Simulates a restart. After a power failure, file names revert to the last sync of their directory."""
         self._steps_left = None
         for source, target in reversed(self._unsynced if power_failed else []):

@@ -193,7 +193,7 @@ def test_a_crash_of_the_memory_engine_loses_what_was_not_synced() -> None:
     assert engine.scan(META, b"", b"") == [(b"a", b"1")]
 
 
-def an_engine_of_a_megabyte(folder: Path) -> LmdbEngine:
+def small_engine(folder: Path) -> LmdbEngine:
     """Returns an LMDB engine with a map of 1 MiB and one committed record."""
     engine = LmdbEngine(str(folder), map_bytes=1 << 20)
     engine.append(KEY, b"0", b"kept")
@@ -202,7 +202,7 @@ def an_engine_of_a_megabyte(folder: Path) -> LmdbEngine:
 
 
 def test_a_full_map_is_a_typed_error_and_leaves_lmdb_usable_at_its_last_commit(tmp_path: Path) -> None:
-    engine = an_engine_of_a_megabyte(tmp_path)
+    engine = small_engine(tmp_path)
     with pytest.raises(EngineFull):
         for number in range(1, 2000):
             engine.append(KEY, b"%05d" % number, b"x" * 1000)
@@ -214,7 +214,7 @@ def test_a_full_map_is_a_typed_error_and_leaves_lmdb_usable_at_its_last_commit(t
 
 
 def test_a_commit_fails_if_a_read_hit_a_full_map_while_flushing_appends(tmp_path: Path) -> None:
-    engine = an_engine_of_a_megabyte(tmp_path)
+    engine = small_engine(tmp_path)
     with pytest.raises(EngineFull):
         for number in range(1, 2000):
             engine.append(KEY, b"%05d" % number, b"x" * 1000)
@@ -332,7 +332,7 @@ def test_a_rewritten_file_opens_without_a_synced_state(tmp_path: Path) -> None:
     copy.close()
 
 
-def _hole_filled(engine: Engine, path: Path) -> tuple[int, int]:
+def _sizes_around_rewrite(engine: Engine, path: Path) -> tuple[int, int]:
     """Deletes nine tenths of 1,000 records, and returns the file size before and after a rewrite."""
     for number in range(1000):
         engine.put(META, b"%04d" % number, b"x" * 1000)
@@ -348,7 +348,7 @@ def _hole_filled(engine: Engine, path: Path) -> tuple[int, int]:
 
 def test_a_rewrite_keeps_committed_data_and_frees_space(tmp_path: Path) -> None:
     engine = LmdbEngine(str(tmp_path))
-    before, after = _hole_filled(engine, tmp_path)
+    before, after = _sizes_around_rewrite(engine, tmp_path)
     assert after < before // 3
     assert [key for key, _ in engine.scan(META, b"", b"")] == [b"%04d" % number for number in range(900, 1000)]
     engine.put(META, b"new", b"1")

@@ -15,7 +15,7 @@ MIB = 1 << 20
 VALUE = bytes(MIB)
 folder = sys.argv[1]
 
-def leave(free_mib):
+def limit_address_space(free_mib):
     used = int(Path("/proc/self/statm").read_text().split()[0]) * resource.getpagesize()
     resource.setrlimit(resource.RLIMIT_AS, (used + free_mib * MIB, resource.getrlimit(resource.RLIMIT_AS)[1]))
 
@@ -55,13 +55,13 @@ began, ended = threading.Event(), threading.Event()
 threads = [threading.Thread(target=work, daemon=True) for work in (read, sync)]
 for thread in threads:
     thread.start()
-leave(200)
+limit_address_space(200)
 engine = LmdbEngine(folder)
 write(engine, [0])
 view = engine.open_view()
 began.set()
 write(engine, range(1, 30))
-assert view.page(KEY, b"", 1, 0), "a view is kept as long as the map has room"
+assert view.page(KEY, b"", 1, 0), "a view is kept as long as the map has space"
 write(engine, range(30, 60))
 for thread in threads:
     thread.join()
@@ -75,7 +75,7 @@ print(count(LmdbEngine(folder)))
 
 def test_an_incoming_snapshot_outgrows_its_first_map_and_replaces_the_engine(tmp_path: Path) -> None:
     script = """
-leave(240)
+limit_address_space(240)
 engine = LmdbEngine(folder)
 incoming = engine.open_incoming()
 for number in range(55):
@@ -93,14 +93,14 @@ print(count(successor))
 
 def test_a_map_that_cannot_grow_names_the_limit_and_the_store_opens_under_a_higher_one(tmp_path: Path) -> None:
     script = """
-leave(90)
+limit_address_space(90)
 engine = LmdbEngine(folder)
 try:
     write(engine, range(90))
 except EngineMapFull as error:
     print(error)
 engine.close()
-leave(400)
+limit_address_space(400)
 assert count(LmdbEngine(folder)) > 15
 """
     assert "raise `ulimit -v`" in run(tmp_path, script)

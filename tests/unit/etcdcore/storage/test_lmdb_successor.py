@@ -7,12 +7,12 @@ import pytest
 from etcdcore.errors import EngineSwapFailed
 from etcdcore.mvcc.engine import META
 from etcdcore.storage.lmdb_engine import LmdbEngine
-from tests.unit.etcdcore.storage.fakes import MortalFileOps
+from tests.unit.etcdcore.storage.fakes import CrashingFileOps
 
 STEPS = 8
 
 
-def _finished(path: Path, ops: MortalFileOps) -> LmdbEngine:
+def _finished(path: Path, ops: CrashingFileOps) -> LmdbEngine:
     """Returns an engine with the value `old`, whose finished successor has the value `new`."""
     engine = LmdbEngine(str(path), file_ops=ops)
     engine.put(META, b"a", b"old")
@@ -29,18 +29,18 @@ def _finished(path: Path, ops: MortalFileOps) -> LmdbEngine:
 def test_after_a_crash_the_successor_is_installed_or_can_still_be_installed(
     tmp_path: Path, steps: int, power_fails: bool
 ) -> None:
-    ops = MortalFileOps()
+    ops = CrashingFileOps()
     engine = _finished(tmp_path, ops)
     successor = engine.open_successor()
     assert isinstance(successor, LmdbEngine)
-    ops.live_for(steps)
+    ops.crash_after(steps)
     if steps < STEPS:
         with pytest.raises(EngineSwapFailed):
             engine.replace_with(successor)
     else:
         engine.replace_with(successor)
     successor.close()
-    ops.revive(power_fails)
+    ops.restart(power_fails)
 
     again = LmdbEngine(str(tmp_path), file_ops=ops)
     found = again.open_successor()
@@ -55,7 +55,7 @@ def test_after_a_crash_the_successor_is_installed_or_can_still_be_installed(
 
 
 def test_a_crash_before_finish_leaves_the_engine_unchanged(tmp_path: Path) -> None:
-    ops = MortalFileOps()
+    ops = CrashingFileOps()
     engine = LmdbEngine(str(tmp_path), file_ops=ops)
     engine.put(META, b"a", b"old")
     engine.commit()
@@ -64,7 +64,7 @@ def test_a_crash_before_finish_leaves_the_engine_unchanged(tmp_path: Path) -> No
     incoming.append(META, [(b"a", b"new")])
     engine.close()
     incoming.close()
-    ops.revive(True)
+    ops.restart(True)
     again = LmdbEngine(str(tmp_path), file_ops=ops)
     assert again.open_successor() is None
     assert again.get(META, b"a") == b"old"

@@ -35,11 +35,11 @@ def _shared(top: Path) -> list[Path]:
     "create",
     [
         lambda data: DataDir.open(data).close(),
-        lambda data: DataDir.open(data / "stand-in").close(),
+        lambda data: DataDir.open(data / "nested").close(),
         lambda data: self_signed(data / "fixtures" / "client", ["localhost"], TlsConfig()),
         lambda data: write_previous_member(data, KnownMember(1, "a", ("http://a:2380",), (), False)),
     ],
-    ids=["member", "stand-in", "certificate", "former place"],
+    ids=["member", "subdirectory", "certificate", "previous member"],
 )
 def test_a_data_directory_is_private_whichever_part_creates_it(tmp_path: Path, create) -> None:
     create(tmp_path / "data")

@@ -230,7 +230,7 @@ def test_reservations_left_by_a_crash_are_removed(tmp_path: Path) -> None:
 # --- torn tails ---
 
 
-@pytest.mark.parametrize("is_zeroed", [False, True], ids=["cut off", "zeroed"])
+@pytest.mark.parametrize("is_zeroed", [False, True], ids=["truncated", "zeroed"])
 def test_a_log_torn_at_any_byte_of_its_last_records_opens_and_reports_the_truncation(
     tmp_path: Path, is_zeroed: bool
 ) -> None:
@@ -361,8 +361,8 @@ def test_any_damage_to_a_segment_other_than_the_last_is_refused(tmp_path: Path) 
             path.write_bytes(whole)
         whole = path.read_bytes()
         last_record = used - 16 - 21 - 300
-        for cut in (last_record, used - 1, 0):
-            path.write_bytes(whole[:cut] + bytes(len(whole) - cut))
+        for zeroed_from in (last_record, used - 1, 0):
+            path.write_bytes(whole[:zeroed_from] + bytes(len(whole) - zeroed_from))
             with pytest.raises(WalCorrupted) as caught:
                 reopen(tmp_path)
             assert caught.value.path == path

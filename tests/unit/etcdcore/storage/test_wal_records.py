@@ -29,7 +29,7 @@ def write_groups(groups: list[list[int]]) -> tuple[bytes, list[int]]:
     return b"".join(parts), offsets
 
 
-def judge(data: bytes) -> tuple[int, str | None]:
+def classify(data: bytes) -> tuple[int, str | None]:
     """Returns the number of valid records and the evidence of corruption, which is None for a clean or torn end."""
     scan = scan_segment(data, SEED)
     return len(scan.records), None if scan.is_clean else find_corruption(data, SEED, scan)
@@ -58,7 +58,7 @@ def test_every_flipped_bit_before_the_last_group_is_corruption() -> None:
         for bit in range(8):
             damaged = bytearray(data)
             damaged[at] ^= 1 << bit
-            count, reason = judge(bytes(damaged) + bytes(600))
+            count, reason = classify(bytes(damaged) + bytes(600))
             assert reason is not None, (at, bit)
             assert offsets[count] <= at < offsets[count] + HEADER_BYTES + 1500, (at, bit)
             assert count == sum(offset <= at for offset in offsets) - 1, (at, bit)
@@ -69,7 +69,7 @@ def test_a_flipped_bit_in_the_first_record_of_the_last_group_is_corruption_if_no
     for at in range(offsets[1], offsets[2]):
         damaged = bytearray(data)
         damaged[at] ^= 1 << (at % 8)
-        assert judge(bytes(damaged) + bytes(600))[1] is not None, at
+        assert classify(bytes(damaged) + bytes(600))[1] is not None, at
 
 
 def test_a_flipped_bit_in_the_last_record_counts_as_a_torn_write() -> None:
@@ -77,17 +77,17 @@ def test_a_flipped_bit_in_the_last_record_counts_as_a_torn_write() -> None:
     for at in range(offsets[-1], len(data)):
         damaged = bytearray(data)
         damaged[at] ^= 0x10
-        assert judge(bytes(damaged) + bytes(600)) == (len(offsets) - 1, None), at
+        assert classify(bytes(damaged) + bytes(600)) == (len(offsets) - 1, None), at
 
 
 def test_a_file_truncated_or_zeroed_from_any_byte_is_torn_not_corrupted() -> None:
     data, offsets = write_groups(GROUPS)
     for at in range(len(data)):
         complete = sum(offset <= at for offset in offsets) - 1
-        assert judge(data[:at]) == (complete, None), at
+        assert classify(data[:at]) == (complete, None), at
         # Zeroing could leave a record complete if it ended in zeros, but these bodies contain none.
         zeroed = data[:at] + bytes(len(data) - at + 600)
-        assert judge(zeroed) == (complete, None), at
+        assert classify(zeroed) == (complete, None), at
 
 
 def test_any_set_of_sectors_of_the_last_write_may_be_missing() -> None:
@@ -101,7 +101,7 @@ def test_any_set_of_sectors_of_the_last_write_may_be_missing() -> None:
                 begin = max(group, sector * SECTOR_BYTES)
                 end = min(len(data), (sector + 1) * SECTOR_BYTES)
                 torn[begin:end] = bytes(end - begin)
-        count, reason = judge(bytes(torn) + bytes(600))
+        count, reason = classify(bytes(torn) + bytes(600))
         assert reason is None, bin(mask)
         assert count >= 2
 
@@ -110,7 +110,7 @@ def test_a_missing_sector_of_an_earlier_write_is_corruption() -> None:
     data, offsets = write_groups([[100], [2000], [50]])
     damaged = bytearray(data)
     damaged[SECTOR_BYTES : 2 * SECTOR_BYTES] = bytes(SECTOR_BYTES)
-    count, reason = judge(bytes(damaged) + bytes(600))
+    count, reason = classify(bytes(damaged) + bytes(600))
     assert (count, reason) == (1, f"valid records follow at offset {offsets[2]}")
 
 
@@ -121,7 +121,7 @@ def test_a_valid_record_embedded_in_a_torn_value_is_not_mistaken_for_a_record() 
     chain.encode(parts, ENTRY, STARTS_GROUP, b"x" * 40)
     chain.encode(parts, ENTRY, STARTS_GROUP, inner * 4)
     torn = b"".join(parts)[:-7]
-    assert judge(torn) == (1, None)
+    assert classify(torn) == (1, None)
 
 
 def test_a_valid_record_with_the_wrong_predecessor_is_corruption() -> None:
@@ -129,6 +129,6 @@ def test_a_valid_record_with_the_wrong_predecessor_is_corruption() -> None:
     other = RecordChain(SEED, offsets[1], 99)
     parts: list[bytes] = []
     other.encode(parts, ENTRY, STARTS_GROUP, bytes(10))
-    count, reason = judge(data[: offsets[1]] + b"".join(parts) + data[offsets[2] :])
+    count, reason = classify(data[: offsets[1]] + b"".join(parts) + data[offsets[2] :])
     assert count == 1
     assert reason is not None

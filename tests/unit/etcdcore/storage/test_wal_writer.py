@@ -20,7 +20,7 @@ from etcdcore.storage.errors import DiskFull, WalClosed, WalWriteFailed
 from etcdcore.storage.wal import Wal, WalContents
 from etcdcore.storage.wal_writer import DiskRecovered, WalEvent, WalWriter
 from etcdcore.types import LogIndex, Term
-from tests.unit.etcdcore.storage.fakes import PATIENCE_S, FaultyFileOps, entry, hard_state
+from tests.unit.etcdcore.storage.fakes import WAIT_TIMEOUT_S, FaultyFileOps, entry, hard_state
 
 SEGMENT_BYTES = 4096
 NEVER_S = 3600.0
@@ -39,18 +39,18 @@ class Harness:
         self.directory: Final = directory
         self.ops: Final = ops
         self.durable: Final[list[int]] = []
-        self.facts: Final[list[WalEvent]] = []
-        self._heard: Final = asyncio.Event()
+        self.events: Final[list[WalEvent]] = []
+        self._changed: Final = asyncio.Event()
         wal = Wal.create(directory, b"metadata", SEGMENT_BYTES, ops)
         self.writer: Final = WalWriter(wal, asyncio.get_running_loop(), self._on_durable, self._on_failure, NEVER_S)
 
     def _on_durable(self, token: int) -> None:
         self.durable.append(token)
-        self._heard.set()
+        self._changed.set()
 
-    def _on_failure(self, fact: WalEvent) -> None:
-        self.facts.append(fact)
-        self._heard.set()
+    def _on_failure(self, event: WalEvent) -> None:
+        self.events.append(event)
+        self._changed.set()
 
     def append(self, index: int, size: int = 20, must_sync: bool = True) -> None:
         self.writer.append([entry(index, data=b"v" * size)], None, must_sync, index)
@@ -58,20 +58,20 @@ class Harness:
     async def until_durable(self, token: int) -> None:
         await self._until(lambda: bool(self.durable) and self.durable[-1] >= token)
 
-    async def until_facts(self, count: int) -> None:
-        await self._until(lambda: len(self.facts) >= count)
+    async def until_events(self, count: int) -> None:
+        await self._until(lambda: len(self.events) >= count)
 
     async def until_blocked(self) -> None:
-        await self._until(lambda: any(isinstance(fact, DiskFull) and fact.blocked for fact in self.facts))
+        await self._until(lambda: any(isinstance(event, DiskFull) and event.blocked for event in self.events))
 
     async def until_recovered(self) -> None:
-        await self._until(lambda: any(isinstance(fact, DiskRecovered) for fact in self.facts))
+        await self._until(lambda: any(isinstance(event, DiskRecovered) for event in self.events))
 
     async def _until(self, is_done: Callable[[], bool]) -> None:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while not is_done():
-                self._heard.clear()
-                await self._heard.wait()
+                self._changed.clear()
+                await self._changed.wait()
 
     def contents(self) -> WalContents:
         """Returns what a restart would find now. Reads a copy, because the log is in use and opening modifies it."""
@@ -81,10 +81,10 @@ class Harness:
             return Wal.open(Path(copy), LogIndex(0), SEGMENT_BYTES)[1]
 
 
-def run(directory: Path, story: Callable[[Harness], Awaitable[None]]) -> Harness:
+def run(directory: Path, scenario: Callable[[Harness], Awaitable[None]]) -> Harness:
     async def main() -> Harness:
         harness = Harness(directory, FaultyFileOps())
-        await story(harness)
+        await scenario(harness)
         harness.ops.gate.set()
         harness.ops.removal_gate.set()
         await harness.writer.close()
@@ -101,13 +101,13 @@ def indexes(harness: Harness) -> list[int]:
 
 
 def test_appends_during_a_write_are_grouped_into_the_next_write(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         ops = harness.ops
         ops.writes.clear()
         ops.write_started.clear()
         ops.gate.clear()
         harness.append(1)
-        assert await asyncio.to_thread(ops.write_started.wait, PATIENCE_S)
+        assert await asyncio.to_thread(ops.write_started.wait, WAIT_TIMEOUT_S)
         for index in range(2, 11):
             harness.append(index)
         assert harness.durable == []
@@ -117,11 +117,11 @@ def test_appends_during_a_write_are_grouped_into_the_next_write(tmp_path: Path) 
         assert ops.writes == [57, 9 * 57]
         assert harness.writer.group_count == 2
 
-    assert indexes(run(tmp_path, story)) == list(range(1, 11))
+    assert indexes(run(tmp_path, scenario)) == list(range(1, 11))
 
 
 def test_tokens_are_reported_in_order_and_only_when_durable(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         for index in range(1, 400):
             harness.append(index, size=index % 300)
             if index % 3 == 0:
@@ -132,11 +132,11 @@ def test_tokens_are_reported_in_order_and_only_when_durable(tmp_path: Path) -> N
         await harness.until_durable(399)
         assert harness.durable == sorted(set(harness.durable))
 
-    assert indexes(run(tmp_path, story)) == list(range(1, 400))
+    assert indexes(run(tmp_path, scenario)) == list(range(1, 400))
 
 
 def test_records_without_sync_are_reported_at_once_and_written_with_the_next_sync(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1)
         await harness.until_durable(1)
         writes = len(harness.ops.writes)
@@ -146,29 +146,29 @@ def test_records_without_sync_are_reported_at_once_and_written_with_the_next_syn
         harness.append(2)
         await harness.until_durable(2)
 
-    harness = run(tmp_path, story)
+    harness = run(tmp_path, scenario)
     assert harness.contents().hard_state == hard_state(1, 2, 1)
 
 
 def test_records_without_sync_appended_during_a_write_are_reported_with_it(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         ops = harness.ops
         ops.write_started.clear()
         ops.gate.clear()
         harness.append(1)
-        assert await asyncio.to_thread(ops.write_started.wait, PATIENCE_S)
+        assert await asyncio.to_thread(ops.write_started.wait, WAIT_TIMEOUT_S)
         harness.writer.append([], hard_state(1, 2, 1), False, 2)
         ops.gate.set()
         await harness.until_durable(2)
         assert harness.durable == [2]
 
-    assert run(tmp_path, story).contents().hard_state == hard_state(1, 2, 1)
+    assert run(tmp_path, scenario).contents().hard_state == hard_state(1, 2, 1)
 
 
 def test_records_without_sync_appended_during_a_reservation_are_reported(tmp_path: Path) -> None:
     """The thread is reserving a segment after its last write, so no later write would report the token."""
 
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1)
         await harness.until_durable(1)
         ops = harness.ops
@@ -184,26 +184,26 @@ def test_records_without_sync_appended_during_a_reservation_are_reported(tmp_pat
         ops.allocation_gate.set()
         await harness.until_durable(last + 1)
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_closing_writes_pending_records_and_refuses_later_appends(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1)
         harness.writer.append([], hard_state(1, 2, 1), False, 2)
         await harness.writer.close()
         with pytest.raises(WalClosed):
             harness.append(2)
 
-    harness = run(tmp_path, story)
+    harness = run(tmp_path, scenario)
     assert indexes(harness) == [1]
     assert harness.contents().hard_state == hard_state(1, 2, 1)
-    assert harness.facts == []
+    assert harness.events == []
     assert not list(tmp_path.glob("*.tmp"))
 
 
 def test_segments_follow_each_other_and_are_released(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         for index in range(1, 101):
             harness.append(index, size=400)
         harness.writer.release_before(LogIndex(80))
@@ -212,7 +212,7 @@ def test_segments_follow_each_other_and_are_released(tmp_path: Path) -> None:
         harness.writer.append_snapshot(SnapshotMeta(LogIndex(90), Term(1), ConfState()), False, 102)
         await harness.until_durable(102)
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
     segments = sorted(tmp_path.glob("*.wal"))
     assert 2 <= len(segments) <= 5
     contents = Wal.open(tmp_path, LogIndex(79), SEGMENT_BYTES)[1]
@@ -221,18 +221,18 @@ def test_segments_follow_each_other_and_are_released(tmp_path: Path) -> None:
 
 
 def test_appends_do_not_wait_for_the_removal_of_segments(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.ops.removal_gate.clear()
         for index in range(1, 101):
             harness.append(index, size=400)
         harness.writer.release_before(LogIndex(80))
-        assert await asyncio.to_thread(harness.ops.removal_started.wait, PATIENCE_S)
+        assert await asyncio.to_thread(harness.ops.removal_started.wait, WAIT_TIMEOUT_S)
         harness.append(101)
         await harness.until_durable(101)
         assert harness.ops.calls.count("unlink") == 0
 
     # Closing waits for the removals to finish.
-    harness = run(tmp_path, story)
+    harness = run(tmp_path, scenario)
     assert harness.ops.calls.count("unlink") > 5
     assert len(list(tmp_path.glob("*.wal"))) <= 5
 
@@ -241,14 +241,14 @@ def test_appends_do_not_wait_for_the_removal_of_segments(tmp_path: Path) -> None
 
 
 def test_a_full_disk_is_reported_before_the_current_segment_fills_up(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1, size=2500)
         await harness.until_durable(1)
         harness.ops.is_full = True
         harness.append(2, size=2500)  # This uses the reserved segment, and no further one can be reserved.
         await harness.until_durable(2)
-        await harness.until_facts(1)
-        (full,) = harness.facts
+        await harness.until_events(1)
+        (full,) = harness.events
         assert isinstance(full, DiskFull)
         assert not full.blocked
         assert harness.writer.is_disk_full
@@ -256,23 +256,23 @@ def test_a_full_disk_is_reported_before_the_current_segment_fills_up(tmp_path: P
         await harness.until_durable(3)
         harness.ops.is_full = False
         harness.writer.retry()
-        await harness.until_facts(2)
-        assert isinstance(harness.facts[1], DiskRecovered)
+        await harness.until_events(2)
+        assert isinstance(harness.events[1], DiskRecovered)
         assert not harness.writer.is_disk_full
 
-    assert indexes(run(tmp_path, story)) == [1, 2, 3]
+    assert indexes(run(tmp_path, scenario)) == [1, 2, 3]
 
 
 def test_groups_blocked_by_a_full_disk_are_written_in_order_once_there_is_space(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1, size=2500)
         await harness.until_durable(1)
         harness.ops.is_full = True
         harness.append(2, size=2500)
         await harness.until_durable(2)
         harness.append(3, size=2500)
-        await harness.until_facts(2)
-        assert [isinstance(fact, DiskFull) and fact.blocked for fact in harness.facts] == [False, True]
+        await harness.until_events(2)
+        assert [isinstance(event, DiskFull) and event.blocked for event in harness.events] == [False, True]
         harness.append(4)
         harness.append(5)
         harness.writer.retry()
@@ -281,20 +281,20 @@ def test_groups_blocked_by_a_full_disk_are_written_in_order_once_there_is_space(
         harness.ops.is_full = False
         harness.writer.retry()
         await harness.until_durable(5)
-        await harness.until_facts(3)
-        assert isinstance(harness.facts[2], DiskRecovered)
+        await harness.until_events(3)
+        assert isinstance(harness.events[2], DiskRecovered)
 
-    assert indexes(run(tmp_path, story)) == [1, 2, 3, 4, 5]
+    assert indexes(run(tmp_path, scenario)) == [1, 2, 3, 4, 5]
 
 
 def test_a_write_that_fills_the_disk_halfway_is_undone_and_retried(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1)
         await harness.until_durable(1)
         harness.ops.is_write_full = True
         harness.append(2, size=900)
-        await harness.until_facts(1)
-        (full,) = harness.facts
+        await harness.until_events(1)
+        (full,) = harness.events
         assert isinstance(full, DiskFull)
         assert full.blocked
         contents = harness.contents()
@@ -303,22 +303,22 @@ def test_a_write_that_fills_the_disk_halfway_is_undone_and_retried(tmp_path: Pat
         harness.ops.is_write_full = False
         harness.writer.retry()
         await harness.until_durable(2)
-        await harness.until_facts(2)
-        assert isinstance(harness.facts[1], DiskRecovered)
+        await harness.until_events(2)
+        assert isinstance(harness.events[1], DiskRecovered)
 
-    assert indexes(run(tmp_path, story)) == [1, 2]
+    assert indexes(run(tmp_path, scenario)) == [1, 2]
 
 
 def test_removing_segments_retries_a_blocked_write_at_once(tmp_path: Path) -> None:
     """The retry timer of this harness never fires."""
 
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.ops.removal_gate.clear()
         for index in range(1, 21):
             harness.append(index, size=400)
         await harness.until_durable(20)
         harness.writer.release_before(LogIndex(15))
-        assert await asyncio.to_thread(harness.ops.removal_started.wait, PATIENCE_S)
+        assert await asyncio.to_thread(harness.ops.removal_started.wait, WAIT_TIMEOUT_S)
         harness.ops.is_full = True
         for index in range(21, 41):
             harness.append(index, size=400)
@@ -328,20 +328,20 @@ def test_removing_segments_retries_a_blocked_write_at_once(tmp_path: Path) -> No
         await harness.until_durable(40)
         await harness.until_recovered()
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
     contents = Wal.open(tmp_path, LogIndex(14), SEGMENT_BYTES)[1]
     assert [each.index for each in contents.entries] == list(range(15, 41))
 
 
 def test_closing_on_a_full_disk_finishes_and_reports_nothing_as_durable(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.ops.is_write_full = True
         harness.append(1)
-        await harness.until_facts(1)
+        await harness.until_events(1)
         await harness.writer.close()
         assert harness.durable == []
 
-    assert indexes(run(tmp_path, story)) == []
+    assert indexes(run(tmp_path, scenario)) == []
 
 
 # --- failure ---
@@ -349,7 +349,7 @@ def test_closing_on_a_full_disk_finishes_and_reports_nothing_as_durable(tmp_path
 
 @pytest.mark.parametrize("operation", ["write_synced", "rename", "sync_directory", "open"])
 def test_any_other_failure_is_fatal_and_reported_once(tmp_path: Path, operation: str) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1, size=2500)
         await harness.until_durable(1)
         harness.ops.errors[operation] = errno.EIO
@@ -357,33 +357,33 @@ def test_any_other_failure_is_fatal_and_reported_once(tmp_path: Path, operation:
         harness.append(2, size=2500)
         harness.append(3, size=10)  # This would be refused once the thread has failed.
         harness.ops.error_gate.set()
-        await harness.until_facts(1)
+        await harness.until_events(1)
         harness.ops.errors.clear()
         with pytest.raises(WalWriteFailed):
             harness.append(4)
         await harness.writer.close()
         assert harness.durable == [1]
-        assert [type(fact) for fact in harness.facts] == [WalWriteFailed]
-        assert os.strerror(errno.EIO) in str(harness.facts[0])
+        assert [type(event) for event in harness.events] == [WalWriteFailed]
+        assert os.strerror(errno.EIO) in str(harness.events[0])
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 def test_a_failed_removal_is_fatal(tmp_path: Path) -> None:
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         for index in range(1, 101):
             harness.append(index, size=400)
         await harness.until_durable(100)
         harness.ops.errors["unlink"] = errno.EIO
         harness.writer.release_before(LogIndex(80))
-        await harness.until_facts(1)
+        await harness.until_events(1)
         with pytest.raises(WalWriteFailed):
             harness.append(101)
         await harness.writer.close()
-        assert [type(fact) for fact in harness.facts] == [WalWriteFailed]
-        assert os.strerror(errno.EIO) in str(harness.facts[0])
+        assert [type(event) for event in harness.events] == [WalWriteFailed]
+        assert os.strerror(errno.EIO) in str(harness.events[0])
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
     contents = Wal.open(tmp_path, LogIndex(79), SEGMENT_BYTES)[1]
     assert [each.index for each in contents.entries] == list(range(80, 101))
 
@@ -391,16 +391,16 @@ def test_a_failed_removal_is_fatal(tmp_path: Path) -> None:
 def test_a_full_disk_during_a_directory_sync_is_fatal(tmp_path: Path) -> None:
     """The segment's name may or may not be durable, so a retry is not safe."""
 
-    async def story(harness: Harness) -> None:
+    async def scenario(harness: Harness) -> None:
         harness.append(1, size=2500)
         await harness.until_durable(1)
         harness.ops.errors["sync_directory"] = errno.ENOSPC
         harness.append(2, size=2500)
-        await harness.until_facts(1)
-        assert [type(fact) for fact in harness.facts] == [WalWriteFailed]
+        await harness.until_events(1)
+        assert [type(event) for event in harness.events] == [WalWriteFailed]
         assert harness.durable == [1]
 
-    run(tmp_path, story)
+    run(tmp_path, scenario)
 
 
 # --- kill -9 ---
@@ -420,7 +420,7 @@ async def main():
     else:
         wal = Wal.create(directory, b"metadata", segment_bytes)
     acknowledge = lambda token: os.write(1, b"%d\\n" % token)
-    writer = WalWriter(wal, asyncio.get_running_loop(), acknowledge, lambda fact: os._exit(3))
+    writer = WalWriter(wal, asyncio.get_running_loop(), acknowledge, lambda event: os._exit(3))
     index = wal.last_index
     while True:
         entries = [Entry(LogIndex(index + i), Term(1), 0, b"%d" % (index + i) * 40) for i in range(1, 8)]
@@ -453,7 +453,7 @@ class KilledWriter:
         output = b""
         wanted = self.acknowledged + entry_count
         while self.acknowledged < wanted:
-            assert select.select([child.stdout], [], [], PATIENCE_S)[0], "the child acknowledges nothing"
+            assert select.select([child.stdout], [], [], WAIT_TIMEOUT_S)[0], "the child acknowledges nothing"
             piece = os.read(child.stdout.fileno(), 4096)
             assert piece, "the child ended"
             output += piece

@@ -18,7 +18,7 @@ from tests.unit.etcdcore.member.fakes import on_loop
 AnswerMessage = TypeVar("AnswerMessage", bound=Message)
 
 
-async def ask(
+async def call_auth(
     client: Client, method: str, request: Message, kind: type[AnswerMessage], token: str = ""
 ) -> AnswerMessage:
     metadata: Mapping[str, str] = {"token": token} if token else {}
@@ -28,22 +28,22 @@ async def ask(
 async def enable(client: Client) -> str:
     """Enables authentication with the users root and u, where u may read and write key a. Returns root's token."""
     for name in ("root", "u"):
-        await ask(client, "UserAdd", pb.AuthUserAddRequest(name=name, password="secret"), pb.AuthUserAddResponse)
-    await ask(client, "RoleAdd", pb.AuthRoleAddRequest(name="r"), pb.AuthRoleAddResponse)
+        await call_auth(client, "UserAdd", pb.AuthUserAddRequest(name=name, password="secret"), pb.AuthUserAddResponse)
+    await call_auth(client, "RoleAdd", pb.AuthRoleAddRequest(name="r"), pb.AuthRoleAddResponse)
     permission = auth_pb2.Permission(permType=auth_pb2.Permission.READWRITE, key=b"a")
     grant = pb.AuthRoleGrantPermissionRequest(name="r", perm=permission)
-    await ask(client, "RoleGrantPermission", grant, pb.AuthRoleGrantPermissionResponse)
+    await call_auth(client, "RoleGrantPermission", grant, pb.AuthRoleGrantPermissionResponse)
     for name, role in (("root", "root"), ("u", "r")):
-        await ask(
+        await call_auth(
             client, "UserGrantRole", pb.AuthUserGrantRoleRequest(user=name, role=role), pb.AuthUserGrantRoleResponse
         )
-    await ask(client, "AuthEnable", pb.AuthEnableRequest(), pb.AuthEnableResponse)
+    await call_auth(client, "AuthEnable", pb.AuthEnableRequest(), pb.AuthEnableResponse)
     return await login(client, "root")
 
 
 async def login(client: Client, name: str) -> str:
     request = pb.AuthenticateRequest(name=name, password="secret")
-    return (await ask(client, "Authenticate", request, pb.AuthenticateResponse)).token
+    return (await call_auth(client, "Authenticate", request, pb.AuthenticateResponse)).token
 
 
 @on_loop
@@ -65,9 +65,11 @@ async def test_a_login_token_grants_exactly_the_permissions_of_the_users_roles(t
 @on_loop
 async def test_an_auth_change_advances_the_auth_revision_but_not_the_store_revision(tmp_path: Path) -> None:
     async with serving(tmp_path) as client:
-        before = await ask(client, "AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
-        added = await ask(client, "UserAdd", pb.AuthUserAddRequest(name="u", password="p"), pb.AuthUserAddResponse)
-        after = await ask(client, "AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
+        before = await call_auth(client, "AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
+        added = await call_auth(
+            client, "UserAdd", pb.AuthUserAddRequest(name="u", password="p"), pb.AuthUserAddResponse
+        )
+        after = await call_auth(client, "AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
         assert (before.authRevision, after.authRevision, after.enabled) == (1, 2, False)
         assert added.header.revision == after.header.revision == 1
 
@@ -77,9 +79,9 @@ async def test_users_can_read_only_their_own_user_and_roles_but_root_can_list_al
     async with serving(tmp_path) as client:
         root = await enable(client)
         token = await login(client, "u")
-        himself = await ask(client, "UserGet", pb.AuthUserGetRequest(name="u"), pb.AuthUserGetResponse, token)
-        assert list(himself.roles) == ["r"]
-        role = await ask(client, "RoleGet", pb.AuthRoleGetRequest(role="r"), pb.AuthRoleGetResponse, token)
+        own_user = await call_auth(client, "UserGet", pb.AuthUserGetRequest(name="u"), pb.AuthUserGetResponse, token)
+        assert list(own_user.roles) == ["r"]
+        role = await call_auth(client, "RoleGet", pb.AuthRoleGetRequest(role="r"), pb.AuthRoleGetResponse, token)
         assert [permission.key for permission in role.perm] == [b"a"]
         for method, request, kind in (
             ("UserGet", pb.AuthUserGetRequest(name="root"), pb.AuthUserGetResponse),
@@ -89,8 +91,8 @@ async def test_users_can_read_only_their_own_user_and_roles_but_root_can_list_al
             ("AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse),
         ):
             with pytest.raises(Refused, match="permission denied"):
-                await ask(client, method, request, kind, token)
-        users = await ask(client, "UserList", pb.AuthUserListRequest(), pb.AuthUserListResponse, root)
+                await call_auth(client, method, request, kind, token)
+        users = await call_auth(client, "UserList", pb.AuthUserListRequest(), pb.AuthUserListResponse, root)
         assert list(users.users) == ["root", "u"]
 
 
@@ -101,12 +103,12 @@ async def test_only_an_administrator_can_change_a_password_and_the_change_invali
         token = await login(client, "u")
         change = pb.AuthUserChangePasswordRequest(name="u", password="new")
         with pytest.raises(Refused, match="permission denied"):
-            await ask(client, "UserChangePassword", change, pb.AuthUserChangePasswordResponse, token)
-        await ask(client, "UserChangePassword", change, pb.AuthUserChangePasswordResponse, root)
+            await call_auth(client, "UserChangePassword", change, pb.AuthUserChangePasswordResponse, token)
+        await call_auth(client, "UserChangePassword", change, pb.AuthUserChangePasswordResponse, root)
         with pytest.raises(Refused, match="authentication failed, invalid user ID or password"):
             await login(client, "u")
         with pytest.raises(Refused, match="invalid auth token"):
-            await ask(client, "UserGet", pb.AuthUserGetRequest(name="u"), pb.AuthUserGetResponse, token)
+            await call_auth(client, "UserGet", pb.AuthUserGetRequest(name="u"), pb.AuthUserGetResponse, token)
 
 
 @on_loop
@@ -114,16 +116,16 @@ async def test_names_longer_than_the_engine_key_limit_are_refused(tmp_path: Path
     async with serving(tmp_path) as client:
         name = "n" * (NAME_BYTES_MAX + 1)
         with pytest.raises(Refused, match="invalid auth management"):
-            await ask(client, "UserAdd", pb.AuthUserAddRequest(name=name, password="p"), pb.AuthUserAddResponse)
+            await call_auth(client, "UserAdd", pb.AuthUserAddRequest(name=name, password="p"), pb.AuthUserAddResponse)
         with pytest.raises(Refused, match="invalid auth management"):
-            await ask(client, "RoleAdd", pb.AuthRoleAddRequest(name=name), pb.AuthRoleAddResponse)
-        await ask(client, "RoleAdd", pb.AuthRoleAddRequest(name=name[:-1]), pb.AuthRoleAddResponse)
-        for endless in (
+            await call_auth(client, "RoleAdd", pb.AuthRoleAddRequest(name=name), pb.AuthRoleAddResponse)
+        await call_auth(client, "RoleAdd", pb.AuthRoleAddRequest(name=name[:-1]), pb.AuthRoleAddResponse)
+        for attempt in (
             ("UserGrantRole", pb.AuthUserGrantRoleRequest(user=name, role=name)),
             ("UserDelete", pb.AuthUserDeleteRequest(name=name)),
         ):
             with pytest.raises(Refused, match="user name not found"):
-                await ask(client, endless[0], endless[1], pb.AuthUserDeleteResponse)
+                await call_auth(client, attempt[0], attempt[1], pb.AuthUserDeleteResponse)
 
 
 @on_loop

@@ -32,15 +32,15 @@ def _watch(service: HealthService, name: str) -> tuple[FakeCall, CallListener]:
     return call, call.listener
 
 
-def _told(call: FakeCall) -> list[int]:
+def _statuses(call: FakeCall) -> list[int]:
     return [HealthCheckResponse.FromString(message).status for message in call.sent]
 
 
 def test_the_status_is_serving_until_it_is_changed() -> None:
     service = HealthService()
-    assert _told(_check(service, b"")) == [SERVING]
+    assert _statuses(_check(service, b"")) == [SERVING]
     service.set_serving("", False)
-    assert _told(_check(service, b"")) == [NOT_SERVING]
+    assert _statuses(_check(service, b"")) == [NOT_SERVING]
 
 
 def test_checking_an_unknown_service_fails_with_not_found() -> None:
@@ -59,7 +59,7 @@ def test_a_watcher_receives_each_change_once_until_it_cancels() -> None:
     service.set_serving("", True)
     service.set_serving("", False)
     service.set_serving("other", False)
-    assert _told(call) == [SERVING, NOT_SERVING]
+    assert _statuses(call) == [SERVING, NOT_SERVING]
     listener.call_cancelled()
     service.set_serving("", True)
     assert len(call.sent) == 2
@@ -69,7 +69,7 @@ def test_a_service_can_be_watched_before_it_is_registered() -> None:
     service = HealthService()
     call, _ = _watch(service, "later")
     service.set_serving("later", True)
-    assert _told(call) == [SERVICE_UNKNOWN, SERVING]
+    assert _statuses(call) == [SERVICE_UNKNOWN, SERVING]
 
 
 def test_a_blocked_watcher_receives_only_the_latest_status() -> None:
@@ -81,4 +81,4 @@ def test_a_blocked_watcher_receives_only_the_latest_status() -> None:
     service.set_serving("", False)
     call.is_writable = True
     listener.writable()
-    assert _told(call) == [SERVING, NOT_SERVING]
+    assert _statuses(call) == [SERVING, NOT_SERVING]

@@ -16,7 +16,7 @@ from tests.waiting import until
 
 
 async def alarm(client: Client, action: int, kind: int = 0, member_id: int = 0) -> list[tuple[int, int]]:
-    request = pb.AlarmRequest(action=action, alarm=kind, memberID=member_id)  # type: ignore[arg-type]  # enums are ints
+    request = pb.AlarmRequest(action=action, alarm=kind, memberID=member_id)
     answer = await client.call(PREFIX + "Alarm", request, pb.AlarmResponse)
     return [(shown.memberID, int(shown.alarm)) for shown in answer.alarms]
 
@@ -82,24 +82,24 @@ async def test_defragment_and_move_leader_responses_have_no_header(tmp_path: Pat
             await client.call(PREFIX + "MoveLeader", pb.MoveLeaderRequest(targetID=5), pb.MoveLeaderResponse)
 
 
-@pytest.mark.parametrize("is_told", [False, True])
+@pytest.mark.parametrize("stop_on_defrag", [False, True])
 @on_loop
 async def test_defragmentation_changes_the_health_status_only_with_stop_on_defrag(
-    tmp_path: Path, is_told: bool
+    tmp_path: Path, stop_on_defrag: bool
 ) -> None:
-    async with serving(tmp_path, ApiSettings(stop_on_defrag=is_told)) as client:
-        heard: list[int] = []
+    async with serving(tmp_path, ApiSettings(stop_on_defrag=stop_on_defrag)) as client:
+        statuses: list[int] = []
         health = client.services.health
         set_serving = health.set_serving
 
-        def noted(service: str, is_serving: bool) -> None:
+        def record_status(service: str, is_serving: bool) -> None:
             set_serving(service, is_serving)
-            heard.append(HealthCheckResponse.FromString(health.response("") or b"").status)
+            statuses.append(HealthCheckResponse.FromString(health.response("") or b"").status)
 
-        health.set_serving = noted  # type: ignore[method-assign]  # what it was told, in order
+        health.set_serving = record_status
         await client.call(PREFIX + "Defragment", pb.DefragmentRequest(), pb.DefragmentResponse)
-        expected = [HealthCheckResponse.NOT_SERVING, HealthCheckResponse.SERVING] if is_told else []
-        assert heard == expected
+        expected = [HealthCheckResponse.NOT_SERVING, HealthCheckResponse.SERVING] if stop_on_defrag else []
+        assert statuses == expected
 
 
 @on_loop
@@ -107,19 +107,19 @@ async def test_a_downgrade_can_be_validated_enabled_and_cancelled(tmp_path: Path
     async with serving(tmp_path) as client:
         await until(lambda: client.services.member.admin_state.members.cluster_version != "")
 
-        async def ask(action: int, version: str) -> str:
-            request = pb.DowngradeRequest(action=action, version=version)  # type: ignore[arg-type]  # enums are ints
+        async def call_downgrade(action: int, version: str) -> str:
+            request = pb.DowngradeRequest(action=action, version=version)
             return (await client.call(PREFIX + "Downgrade", request, pb.DowngradeResponse)).version
 
-        assert await ask(pb.DowngradeRequest.VALIDATE, "3.5.0") == "3.6"
-        assert await ask(pb.DowngradeRequest.ENABLE, "3.5.0") == "3.6"
+        assert await call_downgrade(pb.DowngradeRequest.VALIDATE, "3.5.0") == "3.6"
+        assert await call_downgrade(pb.DowngradeRequest.ENABLE, "3.5.0") == "3.6"
         assert (await status(client)).downgradeInfo.targetVersion == "3.5.0"
         with pytest.raises(Refused, match="cluster has a downgrade job in progress"):
-            await ask(pb.DowngradeRequest.ENABLE, "3.5.0")
-        assert await ask(pb.DowngradeRequest.CANCEL, "") == "3.6"
+            await call_downgrade(pb.DowngradeRequest.ENABLE, "3.5.0")
+        assert await call_downgrade(pb.DowngradeRequest.CANCEL, "") == "3.6"
         with pytest.raises(Refused, match="invalid downgrade target version"):
-            await ask(pb.DowngradeRequest.VALIDATE, "3.4.0")
+            await call_downgrade(pb.DowngradeRequest.VALIDATE, "3.4.0")
         with pytest.raises(Refused, match="wrong downgrade target version format"):
-            await ask(pb.DowngradeRequest.VALIDATE, "x")
+            await call_downgrade(pb.DowngradeRequest.VALIDATE, "x")
         with pytest.raises(Refused, match="unknown method"):
-            await ask(7, "3.5.0")
+            await call_downgrade(7, "3.5.0")

@@ -11,7 +11,7 @@ from etcdcore.rpc.calls import MethodTable, StreamMethod
 from tests.unit.etcdcore.api.harness import FakeCall
 
 
-def _ask(request: ServerReflectionRequest, path: str = PATHS[0]) -> ServerReflectionResponse:
+def _reflect(request: ServerReflectionRequest, path: str = PATHS[0]) -> ServerReflectionResponse:
     table, call = MethodTable(), FakeCall()
     add_health(table, HealthService())
     add_reflection(table)
@@ -35,7 +35,7 @@ def _file_names(response: ServerReflectionResponse) -> list[str]:
 
 @pytest.mark.parametrize("path", PATHS)
 def test_services_are_listed_by_name(path: str) -> None:
-    response = _ask(ServerReflectionRequest(list_services="*"), path)
+    response = _reflect(ServerReflectionRequest(list_services="*"), path)
     assert [service.name for service in response.list_services_response.service] == [
         "grpc.health.v1.Health",
         "grpc.reflection.v1.ServerReflection",
@@ -44,14 +44,14 @@ def test_services_are_listed_by_name(path: str) -> None:
 
 
 def test_a_file_is_returned_with_all_its_imports() -> None:
-    by_symbol = _file_names(_ask(ServerReflectionRequest(file_containing_symbol="v3lockpb.Lock")))
+    by_symbol = _file_names(_reflect(ServerReflectionRequest(file_containing_symbol="v3lockpb.Lock")))
     assert len(by_symbol) == len(set(by_symbol)) > 2
-    assert _file_names(_ask(ServerReflectionRequest(file_by_filename=by_symbol[0]))) == by_symbol
+    assert _file_names(_reflect(ServerReflectionRequest(file_by_filename=by_symbol[0]))) == by_symbol
 
 
 @pytest.mark.parametrize("symbol", ["etcdserverpb.KV.Range", "mvccpb.KeyValue", "etcdserverpb.RangeRequest.SortOrder"])
 def test_methods_messages_and_enums_are_found(symbol: str) -> None:
-    assert _file_names(_ask(ServerReflectionRequest(file_containing_symbol=symbol)))
+    assert _file_names(_reflect(ServerReflectionRequest(file_containing_symbol=symbol)))
 
 
 @pytest.mark.parametrize(
@@ -64,13 +64,13 @@ def test_methods_messages_and_enums_are_found(symbol: str) -> None:
     ],
 )
 def test_unknown_symbols_files_and_extensions_are_not_found(request_: ServerReflectionRequest) -> None:
-    assert _ask(request_).error_response.error_code == NOT_FOUND
+    assert _reflect(request_).error_response.error_code == NOT_FOUND
 
 
 def test_listing_the_extensions_of_a_type_without_any_succeeds() -> None:
-    response = _ask(ServerReflectionRequest(all_extension_numbers_of_type="mvccpb.KeyValue"))
+    response = _reflect(ServerReflectionRequest(all_extension_numbers_of_type="mvccpb.KeyValue"))
     assert response.all_extension_numbers_response.base_type_name == "mvccpb.KeyValue"
 
 
 def test_an_empty_request_is_an_invalid_argument() -> None:
-    assert _ask(ServerReflectionRequest(host="h")).error_response.error_code == INVALID_ARGUMENT
+    assert _reflect(ServerReflectionRequest(host="h")).error_response.error_code == INVALID_ARGUMENT

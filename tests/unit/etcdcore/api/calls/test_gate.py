@@ -69,7 +69,7 @@ async def test_a_token_identifies_the_caller_in_either_metadata_key(tmp_path: Pa
     async with running(quick_config(tmp_path)) as (member, _):
         gate = Gate(member, ApiSettings())
         found = gate.identify(call_with(token="rubbish"))
-        assert isinstance(found, Identity) and found.user == "", "nobody asks while auth is off"
+        assert isinstance(found, Identity) and found.user == "", "tokens are ignored while auth is off"
         await enable(member)
         token = token_of(member, "u")
         for metadata in ({"token": token}, {"authorization": token}, {"authorization": f"Bearer {token}"}):
@@ -89,10 +89,10 @@ async def test_with_client_cert_auth_the_common_name_is_the_user_unless_there_is
     async with running(quick_config(tmp_path)) as (member, _):
         await enable(member)
 
-        def identify(common_name: str, is_asked: bool, **metadata: str) -> object:
+        def identify(common_name: str, client_cert_auth: bool, **metadata: str) -> object:
             call = FakeCall(metadata)
             Call.__init__(call, metadata, "test", common_name)
-            found = Gate(member, ApiSettings(client_cert_auth=is_asked)).identify(call)
+            found = Gate(member, ApiSettings(client_cert_auth=client_cert_auth)).identify(call)
             return found.user if isinstance(found, Identity) else found
 
         assert identify("u", True) == "u"
@@ -106,15 +106,15 @@ async def test_with_client_cert_auth_the_common_name_is_the_user_unless_there_is
 async def test_a_single_member_attaches_the_caller_only_when_authentication_is_enabled(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         gate = Gate(member, ApiSettings())
-        put, nobody = Put(b"a", b""), Identity("", 0)
-        assert gate.attach_caller(nobody, put) is put
+        put, anonymous = Put(b"a", b""), Identity("", 0)
+        assert gate.attach_caller(anonymous, put) is put
         await enable(member)
         user = Identity("u", member.admin_state.auth.revision)
         admitted = gate.attach_caller(user, put)
         assert isinstance(admitted, AsUser) and admitted.command is put
         assert (admitted.user_name, admitted.auth_revision) == ("u", user.auth_revision)
-        assert isinstance(gate.attach_caller(nobody, put), AsUser), "he is refused when it is applied, as by etcd"
-        assert gate.attach_caller(nobody, LeaseGrant(1, 5)) == UserNameEmpty()
+        assert isinstance(gate.attach_caller(anonymous, put), AsUser), "refused only at apply, as in etcd"
+        assert gate.attach_caller(anonymous, LeaseGrant(1, 5)) == UserNameEmpty()
         assert gate.attach_caller(user, Compaction(1)) == PermissionDenied()
         assert isinstance(gate.attach_caller(Identity("root", 9), Compaction(1)), AsUser)
 
@@ -131,13 +131,13 @@ async def test_a_member_of_a_larger_cluster_attaches_the_caller_to_every_command
 @on_loop
 async def test_alarms_refuse_commands_before_they_enter_the_log(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
-        gate, nobody = Gate(member, ApiSettings()), Identity("", 0)
+        gate, anonymous = Gate(member, ApiSettings()), Identity("", 0)
         await member.admin.activate_alarm(member.member_id, ALARM_NOSPACE)
-        assert gate.attach_caller(nobody, Put(b"a", b"")) == NoSpace()
-        assert gate.attach_caller(nobody, Txn((), (), (Put(b"a", b""),))) == NoSpace()
-        assert isinstance(gate.attach_caller(nobody, DeleteRange(b"a")), AsUser)
+        assert gate.attach_caller(anonymous, Put(b"a", b"")) == NoSpace()
+        assert gate.attach_caller(anonymous, Txn((), (), (Put(b"a", b""),))) == NoSpace()
+        assert isinstance(gate.attach_caller(anonymous, DeleteRange(b"a")), AsUser)
         await member.admin.activate_alarm(member.member_id, ALARM_CORRUPT)
-        assert gate.attach_caller(nobody, DeleteRange(b"a")) == ClusterCorrupt()
+        assert gate.attach_caller(anonymous, DeleteRange(b"a")) == ClusterCorrupt()
 
 
 @on_loop
@@ -283,17 +283,17 @@ async def test_every_method_except_authenticate_health_and_reflection_refuses_an
     open_to_all = ("/etcdserverpb.Auth/Authenticate", "/grpc.")
     async with running(quick_config(tmp_path)) as (member, _):
         await enable(member)
-        asked = [path for path in build_services(member).table.methods if not path.startswith(open_to_all)]
-    assert len(asked) > 40
+        guarded_paths = [path for path in build_services(member).table.methods if not path.startswith(open_to_all)]
+    assert len(guarded_paths) > 40
     async with serving(tmp_path / "other") as client:
         await enable(client.services.member)
-        for path in asked:
+        for path in guarded_paths:
             method = client.services.table.methods[path]
             with pytest.raises(Refused) as refused:
                 if hasattr(method, "call"):
-                    await client.call(path, _request_of(path), pb.ResponseHeader, {"token": "nobody.1"})
+                    await client.call(path, _request_of(path), pb.ResponseHeader, {"token": "unknown.1"})
                 else:
-                    stream = client.open(path, {"token": "nobody.1"})
+                    stream = client.open(path, {"token": "unknown.1"})
                     stream.listener.message_received(_request_of(path))
                     answer = await stream.read(pb.WatchResponse)
                     assert answer.canceled and "invalid auth token" in answer.cancel_reason, path

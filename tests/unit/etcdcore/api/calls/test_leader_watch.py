@@ -14,21 +14,24 @@ def _open(watch: LeaderWatch, metadata: dict[str, str]) -> FakeCall:
 
 def test_only_streams_that_require_a_leader_end_three_election_timeouts_after_its_loss() -> None:
     watch = LeaderWatch(1.0)
-    asked, over = _open(watch, {"hasleader": "true"}), _open(watch, {"hasleader": "true"})
+    requiring, finished = _open(watch, {"hasleader": "true"}), _open(watch, {"hasleader": "true"})
     others = [_open(watch, {}), _open(watch, {"hasleader": "false"})]
-    watch.forget(over)
+    watch.forget(finished)
     watch.poll(True, 10.0)
     watch.poll(False, 10.5)
     watch.poll(False, 13.0)
-    assert not asked.is_done
+    assert not requiring.is_done
     watch.poll(False, 13.1)
-    assert asked.status is not None and (asked.status.code, asked.status.text) == (14, "etcdserver: no leader")
-    assert not over.is_done and not any(call.is_done for call in others)
+    assert requiring.status is not None and (requiring.status.code, requiring.status.text) == (
+        14,
+        "etcdserver: no leader",
+    )
+    assert not finished.is_done and not any(call.is_done for call in others)
 
 
 def test_streams_stay_open_if_a_leader_is_elected_in_time() -> None:
     watch = LeaderWatch(1.0)
-    asked = _open(watch, {"hasleader": "true"})
+    requiring = _open(watch, {"hasleader": "true"})
     for now_s, has_leader in ((0.0, False), (2.9, False), (3.0, True), (5.9, False)):
         watch.poll(has_leader, now_s)
-    assert not asked.is_done
+    assert not requiring.is_done

@@ -83,14 +83,14 @@ async def test_cancelling_a_call_cancels_its_handler_and_frees_its_slot(
     monkeypatch.setattr(tasks, "CALLS_MAX", 2)
     async with _serving() as calls:
         method = TaskMethod("/s/m", calls, _forever)
-        for turns in (0, 1, 3):  # With 0, the task has not started yet.
+        for iteration_count in (0, 1, 3):  # With 0, the task has not started yet.
             gone = [FakeCall(), FakeCall()]
             for call in gone:
                 method.call(b"", call)
             refused = FakeCall()
             method.call(b"", refused)
             assert refused.status is not None and refused.status.text == "etcdserver: too many requests"
-            for _ in range(turns):
+            for _ in range(iteration_count):
                 await asyncio.sleep(0)
             for call in gone:
                 call.is_done = True

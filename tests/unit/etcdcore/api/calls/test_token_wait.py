@@ -19,16 +19,16 @@ from tests.unit.etcdcore.member.fakes import on_loop
 from tests.waiting import until
 
 
-@pytest.mark.parametrize("knows_of_users", [True, False])
+@pytest.mark.parametrize("has_auth_enabled", [True, False])
 @on_loop
-async def test_a_lagging_member_accepts_a_new_token(knows_of_users: bool, tmp_path: Path) -> None:
+async def test_a_lagging_member_accepts_a_new_token(has_auth_enabled: bool, tmp_path: Path) -> None:
     async with ensemble(tmp_path, PATIENT) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
-        if knows_of_users:
+        if has_auth_enabled:
             await enable(follower)
         three.cut.add(follower.config.name)
-        if not knows_of_users:
+        if not has_auth_enabled:
             await enable(leader)
         login = await leader.admin.decide(authenticate("u", "abcdefghijklmnop"))
         assert isinstance(login, AuthenticateResult)
@@ -65,8 +65,7 @@ async def test_tokens_with_a_forged_log_index_are_refused_and_hold_bounded_memor
             for call in calls:
                 client.services.table.unary[PUT].call(request, call)
             assert "too many requests" in str(calls[-1].status)
-            # noqa: B023  # The lambda is used within this iteration.
-            await until(lambda: all(call.is_done for call in calls))
+            await until(lambda: all(call.is_done for call in calls))  # noqa: B023  # Used within this iteration.
             assert "invalid auth token" in str(calls[0].status)
         for index in ("999999", "", "-1", "²", "9" * 5000):
             with pytest.raises(Refused, match="invalid auth token"):

@@ -19,11 +19,11 @@ from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 
 
 async def put(client: Client, key: bytes, value: bytes = b"v", **fields: int) -> pb.PutResponse:
-    return await client.call(PUT, pb.PutRequest(key=key, value=value, **fields), pb.PutResponse)  # type: ignore[arg-type]  # bools among the ints
+    return await client.call(PUT, pb.PutRequest(key=key, value=value, **fields), pb.PutResponse)
 
 
 async def get(client: Client, key: bytes, range_end: bytes = b"", **fields: int) -> pb.RangeResponse:
-    request = pb.RangeRequest(key=key, range_end=range_end, **fields)  # type: ignore[arg-type]  # bools among the ints
+    request = pb.RangeRequest(key=key, range_end=range_end, **fields)
     return await client.call(RANGE, request, pb.RangeResponse)
 
 
@@ -104,7 +104,7 @@ async def test_a_write_on_a_stalled_disk_times_out_but_is_applied_later(tmp_path
         assert (await get(client, b"late")).kvs[0].version == 2
 
 
-class Asking(Recorder):
+class CallingListener(Recorder):
     """A listener that makes a call when the first revision is applied, while later committed ones are pending."""
 
     def __init__(self, client: Client, path: str, request: Message) -> None:
@@ -121,7 +121,7 @@ class Asking(Recorder):
             self._method.call(self._request.SerializeToString(), self.call)
 
 
-class Leaving(Asking):
+class DisconnectingListener(CallingListener):
     """Makes the call like its base class, and disconnects at the next revision."""
 
     def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
@@ -140,10 +140,10 @@ LINEARIZABLE = {
 @pytest.mark.parametrize("path", LINEARIZABLE)
 async def test_a_linearizable_read_waits_for_everything_committed_before_it_arrived(tmp_path: Path, path: str) -> None:
     async with serving(tmp_path, entry_commands_max=1) as client:
-        asking = Asking(client, path, LINEARIZABLE[path])
-        client.services.member.subscribe(asking)
+        listener = CallingListener(client, path, LINEARIZABLE[path])
+        client.services.member.subscribe(listener)
         await asyncio.gather(*(put(client, b"k", b"%d" % number) for number in range(5)))
-        call = asking.call
+        call = listener.call
         assert call is not None and call.is_done
         answer = (pb.RangeResponse if path == RANGE else pb.TxnResponse).FromString(call.sent[0])
         assert answer.header.revision == 6
@@ -153,10 +153,10 @@ async def test_a_linearizable_read_waits_for_everything_committed_before_it_arri
 @pytest.mark.parametrize("path", LINEARIZABLE)
 async def test_a_disconnected_client_is_not_answered(tmp_path: Path, path: str) -> None:
     async with serving(tmp_path, entry_commands_max=1) as client:
-        asking = Leaving(client, path, LINEARIZABLE[path])
-        client.services.member.subscribe(asking)
+        listener = DisconnectingListener(client, path, LINEARIZABLE[path])
+        client.services.member.subscribe(listener)
         await asyncio.gather(*(put(client, b"k") for _ in range(5)))
-        assert asking.call is not None and asking.call.sent == []
+        assert listener.call is not None and listener.call.sent == []
 
 
 @on_loop

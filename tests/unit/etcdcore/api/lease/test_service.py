@@ -157,14 +157,14 @@ async def test_time_to_live_reports_the_remaining_ttl_and_the_sorted_keys(tmp_pa
         for key in (b"b", b"a"):
             await attach(client, key, granted.ID)
 
-        async def ask(lease_id: int, with_keys: bool) -> tuple[int, int, list[bytes]]:
+        async def time_to_live(lease_id: int, with_keys: bool) -> tuple[int, int, list[bytes]]:
             request = pb.LeaseTimeToLiveRequest(ID=lease_id, keys=with_keys)
             answer = await client.call(TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)
             return answer.TTL, answer.grantedTTL, list(answer.keys)
 
-        assert await ask(granted.ID, True) == (99, 100, [b"a", b"b"])
-        assert await ask(granted.ID, False) == (99, 100, [])
-        assert await ask(5, True) == (-1, 0, [])
+        assert await time_to_live(granted.ID, True) == (99, 100, [b"a", b"b"])
+        assert await time_to_live(granted.ID, False) == (99, 100, [])
+        assert await time_to_live(5, True) == (-1, 0, [])
 
 
 @on_loop

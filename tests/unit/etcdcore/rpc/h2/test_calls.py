@@ -30,7 +30,7 @@ REQUEST: Final = (
 )
 
 
-class Asked(UnaryMethod):
+class RecordingMethod(UnaryMethod):
     """A unary method that records its requests and calls, and leaves replying to the test."""
 
     def __init__(self) -> None:
@@ -59,33 +59,33 @@ class Socket(asyncio.WriteTransport):
         self.written.set()
 
 
-def greeted(has_call: bool) -> tuple[H2Protocol, Asked, Socket]:
+def connected(has_call: bool) -> tuple[H2Protocol, RecordingMethod, Socket]:
     """Returns a connection after its handshake, with its method and socket. `has_call` adds one unanswered call."""
-    table, method, socket = MethodTable(), Asked(), Socket()
+    table, method, socket = MethodTable(), RecordingMethod(), Socket()
     table.add(method)
     protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
     protocol.connection_made(socket)
     protocol.data_received(PREFACE + encode_settings([]))
     if has_call:
-        protocol.data_received(encode_frame(HEADERS, FLAG_END_HEADERS, 1, Client(greets=False).block(REQUEST)))
+        protocol.data_received(encode_frame(HEADERS, FLAG_END_HEADERS, 1, Client(handshake=False).block(REQUEST)))
         protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, encode_message(b"request")))
     socket.writes.clear()
     socket.written.clear()
     return protocol, method, socket
 
 
-def converse(talk: Callable[[H2Protocol, Asked], None]) -> MethodTable:
+def run_script(script: Callable[[H2Protocol, RecordingMethod], None]) -> MethodTable:
     """Runs `script` on a connection without a socket that has received the headers of one request."""
     table = MethodTable()
-    method = Asked()
+    method = RecordingMethod()
     table.add(method)
 
     async def run() -> None:
         protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
         protocol.data_received(PREFACE + encode_settings([]))
-        protocol.data_received(encode_frame(HEADERS, FLAG_END_HEADERS, 1, Client(greets=False).block(REQUEST)))
+        protocol.data_received(encode_frame(HEADERS, FLAG_END_HEADERS, 1, Client(handshake=False).block(REQUEST)))
         protocol.connection.take_bytes()
-        talk(protocol, method)
+        script(protocol, method)
 
     asyncio.run(run())
     return table
@@ -100,7 +100,7 @@ def status(protocol: H2Protocol) -> str:
 
 
 def test_a_request_split_across_frames_is_delivered_once_and_its_buffer_is_released() -> None:
-    def talk(protocol: H2Protocol, method: Asked) -> None:
+    def script(protocol: H2Protocol, method: RecordingMethod) -> None:
         message = encode_message(b"request")
         protocol.data_received(encode_frame(DATA, 0, 1, message[:3]))
         protocol.data_received(encode_frame(DATA, 0, 1, message[3:]))
@@ -110,21 +110,21 @@ def test_a_request_split_across_frames_is_delivered_once_and_its_buffer_is_relea
         method.calls[0].reply(b"answer")
         assert status(protocol) == str(OK) and not protocol.connection.streams
 
-    assert converse(talk).handled == {(PATH, OK): 1}
+    assert run_script(script).handled == {(PATH, OK): 1}
 
 
 def test_a_second_request_message_fails_a_unary_call() -> None:
-    def talk(protocol: H2Protocol, method: Asked) -> None:
+    def script(protocol: H2Protocol, method: RecordingMethod) -> None:
         protocol.data_received(encode_frame(DATA, FLAG_END_STREAM, 1, 2 * encode_message(b"request")))
         assert len(method.requests) <= 1
         assert status(protocol) == str(INTERNAL)
 
-    assert converse(talk).handled == {(PATH, INTERNAL): 1}
+    assert run_script(script).handled == {(PATH, INTERNAL): 1}
 
 
 @on_loop
 async def test_a_ping_ack_is_sent_together_with_the_pending_response() -> None:
-    protocol, method, socket = greeted(has_call=True)
+    protocol, method, socket = connected(has_call=True)
     protocol.data_received(encode_ping(bytes(8), False))
     method.calls[0].reply(b"answer")
     await socket.written.wait()
@@ -133,7 +133,7 @@ async def test_a_ping_ack_is_sent_together_with_the_pending_response() -> None:
 
 @on_loop
 async def test_pings_are_answered_even_if_the_open_call_never_is() -> None:
-    protocol, _, socket = greeted(has_call=True)
+    protocol, _, socket = connected(has_call=True)
     for _ in range(2):
         protocol.data_received(encode_ping(bytes(8), False))
         await socket.written.wait()
@@ -143,14 +143,14 @@ async def test_pings_are_answered_even_if_the_open_call_never_is() -> None:
 
 @on_loop
 async def test_without_a_call_a_ping_is_answered_at_once() -> None:
-    protocol, _, socket = greeted(has_call=False)
+    protocol, _, socket = connected(has_call=False)
     protocol.data_received(encode_ping(bytes(8), False))
     assert socket.writes == [[PING]]
 
 
 @on_loop
 async def test_a_delayed_ping_ack_does_not_delay_other_frames() -> None:
-    protocol, _, socket = greeted(has_call=True)
+    protocol, _, socket = connected(has_call=True)
     protocol.data_received(encode_ping(bytes(8), False) + encode_settings([]))
     assert socket.writes == [[PING, SETTINGS]]
 
@@ -171,11 +171,11 @@ class PausableSocket(Socket):
 @on_loop
 @pytest.mark.usefixtures("one_step_per_slice")
 async def test_a_deep_pipeline_is_read_in_order_and_cancelled_in_slices_while_others_are_served() -> None:
-    table, method, socket = MethodTable(), Asked(), PausableSocket()
+    table, method, socket = MethodTable(), RecordingMethod(), PausableSocket()
     table.add(method)
     protocol = H2Protocol(Owner(), table, RpcLimits(), "client", "", False)
     protocol.connection_made(socket)
-    client = Client(greets=False)
+    client = Client(handshake=False)
     requests = [b"%d" % number for number in range(2000)]
     frames = [PREFACE, encode_settings([])]
     for number, request in enumerate(requests):
@@ -183,7 +183,7 @@ async def test_a_deep_pipeline_is_read_in_order_and_cancelled_in_slices_while_ot
         frames.append(encode_frame(DATA, FLAG_END_STREAM, 2 * number + 1, encode_message(request)))
     protocol.data_received(b"".join(frames))
     assert socket.is_paused and len(method.requests) < 500
-    assert greeted(True)[1].requests == [b"request"]
+    assert connected(True)[1].requests == [b"request"]
     await until(lambda: not socket.is_paused)
     assert method.requests == requests
     protocol.connection_lost(None)

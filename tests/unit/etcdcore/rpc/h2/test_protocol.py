@@ -26,7 +26,7 @@ class Owner(H2Owner):
         self.closed.set()
 
     def open_exchange(self, protocol: H2Protocol, stream: Stream, head: RequestHead) -> PlainExchange:
-        raise AssertionError("nobody asks for a page here")
+        raise AssertionError("this test makes no plain HTTP request")
 
 
 def test_go_away_succeeds_on_a_connection_that_the_client_has_just_closed() -> None:
