@@ -1,4 +1,7 @@
-"""A ZooKeeper server whose tree lives in an etcd v3 keyspace."""
+"""A ZooKeeper server that stores its tree in an etcd v3 keyspace.
+
+Start with `cli` for the commands and `server` for the running process. docs/api.md lists the public API.
+"""
 
 __all__: list[str] = []
 

@@ -1,7 +1,7 @@
-"""The error codes that travel in replies, and what goes wrong beyond them.
+"""ZooKeeper's error codes, and the exceptions that close a client connection.
 
-A code is an answer: the client asked for something that is not allowed. A `ProtocolError` ends the connection: its
-bytes or their order break the protocol. Source: ZooKeeper KeeperException.Code.
+An error code is sent in a reply and rejects one request. A `ProtocolError` closes the connection.
+Source: ZooKeeper KeeperException.Code.
 """
 
 from typing import Final
@@ -32,8 +32,8 @@ QUOTA_EXCEEDED: Final = -125
 
 
 class ProtocolError(Exception):
-    """A client's bytes break the protocol: its connection is closed, nobody else notices."""
+    """A client violated the protocol. The server closes that client's connection, and no other is affected."""
 
 
 class ClientSentAway(ProtocolError):
-    """The client did nothing wrong, but has to try another server: its connection is closed without an answer."""
+    """This server cannot serve a well-behaved client. It closes the connection, so that the client tries another."""

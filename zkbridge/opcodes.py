@@ -1,8 +1,7 @@
-"""Operation codes: the one place for their numbers. Source: ZooKeeper ZooDefs.OpCode.
+"""The opcodes of ZooKeeper's client protocol. Source: ZooDefs.OpCode; docs/zookeeper-protocol.md#opcodes.
 
-Which record a request carries, and who answers it, stands in one table each: `server.read_requests` for what reads,
-`server.write_requests` for what writes, and `jute.multi` for the operations of a multi. What clients expect is in
-docs/zookeeper-protocol.md#opcodes.
+Three tables map an opcode to its record and handler: `read_requests` and `write_requests` in `zkbridge.server`, and
+`jute.multi` for the operations of a multi. A single table here would have to import the higher layers.
 """
 
 from typing import Final
@@ -40,7 +39,7 @@ CLOSE_SESSION: Final = -11
 CREATE_SESSION: Final = -10
 ERROR: Final = -1
 SETTLE_PARENTS: Final = -100
-"""The server's own: no client sends it, and it has no answer."""
+"""An internal opcode for the write that repairs parents' pzxid. No client sends it, and it has no reply."""
 
 PING_XID: Final = -2
 
@@ -75,4 +74,4 @@ SHORT_NAMES: Final[dict[int, str]] = {
     CREATE_SESSION: "SESS",
     CLOSE_SESSION: "CLOS",
 }
-"""What `cons` prints as the last operation of a connection."""
+"""The abbreviations that the four-letter word `cons` prints for a connection's last operation."""

@@ -1,15 +1,15 @@
-"""How session ids, zxids and addresses are printed. An id is an integer of 64 bits; a zxid is the store's revision."""
+"""Formats session ids, zxids and network addresses as ZooKeeper prints them."""
 
 from ipaddress import IPv6Address
 
 
 def hex_of(number: int) -> str:
-    """A session id or zxid as people read it: as Java's Long.toHexString, a negative number shows its 64 bits."""
+    """Formats a session id or zxid as `0x...`. A negative number is shown as unsigned 64 bits, as in Java."""
     return f"{number & 0xFFFFFFFFFFFFFFFF:#x}"
 
 
 def host_of_java(host: str) -> str:
-    """A client's address as Java's getHostAddress prints it: one of IPv6 with all of its groups, `0:0:0:0:0:0:0:1`."""
+    """Formats an IP address like Java's getHostAddress, which writes all groups of IPv6: `0:0:0:0:0:0:0:1`."""
     if ":" not in host:
         return host
     groups = IPv6Address(host).packed.hex(":", 2).split(":")
@@ -17,10 +17,10 @@ def host_of_java(host: str) -> str:
 
 
 def host_and_port(host: str, port: int) -> str:
-    """As Java's InetSocketAddress prints them."""
+    """Formats `host:port`, with an IPv6 address in brackets."""
     return f"{bracketed(host)}:{port}"
 
 
 def bracketed(host: str) -> str:
-    """As it stands before a port."""
+    """Encloses an IPv6 address in brackets, and returns any other host unchanged."""
     return f"[{host}]" if ":" in host else host

@@ -1,13 +1,14 @@
-"""The jute codec: every record of the ZooKeeper client port, as plain typed classes, usable by itself.
+"""A codec for jute, ZooKeeper's serialization format, with a typed class for every record of the client protocol.
 
-What lives here: `wire` (the only file that packs integers), `schema` (reads `proto/zookeeper.jute`), `generate`
-(writes `records` from it), `records` (generated, one class per record), `multi` (the two list-shaped requests and
-their answer, written by hand), `frames` (a byte stream cut into length-prefixed frames).
-May import: the standard library, nothing of ours outside this room.
+- `records` has one class per record. `generate` writes it from `proto/zookeeper.jute`, which `schema` parses.
+- `multi` has the hand-written records of multi and multiRead.
+- `wire` encodes the primitive types, and `frames` splits a byte stream into length-prefixed frames.
+
+The package is pure and usable on its own. Of zkbridge it imports only `opcodes`.
 
 Invariants:
-1. Decoding any bytes gives a record or raises JuteError; no other exception, and no allocation beyond the frame's size.
-2. What encode wrote, decode reads back equal; what does not fit its wire type raises JuteError on encode.
-3. `records.py` is what `python -m zkbridge.jute.generate` writes; nobody edits it.
-4. Records are values: no field is assigned after construction, so they may be shared.
+1. Decoding any bytes returns a record or raises JuteError. It never allocates more than the frame's size warrants.
+2. Decoding an encoded record gives an equal record. Encoding a value that does not fit its wire type raises JuteError.
+3. `records.py` is the unedited output of `python -m zkbridge.jute.generate`.
+4. Records are immutable, so they may be shared.
 """

@@ -1,9 +1,9 @@
-"""A byte stream cut into frames: `frame: length i32 BE (excludes itself) | body`.
+"""Splits a byte stream into frames: `frame: length i32 BE (excludes itself) | body`.
 
 Invariants:
-1. No byte is copied more than a bounded number of times, however small the pieces in which a frame arrives.
-2. What is held is at most one incomplete frame and what `receive_bytes` was given since the last take.
-3. A refused length stays where it is: every later take meets it again, since the stream has lost its place.
+1. Each byte is copied a bounded number of times, however small the pieces in which a frame arrives.
+2. The buffer holds at most one incomplete frame plus the bytes received since the last `take_frames`.
+3. An invalid length is never consumed. Every later `take_frames` raises again, because the framing is lost.
 """
 
 from typing import Final, final
@@ -11,7 +11,7 @@ from typing import Final, final
 from zkbridge.jute.wire import JuteError, layout, read_int
 
 FRAME_BYTES_MAX_DEFAULT: Final = 0xFFFFF
-"""ZooKeeper's `jute.maxbuffer`: the longest body a server takes, this very length included."""
+"""The default of ZooKeeper's `jute.maxbuffer`: the longest frame body that a server accepts, inclusive."""
 
 _LENGTH_SIZE: Final = 4
 _PACK_LENGTH: Final = layout("i").pack
@@ -19,7 +19,7 @@ _PACK_LENGTH: Final = layout("i").pack
 
 @final
 class FrameSplitter:
-    """Bytes in, bodies out. Raises JuteError at a length that is negative or above the maximum, and ever after."""
+    """Buffers received bytes and returns complete frame bodies. A negative or excessive length raises JuteError."""
 
     __slots__ = ("_buffer", "_frame_bytes_max", "_late", "_position", "_wanted")
 
@@ -27,7 +27,7 @@ class FrameSplitter:
         self._frame_bytes_max: Final = frame_bytes_max
         self._buffer = b""
         self._position = 0
-        # Bytes that came behind an incomplete frame wait here until it is complete (I1).
+        # Bytes that continue an incomplete frame wait here until it is complete (I1).
         self._late: Final = bytearray()
         self._wanted = _LENGTH_SIZE
 
@@ -39,18 +39,20 @@ class FrameSplitter:
         self._late.extend(data)
 
     def buffered_size(self) -> int:
-        """How many bytes are held."""
+        """Returns the number of received bytes that are not yet returned as frames."""
         return len(self._buffer) - self._position + len(self._late)
 
     def peek(self, size: int) -> bytes:
-        """The next bytes of the stream, fewer if fewer came; they stay. A four-letter word is seen with it."""
+        """Returns up to `size` buffered bytes without consuming them. It serves to detect four-letter words."""
         if len(self._buffer) - self._position < size and self._late:
             self._join()
         return self._buffer[self._position : self._position + size]
 
     def take_frames(self) -> list[bytes]:
-        """The bodies of all complete frames. A bad length is raised by the call that meets it first, so that the frames
-        before it are not lost: call again until the list is empty.
+        """Removes and returns the bodies of all complete frames.
+
+        Frames that precede an invalid length are returned first, and the next call raises JuteError. Callers therefore
+        repeat the call until the list is empty.
         """
         frames: list[bytes] = []
         if self._late:
@@ -85,5 +87,5 @@ class FrameSplitter:
 
 
 def encode_frame(body: bytes) -> bytes:
-    """The body behind its length."""
+    """Prefixes the body with its length."""
     return _PACK_LENGTH(len(body)) + body

@@ -1,14 +1,14 @@
-"""The list-shaped records: multi and multiRead requests, and the answer of both.
+"""Encodes and decodes the multi and multiRead requests and their reply.
 
     request:  { MultiHeader(type, false, -1) | record of that type }*  MultiHeader(-1, true, -1)
-    answer:   { MultiHeader(type, false, err) | result of that type }*  MultiHeader(-1, true, -1)
+    reply:    { MultiHeader(type, false, err) | result of that type }*  MultiHeader(-1, true, -1)
 
-Written by hand, because the type in each header says which record follows. Sources: ZooKeeper MultiOperationRecord,
-MultiResponse, Op, CreateOptions.
+These records are hand-written, because the type in each header selects the record that follows. Sources: ZooKeeper
+MultiOperationRecord, MultiResponse, Op, CreateOptions.
 
 Invariants:
-1. A list that ZooKeeper would answer as a whole with MARSHALLINGERROR (-5) raises JuteError, and only such a list.
-2. An operation is not looked into beyond that: versions, TTLs, null paths and a createTTL's flags are the planner's.
+1. Decoding raises JuteError for the malformed lists that ZooKeeper rejects as a whole with MARSHALLINGERROR (-5).
+2. Decoding validates nothing else. The planner checks versions, TTLs, null paths and a createTTL's flags.
 """
 
 from typing import Final, final
@@ -30,7 +30,7 @@ from zkbridge.jute.records import (
     SetDataRequest,
     SetDataResponse,
 )
-from zkbridge.jute.wire import LAYOUT_ERROR, JuteError, layout, out_of_range, read_bool, read_int, short_of
+from zkbridge.jute.wire import LAYOUT_ERROR, JuteError, layout, out_of_range, read_bool, read_int, truncated_record
 
 _TTL_FLAGS_MIN: Final = 5
 
@@ -47,7 +47,7 @@ _END: Final = MultiHeader(-1, True, -1).encode()
 
 @final
 class MultiRequest:
-    """multi (14): (opcode, request) pairs in order; all are done or none."""
+    """A multi request (opcode 14): a list of (opcode, request) pairs that succeed or fail together."""
 
     __slots__ = ("operations",)
 
@@ -63,7 +63,7 @@ class MultiRequest:
             try:
                 type, done = _decode_header(data, offset)
             except LAYOUT_ERROR as error:
-                raise short_of("MultiRequest", error) from None
+                raise truncated_record("MultiRequest", error) from None
             if done:
                 return MultiRequest(operations)
             offset += _HEADER_SIZE
@@ -102,7 +102,7 @@ class MultiRequest:
 
 @final
 class MultiReadRequest:
-    """multiRead (22): (opcode, request) pairs; each is answered on its own, no watch is set."""
+    """A multiRead request (opcode 22): a list of (opcode, request) pairs. Each has its own result and sets no watch."""
 
     __slots__ = ("operations",)
 
@@ -118,7 +118,7 @@ class MultiReadRequest:
             try:
                 type, done = _decode_header(data, offset)
             except LAYOUT_ERROR as error:
-                raise short_of("MultiReadRequest", error) from None
+                raise truncated_record("MultiReadRequest", error) from None
             if done:
                 return MultiReadRequest(operations)
             offset += _HEADER_SIZE
@@ -148,7 +148,10 @@ class MultiReadRequest:
 
 @final
 class MultiResponse:
-    """Answer to both: (type, result) pairs. A delete (2) or check (13) has None, an error (-1) an ErrorResponse."""
+    """The reply to a multi or multiRead: a list of (type, result) pairs.
+
+    The result is None for a delete (2) or check (13), and an ErrorResponse for an error (-1).
+    """
 
     __slots__ = ("results",)
 
@@ -164,7 +167,7 @@ class MultiResponse:
             try:
                 type, done = _decode_header(data, offset)
             except LAYOUT_ERROR as error:
-                raise short_of("MultiResponse", error) from None
+                raise truncated_record("MultiResponse", error) from None
             if done:
                 return MultiResponse(results)
             offset += _HEADER_SIZE
@@ -209,7 +212,7 @@ class MultiResponse:
 
 
 def _decode_header(data: bytes, offset: int) -> tuple[int, bool]:
-    """Type and done; the error that stands behind them counts for nothing, but must be there."""
+    """Decodes a MultiHeader into (type, done). Its error field must be present but is ignored."""
     read_int(data, offset + 5)
     return read_int(data, offset), read_bool(data, offset + 4)
 

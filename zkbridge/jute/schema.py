@@ -1,8 +1,8 @@
-"""Reads a jute schema: text of `proto/zookeeper.jute` to a list of record descriptions.
+"""Parses the jute schema (`proto/zookeeper.jute`) into a list of record descriptions.
 
 Invariants:
-1. A record only names records above it, so the list is in an order in which classes can be written.
-2. `optional` stands on the last field of a record that no other record contains.
+1. A record refers only to earlier records, so the classes can be generated in list order.
+2. `optional` is allowed only on the last field of a record that no other record contains.
 """
 
 import re
@@ -20,7 +20,7 @@ class SchemaError(Exception):
 
 @final
 class Field:
-    """One field: `type` is a built-in type's or a record's name; for a vector, of its elements."""
+    """One field of a record. `type` names a built-in type or a record; for a vector it is the element type."""
 
     __slots__ = ("is_optional", "is_vector", "name", "type")
 
@@ -45,7 +45,7 @@ class Record:
 
 @final
 class Schema:
-    """All records, in file order, and the questions a generator asks about them."""
+    """The parsed schema: all records in file order, with the queries that the code generator needs."""
 
     __slots__ = ("_by_name", "records")
 
@@ -60,7 +60,7 @@ class Schema:
         return type_name in self._by_name
 
     def is_fixed(self, record: Record) -> bool:
-        """Whether the record always has the same size."""
+        """Returns True if the record's encoding always has the same size."""
         return all(
             not field.is_vector
             and not field.is_optional
@@ -69,14 +69,14 @@ class Schema:
         )
 
     def is_hashable(self, record: Record) -> bool:
-        """Whether no field, however deep, is a list."""
+        """Returns True if neither the record nor any nested record has a vector field."""
         return all(
             not field.is_vector and (not self.is_record(field.type) or self.is_hashable(self.record(field.type)))
             for field in record.fields
         )
 
     def size_min(self, type_name: str) -> int:
-        """The fewest bytes a value of the type can take; what bounds a vector's count."""
+        """Returns the smallest encoded size of the type. Decoders use it to reject an impossible vector count."""
         if self.is_record(type_name):
             return sum(
                 0 if field.is_optional else 4 if field.is_vector else self.size_min(field.type)
@@ -86,12 +86,12 @@ class Schema:
 
 
 def snake_case(name: str) -> str:
-    """`lastZxidSeen` to `last_zxid_seen`."""
+    """Converts a camelCase name, for example `lastZxidSeen` to `last_zxid_seen`."""
     return _WORD_START.sub(r"_\1", name).lower()
 
 
 def parse_schema(text: str) -> Schema:
-    """Raises SchemaError."""
+    """Parses the text of a jute schema. Raises SchemaError if it is malformed."""
     parser = _Parser(_tokens(text))
     return Schema(parser.parse_file())
 
@@ -113,7 +113,7 @@ def _tokens(text: str) -> list[str]:
 
 @final
 class _Parser:
-    """Recursive descent over the tokens; one method per line of the grammar."""
+    """A recursive-descent parser for the schema's tokens, with one method per grammar rule."""
 
     __slots__ = ("_names", "_position", "_tokens", "_with_optional")
 

@@ -1,12 +1,12 @@
-"""Bytes of jute's primitive types: the only file of the room that packs integers.
+"""Encodes and decodes jute's primitive types.
 
-Generated code asks `layout` for one precompiled struct per run of fixed-size fields (a length prefix ends a run), and
-handles strings and buffers by slicing. A run of a single int or boolean, which most lengths are, is read by `read_int`
-and `read_bool`: compiled 9 ns instead of 130 for the struct's call and tuple, interpreted a little slower.
+The generated code gets one precompiled struct from `layout` for each run of fixed-size fields (a length prefix ends a
+run), and slices strings and buffers. It reads a single int or boolean, such as most lengths, with `read_int` or
+`read_bool`. Compiled, these take 9 ns against the struct's 130 ns. In the plain build they are slightly slower.
 
 Invariants:
 1. All integers are big-endian two's complement, with no padding.
-2. `LAYOUT_ERROR` is the only exception that reading, or a layout's pack or unpack, raises for typed arguments.
+2. Given arguments of the right types, readers and layouts raise no exception other than `LAYOUT_ERROR`.
 """
 
 import re
@@ -19,27 +19,27 @@ _INT: Final = struct.Struct(">i")
 _LENGTHS_KEPT: Final = 2048
 _LENGTHS: Final = [_INT.pack(length) for length in range(_LENGTHS_KEPT)]
 
-# A surrogate written as UTF-8 (CESU-8, as Java's encoder does it), whole or with its last byte cut off.
+# A surrogate encoded as UTF-8 (CESU-8, as Java writes it), complete or without its last byte.
 _ENCODED_SURROGATE: Final = re.compile(rb"\xed[\xa0-\xbf][\x80-\xbf]?")
 _REPLACEMENT: Final = "\ufffd".encode()
 
 
 class JuteError(Exception):
-    """Bytes that are no such record, or a value that does not fit its wire type."""
+    """The bytes do not decode as the expected record, or a value does not fit its wire type."""
 
 
 def layout(codes: str) -> struct.Struct:
-    """A run of fixed-size fields: `i` int, `q` long, `?` boolean (reads any non-zero byte as true)."""
+    """Compiles a big-endian struct from `i` (int), `q` (long) and `?` (boolean; any non-zero byte reads as true)."""
     return struct.Struct(">" + codes)
 
 
 def pack_length(length: int) -> bytes:
-    """A length or count as an int. Most are small, and those are packed already: a third of the struct's time."""
+    """Encodes a length or count as a 4-byte int. Small values come from a table, which is three times as fast."""
     return _LENGTHS[length] if length < _LENGTHS_KEPT else _INT.pack(length)
 
 
 def read_int(data: bytes, offset: int) -> int:
-    """The int at `offset`, which is not negative. Raises LAYOUT_ERROR if it ends beyond the bytes."""
+    """Reads the 4-byte int at a non-negative `offset`. Raises LAYOUT_ERROR if the data is too short."""
     if offset + 4 > len(data):
         raise LAYOUT_ERROR(f"an int at byte {offset} of {len(data)}")
     number = data[offset] << 24 | data[offset + 1] << 16 | data[offset + 2] << 8 | data[offset + 3]
@@ -47,38 +47,40 @@ def read_int(data: bytes, offset: int) -> int:
 
 
 def read_bool(data: bytes, offset: int) -> bool:
-    """The boolean at `offset`, which is not negative. Raises LAYOUT_ERROR if it lies beyond the bytes."""
+    """Reads the boolean at a non-negative `offset`. Raises LAYOUT_ERROR if the data is too short."""
     if offset >= len(data):
         raise LAYOUT_ERROR(f"a boolean at byte {offset} of {len(data)}")
     return data[offset] != 0
 
 
-def short_of(record: str, error: Exception) -> JuteError:
-    """The error for a record whose fixed-size fields end beyond the bytes at hand."""
+def truncated_record(record: str, error: Exception) -> JuteError:
+    """Returns the error for a record whose data ends within its fixed-size fields."""
     return JuteError(f"{record}: {error}")
 
 
 def out_of_range(record: str, error: Exception) -> JuteError:
-    """The error for an integer (or a length) that does not fit its wire type."""
+    """Returns the error for an integer or length that does not fit its wire type."""
     return JuteError(f"{record}: {error}")
 
 
 def unreasonable_length(field: str, length: int, left: int) -> JuteError:
-    """The error for a length or count that is negative (other than -1) or beyond the bytes left."""
+    """Returns the error for a length or count that is below -1 or exceeds the remaining bytes."""
     return JuteError(f"{field}: length or count {length}, with {left} bytes left")
 
 
 def decode_malformed(raw: bytes) -> str:
-    """Text of bytes that are not UTF-8, as Java's decoder replaces: one U+FFFD per maximal bad sequence.
+    """Decodes invalid UTF-8 as Java does, with one U+FFFD for each maximal invalid sequence.
 
-    Python would give one for each byte of an encoded surrogate, Java gives one for the three (or two, if cut) bytes.
+    For an encoded surrogate Python emits one U+FFFD per byte, but Java emits one for all three (or two, if truncated).
     """
     return _ENCODED_SURROGATE.sub(_REPLACEMENT, raw).decode("utf-8", "replace")
 
 
 def encode_text(text: str) -> bytes:
-    """Text as Java's encoder writes it: UTF-8, but six bytes for a character beyond the first plane, since each half of
-    its surrogate pair is written on its own (CESU-8). Lone surrogates pass as three bytes."""
+    """Encodes text as ZooKeeper's jute does: UTF-8, with six bytes for a character above U+FFFF (CESU-8).
+
+    Each half of a surrogate pair, and each lone surrogate, takes three bytes.
+    """
     if max(text, default="") <= "\uffff":
         return text.encode("utf-8", "surrogatepass")
     halves = text.encode("utf-16-be", "surrogatepass")

@@ -1,7 +1,10 @@
-"""The store's keys and values: znode, children and session records, and back from events to changes.
+"""Maps the ZooKeeper tree to etcd keys and values, and etcd events back to changes of the tree.
 
-Pure. May import tree, types, errors, and its own generated messages. Invariants:
-1. No value holds the revision at which it is written; overrides hold older, known ones only.
-2. The hand-written encoders give the bytes of the generated ones.
-3. A zxid is a revision, converted in `zxid.py` and nowhere else.
+Start with `keys` for the key layout and `records` for the values. `changes` loads the tree and decodes foreign writes.
+The package is pure. It may import tree, types, errors, the backends' interface modules and etcdcore.varint.
+
+Invariants:
+1. No value contains the revision that writes it. An override always holds an older, known revision.
+2. The hand-written encoders produce the same bytes as the generated protobuf classes.
+3. A zxid is a revision of the store.
 """

@@ -1,12 +1,13 @@
-"""From the store's events to changes of the tree: loading it, and revisions that another writer made.
+"""Loads the tree from the store's keys, and converts the events of foreign revisions into tree changes.
 
-A loaded znode is built from its two keys in one go, with each key's own revisions. A foreign revision becomes changes,
-so that watches fire for it; what several operations of one multi did to one key shows as the last state of it.
+Loading builds each znode directly from its two keys and their revisions. A foreign revision is one that this server did
+not plan. It is converted to `Change` objects so that watches fire. If a multi changed one key several times, only the
+final state is visible.
 
 Invariants:
-1. Applying the changes of a revision gives what loading the store at that revision gives, once `plan_settle_parents`
-   has written down what the keys themselves do not say (`unsettled_parents`).
-2. Deletes come before creates, children before parents in deletes, parents before children in creates.
+1. Applying a revision's changes gives the same replica as loading the store at that revision, once
+   `plan_settle_parents` has updated the children keys that `unsettled_parents` lists.
+2. Deletes come before creates. Children are deleted before their parents, and created after them.
 """
 
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -36,7 +37,7 @@ from zkbridge.tree.changes import (
     ZnodeCreated,
     ZnodeDeleted,
 )
-from zkbridge.tree.paths import CONFIG_PATH, SYSTEM_PATHS
+from zkbridge.tree.paths import CONFIG_PATH, SYSTEM_PATHS, parent_of
 from zkbridge.tree.replica import (
     CONFIG_ACL,
     CONFIG_AVERSION,
@@ -48,9 +49,9 @@ from zkbridge.tree.replica import (
 from zkbridge.tree.znode import Znode, is_session_owner
 from zkbridge.types import hex_of
 
-CURE_BAD_KEY: Final = (
+BAD_KEY_HINT: Final = (
     "an etcd client wrote it, or it is damaged: run `etcdcore --data-dir …` on the same directory, "
-    "delete or mend the key with etcdctl, and start again"
+    "delete or repair the key with etcdctl, and start again"
 )
 
 
@@ -61,9 +62,9 @@ async def load_changes(
     revision: int,
     key_revisions: KeyRevisions | None = None,
 ) -> "ReplicaLoader":
-    """Loads a fresh replica from all keys of the tree as of a revision, in key order. Raises KeyspaceError.
+    """Loads an empty replica from the tree's keys at `revision`, which must arrive in key order.
 
-    What the loader returned has found beside the tree is in its attributes.
+    Returns the loader, whose attributes describe the other keys that it found. Raises KeyspaceError.
     """
     loader = ReplicaLoader(replica, keyspace)
     if key_revisions is not None:
@@ -78,10 +79,11 @@ async def load_changes(
 
 @final
 class ReplicaLoader:
-    """Fills a fresh replica, page by page, in key order: children keys before znode keys, parents before children.
+    """Fills an empty replica from pages of keys. They must be in key order, so that parents precede children.
 
-    `has_format`: the tree has its format key; one that was never used has none. `fence_value` names the last writer.
-    `foreign_count` keys were passed over, since they are somebody else's; `foreign_key` is the first.
+    - `has_format` is True if the format key was found. A store that never held a tree has none.
+    - `fence_value` identifies the last writer.
+    - `foreign_count` counts the skipped keys that do not belong to the tree, and `foreign_key` is the first of them.
     """
 
     __slots__ = ("_counts", "_keyspace", "_replica", "fence_value", "foreign_count", "foreign_key", "has_format")
@@ -96,7 +98,7 @@ class ReplicaLoader:
         self.foreign_key = b""
 
     def add(self, events: Sequence[StoreEvent]) -> None:
-        """One page of keys. Raises KeyspaceError that names the key."""
+        """Loads one page of keys. Raises a KeyspaceError that names the bad key."""
         kind_offset = len(self._keyspace.prefix)
         for event in events:
             if len(event.key) > kind_offset:
@@ -109,7 +111,7 @@ class ReplicaLoader:
                 except KeyspaceError as error:
                     if event.key == self._keyspace.format_key:
                         raise
-                    raise KeyspaceError(f"key {event.key!r}: {error}; {CURE_BAD_KEY}") from None
+                    raise KeyspaceError(f"key {event.key!r}: {error}; {BAD_KEY_HINT}") from None
 
     def _add_key(self, event: StoreEvent, kind_offset: int) -> None:
         key = event.key
@@ -149,10 +151,10 @@ class ReplicaLoader:
             znode.mzxid = record.mzxid
 
     def _attach(self, path: str, record: ZnodeRecord, mod_revision: int, create_revision: int) -> Znode:
-        """A new znode under its parent, with the fields in which it differs from one just created."""
+        """Creates a znode from its record and adds it to its parent and to the replica's indexes."""
         replica = self._replica
         slash = path.rfind("/")
-        parent_path = path[:slash] or "/"
+        parent_path = parent_of(path)
         parent = replica.znodes.get(parent_path)
         if parent is None or slash < 0:
             raise KeyspaceError(f"znode {path!r} has no parent in the store")
@@ -175,15 +177,15 @@ class ReplicaLoader:
         return znode
 
     def finish(self, revision: int) -> None:
-        """All pages are in. Raises KeyspaceError on a tree that cannot be."""
+        """Completes the load after the last page. Raises KeyspaceError if an ephemeral has children."""
         znodes = self._replica.znodes
         for paths in self._replica.ephemerals.values():
             for path in paths.ordered():
                 if znodes[path].children is not None:
-                    raise KeyspaceError(f"znode {path!r} is an ephemeral and has children; {CURE_BAD_KEY}")
+                    raise KeyspaceError(f"znode {path!r} is an ephemeral and has children; {BAD_KEY_HINT}")
         for path, (count, pzxid) in self._counts.items():
             znode = znodes.get(path)
-            # An older count belongs to an earlier znode of that path, deleted behind our back.
+            # An older counter belongs to an earlier znode at that path, which an etcd client deleted.
             if znode is not None and pzxid >= znode.czxid:
                 znode.created_count = count
                 znode.pzxid = pzxid
@@ -194,7 +196,7 @@ class ReplicaLoader:
 
 @final
 class ForeignPut:
-    """A znode's key that a foreign revision put."""
+    """A put of a znode's key in a foreign revision, with its decoded value."""
 
     __slots__ = ("create_revision", "mod_revision", "path", "record")
 
@@ -207,9 +209,9 @@ class ForeignPut:
 
 @final
 class ForeignRevision:
-    """The events of one foreign revision, sorted by what they are about, and the keys that no tree could have."""
+    """Groups the events of one foreign revision by kind, and filters out those that would corrupt the tree."""
 
-    __slots__ = ("_is_open", "_keyspace", "_replica", "counts", "deleted", "put", "sessions", "strange")
+    __slots__ = ("_is_open", "_keyspace", "_replica", "counts", "deleted", "problems", "put", "sessions")
 
     def __init__(self, replica: Replica, keyspace: Keyspace) -> None:
         self._replica: Final = replica
@@ -219,12 +221,12 @@ class ForeignRevision:
         self.counts: Final[list[CreatedCountSet]] = []
         self.sessions: Final[list[Change]] = []
         self._is_open: Final[dict[int, bool]] = {}
-        """The sessions that this revision opens or closes."""
-        self.strange: Final[list[str]] = []
-        """What was passed over, a sentence for each key."""
+        """Maps each session that this revision opens to True, and each that it closes to False."""
+        self.problems: Final[list[str]] = []
+        """One message for each ignored key that says why it was ignored."""
 
     def add(self, event: StoreEvent) -> None:
-        """Raises KeyspaceError on a key or value that can't be read."""
+        """Decodes one event and adds it to its group. Raises KeyspaceError if the key or value is malformed."""
         kind_offset = len(self._keyspace.prefix)
         key = event.key
         kind = key[kind_offset]
@@ -250,43 +252,43 @@ class ForeignRevision:
             if isinstance(change, (SessionOpened, SessionClosed)):
                 self._is_open.setdefault(session_id, isinstance(change, SessionOpened))
 
-    def drop_impossible(self) -> None:
-        """Takes out deletes that would leave children behind, and puts that no tree can have."""
+    def drop_invalid(self) -> None:
+        """Removes the deletes that would orphan children and the puts that would make the tree invalid."""
         znodes = self._replica.znodes
         self.put.sort(key=_path_of_put)
         self.deleted.sort(reverse=True)
-        going: set[str] = set()
+        deleting: set[str] = set()
         for path in self.deleted.copy():
-            if not _stays_behind(path, znodes[path].children, going):
-                going.add(path)
+            if not _has_remaining_child(path, znodes[path].children, deleting):
+                deleting.add(path)
             else:
                 self.deleted.remove(path)
-                self.strange.append(f"the key of znode {path!r} was deleted, but not those of its children")
+                self.problems.append(f"the key of znode {path!r} was deleted, but not those of its children")
         owners: dict[str, int] = {}
         for put in self.put.copy():
-            reason = self._why_impossible(put, owners, going)
+            reason = self._invalid_reason(put, owners, deleting)
             if reason == "":
                 owners[put.path] = put.record.owner
             else:
                 self.put.remove(put)
-                self.strange.append(f"the key of znode {put.path!r} was put, but {reason}")
+                self.problems.append(f"the key of znode {put.path!r} was put, but {reason}")
         for change in self.counts.copy():
             path = change.path
-            if path not in owners and (path not in znodes or path in going):
+            if path not in owners and (path not in znodes or path in deleting):
                 self.counts.remove(change)
 
-    def _why_impossible(self, put: ForeignPut, owners: dict[str, int], going: set[str]) -> str:
-        """ "" for a put that a tree can have. `owners`: those of the znodes put so far."""
+    def _invalid_reason(self, put: ForeignPut, owners: dict[str, int], deleting: set[str]) -> str:
+        """Returns why a put would make the tree invalid, or "". `owners` has the owners of the puts accepted so far."""
         path = put.path
         znodes = self._replica.znodes
-        present = path in znodes and path not in going
+        present = path in znodes and path not in deleting
         if path[:1] != "/":
             return "it has no parent"
         if path not in SYSTEM_PATHS:
-            parent = path[: path.rfind("/")] or "/"
+            parent = parent_of(path)
             if parent in owners:
                 parent_owner = owners[parent]
-            elif parent in znodes and parent not in going:
+            elif parent in znodes and parent not in deleting:
                 parent_owner = znodes[parent].owner
             else:
                 return "it has no parent"
@@ -294,10 +296,10 @@ class ForeignRevision:
                 return "its parent is an ephemeral"
             owner = put.record.owner
             if is_session_owner(owner) and not (present and znodes[path].owner == owner):
-                if present and _stays_behind(path, znodes[path].children, going):
-                    return "an ephemeral cannot have its children"
+                if present and _has_remaining_child(path, znodes[path].children, deleting):
+                    return "it has children and so cannot become an ephemeral"
                 if not self._has_session(owner):
-                    return f"its owner {hex_of(owner)} is no session that is open"
+                    return f"its owner {hex_of(owner)} is not an open session"
         return ""
 
     def _has_session(self, session_id: int) -> bool:
@@ -308,14 +310,14 @@ def changes_from_events(
     events: Sequence[StoreEvent],
     replica: Replica,
     keyspace: Keyspace,
-    strange: list[str] | None = None,
+    problems: list[str] | None = None,
     foreign_keys: list[bytes] | None = None,
 ) -> list[Change]:
-    """What one foreign revision does to the tree.
+    """Converts the store's events of one foreign revision into changes of the tree.
 
-    An etcd client may write anything below the prefix. Keys that are none of the tree's are left to him; `foreign_keys`
-    is told of those that were put. What the tree cannot be is passed over, the znode stays as it was, and `strange` is
-    told; the bridge's own next write of that znode puts its key right.
+    An etcd client can write anything below the prefix. Keys that do not belong to the tree are skipped, and those that
+    were put are appended to `foreign_keys`. A write that would make the tree invalid is ignored, with a message in
+    `problems`. The znode then stays as it was, and the server's next write to it repairs its key.
     """
     kind_offset = len(keyspace.prefix)
     foreign = ForeignRevision(replica, keyspace)
@@ -329,24 +331,24 @@ def changes_from_events(
             try:
                 foreign.add(event)
             except KeyspaceError as error:
-                foreign.strange.append(f"key {key!r}: {error}")
-    foreign.drop_impossible()
+                foreign.problems.append(f"key {key!r}: {error}")
+    foreign.drop_invalid()
     znodes = replica.znodes
-    going = set(foreign.deleted)
+    deleting = set(foreign.deleted)
     for put in reversed(foreign.put):  # children first
         path = put.path
         if (
             put.record.reborn
             and path in znodes
             and path not in SYSTEM_PATHS
-            and path not in going
-            and not _stays_behind(path, znodes[path].children, going)
+            and path not in deleting
+            and not _has_remaining_child(path, znodes[path].children, deleting)
         ):
-            going.add(path)
-    changes: list[Change] = [ZnodeDeleted(path) for path in sorted(going, reverse=True)]
+            deleting.add(path)
+    changes: list[Change] = [ZnodeDeleted(path) for path in sorted(deleting, reverse=True)]
     czxids: dict[str, int] = {}
     for put in foreign.put:
-        znode = None if put.path in going else znodes.get(put.path)
+        znode = None if put.path in deleting else znodes.get(put.path)
         _add_put(changes, put, znode)
         czxids[put.path] = _czxid_of(put.record, put.mod_revision, put.create_revision)
     for count in foreign.counts:
@@ -354,17 +356,18 @@ def changes_from_events(
         czxid = 0 if path in SYSTEM_PATHS else czxids[path] if path in czxids else znodes[path].czxid
         changes.append(CreatedCountSet(path, 0, OF_CZXID) if 0 < count.pzxid < czxid else count)
     changes.extend(foreign.sessions)
-    if strange is not None:
-        strange.extend(foreign.strange)
+    if problems is not None:
+        problems.extend(foreign.problems)
     return changes
 
 
 def unsettled_parents(changes: Sequence[Change], replica: Replica, is_read_anew: bool = False) -> list[str]:
-    """Znodes whose count of children or pzxid a fresh load would not find in the store. Call it before applying.
+    """Returns the znodes whose children key is out of date after `changes`. Call it before applying them.
 
-    1. A parent that lost or won a child without a word in its children key: a lease ended by itself, or a foreign hand
-    wrote the child's key alone. 2. A znode that got another czxid, which decides whether its children key counts; but
-    not if the whole tree `is_read_anew`, its children keys too.
+    1. A parent gained or lost a child without a put of its children key, because a lease expired or an etcd client
+       wrote only the child's key.
+    2. A znode got another czxid, which decides whether its children key is valid. This does not apply if `is_reloaded`,
+       because the children keys were then read too.
     """
     settled: set[str] = set()
     deleted: set[str] = set()
@@ -390,17 +393,17 @@ def _path_of_put(put: ForeignPut) -> str:
 
 
 def _czxid_of(record: ZnodeRecord, mod_revision: int, create_revision: int) -> int:
-    """The revision that made a znode whose key has these."""
+    """Returns a znode's czxid, given its record and the revisions of its key."""
     if record.reborn:
         return mod_revision
     if record.czxid:
         return record.czxid
-    # Equal revisions share one integer object; a million of them are 32 MB.
+    # Equal revisions share one int object, which saves 32 MB per million znodes.
     return mod_revision if create_revision == mod_revision else create_revision
 
 
 def _record_without_key(path: str) -> ZnodeRecord:
-    """A system znode is there whether its key is or not: without one it is as on a fresh server."""
+    """Returns the record of a system znode that has no key in the store, as on a fresh server."""
     record = ZnodeRecord()
     record.data = b""
     record.mzxid = 0
@@ -411,9 +414,9 @@ def _record_without_key(path: str) -> ZnodeRecord:
 
 
 def _add_put(changes: list[Change], put: ForeignPut, znode: Znode | None) -> None:
-    """One znode's put as the operations that may have led to it. `znode` is None if it is born here.
+    """Appends the changes that explain a foreign put of a znode's key. `znode` is None if the put creates it.
 
-    Data watches fire for a setData: the put moves mzxid, or has other data or another version.
+    The put counts as a setData, and fires data watches, if it advances mzxid or changes the data or the version.
     """
     path = put.path
     record = put.record
@@ -426,7 +429,7 @@ def _add_put(changes: list[Change], put: ForeignPut, znode: Znode | None) -> Non
         changes.append(ZnodeCreated(path, record.data, record.acl, owner, record.ctime, is_reborn))
         if record.version != 0:
             changes.append(DataSet(path, record.data, record.version, record.mtime, False))
-        is_told = (
+        is_complete = (
             record.aversion == 0
             and czxid == put.mod_revision
             and mzxid == put.mod_revision
@@ -436,7 +439,7 @@ def _add_put(changes: list[Change], put: ForeignPut, znode: Znode | None) -> Non
         is_set = record.mzxid == NO_OVERRIDE or record.data != znode.data or record.version != znode.version
         if is_set:
             changes.append(DataSet(path, record.data, record.version, record.mtime, False))
-        is_told = (
+        is_complete = (
             is_set
             and mzxid == put.mod_revision
             and record.acl == znode.acl
@@ -446,7 +449,7 @@ def _add_put(changes: list[Change], put: ForeignPut, znode: Znode | None) -> Non
             and czxid == znode.czxid
             and not is_reborn
         )
-    if not is_told:
+    if not is_complete:
         changes.append(
             RecordSet(path, record.acl, record.aversion, owner, record.ctime, record.mtime, czxid, mzxid, is_reborn)
         )
@@ -461,11 +464,11 @@ def _session_change(session_id: int, event: StoreEvent, replica: Replica) -> Cha
     return SessionOpened(session_id, timeout_ms, password, bridge)
 
 
-def _stays_behind(path: str, children: Iterable[str] | None, going: set[str]) -> bool:
-    """Whether one of the children is not going."""
+def _has_remaining_child(path: str, children: Iterable[str] | None, deleting: set[str]) -> bool:
+    """Returns True if `path` has a child that is not in `deleting`."""
     if children is not None:
         for name in children:
-            if f"{path}/{name}" not in going:
+            if f"{path}/{name}" not in deleting:
                 return True
     return False
 
@@ -474,11 +477,11 @@ def _session_id_of(digits: bytes) -> int:
     try:
         return session_id_of(digits)
     except ValueError:
-        raise KeyspaceError(f"{digits!r} is no session id") from None
+        raise KeyspaceError(f"{digits!r} is not a session id") from None
 
 
 def _path_of(key: bytes, offset: int) -> str:
     try:
         return key[offset:].decode()
     except UnicodeDecodeError as error:
-        raise KeyspaceError(f"key {key!r} holds no path: {error}") from None
+        raise KeyspaceError(f"key {key!r} does not contain a UTF-8 path: {error}") from None

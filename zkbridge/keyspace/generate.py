@@ -1,8 +1,8 @@
-"""Makes `pb/` from proto/zkbridge/keyspace.proto: `python -m zkbridge.keyspace.generate`, in a checkout.
+"""Generates `pb/` from proto/zkbridge/keyspace.proto. Run `python -m zkbridge.keyspace.generate` in a checkout.
 
-Not used by the server, which reads and writes the records by hand (`records`): the generated classes are for tools, and
-for the tests that hold both to the same bytes. They live in protobuf's default pool under a package and file name of
-our own.
+The server does not use the generated classes, because `records` encodes the values by hand. They are for tools, and for
+the tests that compare both encodings. They register in protobuf's default pool under zkbridge's own package and file
+name.
 """
 
 import re
@@ -19,7 +19,7 @@ _VERSION_CHECK: Final = re.compile(
 
 
 def generate(output: Path) -> None:
-    """Writes the generated modules below `output`, as they lie below the repository."""
+    """Runs protoc and writes the generated modules to `output`/zkbridge/keyspace/pb."""
     output.mkdir(parents=True, exist_ok=True)
     subprocess.run(
         [
@@ -34,7 +34,7 @@ def generate(output: Path) -> None:
         cwd=REPOSITORY,
         check=True,
     )
-    # protoc makes the module refuse any protobuf older than protoc itself. Our lowest declared version loads it.
+    # Removes protoc's check for a runtime as new as itself. The oldest protobuf that we support can load the module.
     module = output / _PB / "keyspace_pb2.py"
     module.write_text(_VERSION_CHECK.sub("", module.read_text()))
 

@@ -1,7 +1,11 @@
-"""The keys of one tree in the store (schema version 1).
+"""The layout of a tree's keys in the store (schema version 1).
 
-`<prefix>format` | `<prefix>n<path>` znode | `<prefix>c<path>` children | `<prefix>s<16 hex digits>` session |
-`<prefix>b<1 to 3 digits>` bridge | `<prefix>w` the writer's fence.
+<prefix>format              the schema version
+<prefix>n<path>             a znode
+<prefix>c<path>             a znode's children key: its count of created children; its mod_revision is the pzxid
+<prefix>s<16 hex digits>    a session
+<prefix>b<1 to 3 digits>    a running server
+<prefix>w                   the writer's fence
 """
 
 from typing import Final, final
@@ -17,14 +21,14 @@ KIND_SESSION: Final = 0x73
 _KIND_BRIDGE: Final = 0x62
 _SLASH: Final = 0x2F
 _OPEN_END: Final = b"\0"
-_PLANNED_ON: Final = ((b"c/", b"c0"), (b"n/", b"n0"), (b"s0", b"sg"))
-"""These intervals behind the prefix hold the keys of children, znodes and sessions."""
+_TREE_RANGES: Final = ((b"c/", b"c0"), (b"n/", b"n0"), (b"s0", b"sg"))
+"""The key ranges, relative to the prefix, that hold children keys, znodes and sessions."""
 _HEX: Final = b"0123456789abcdef"
 
 
 @final
 class Keyspace:
-    """Key builders for one prefix."""
+    """Builds and classifies the keys of the tree that is stored under one prefix."""
 
     __slots__ = ("children_prefix", "fence_key", "format_key", "prefix", "session_prefix", "znode_prefix")
 
@@ -43,38 +47,38 @@ class Keyspace:
         return self.children_prefix + path.encode()
 
     def session_key(self, session_id: int) -> bytes:
-        """Session ids are signed 64 bit; the key shows them as ZooKeeper prints them, 16 digits."""
+        """Returns a session's key, which ends in the id as 16 unsigned hexadecimal digits."""
         return self.session_prefix + b"%016x" % (session_id & 0xFFFFFFFFFFFFFFFF)
 
     def bridge_key(self, bridge_id: str) -> bytes:
         return self.prefix + b"b" + bridge_id.encode()
 
     def is_foreign(self, key: bytes) -> bool:
-        """Whether a key below the prefix is somebody else's, though it may begin like one of the tree's."""
-        place = len(self.prefix)
-        kind = key[place] if len(key) > place else 0
+        """Returns True if a key below the prefix is outside the tree's layout, and so belongs to an etcd client."""
+        offset = len(self.prefix)
+        kind = key[offset] if len(key) > offset else 0
         if kind in (KIND_ZNODE, KIND_CHILDREN):
-            return len(key) < place + 2 or key[place + 1] != _SLASH
+            return len(key) < offset + 2 or key[offset + 1] != _SLASH
         if kind == KIND_SESSION:
-            digits = key[place + 1 :]
+            digits = key[offset + 1 :]
             return len(digits) != 16 or digits.translate(None, _HEX) != b""
         if kind == _KIND_BRIDGE:
-            return not is_bridge_name(key[place + 1 :])
+            return not is_bridge_name(key[offset + 1 :])
         return key != self.format_key and key != self.fence_key
 
     def overlaps(self, key: bytes, range_end: bytes) -> bool:
-        """Whether a key or an interval, given as in etcd's requests, may hold a key that plans rely on."""
+        """Returns True if an etcd request's key or range can include a znode, children or session key."""
         if not range_end:
             if not key.startswith(self.prefix) or self.is_foreign(key):
                 return False
             range_end = key + b"\0"
         return any(
             key < self.prefix + end and (range_end == _OPEN_END or range_end > self.prefix + start)
-            for start, end in _PLANNED_ON
+            for start, end in _TREE_RANGES
         )
 
 
 def session_id_of(digits: bytes) -> int:
-    """The signed session id from a session key's 16 digits."""
+    """Parses the 16 hexadecimal digits of a session's key into the signed session id."""
     number = int(digits, 16)
     return number - 2**64 if number >= 2**63 else number

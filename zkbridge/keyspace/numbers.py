@@ -1,12 +1,12 @@
-"""Integers of a fixed size, lowest byte first, read where they lie: in the keyspace's values, in notes. Pure."""
+"""Reads fixed-size little-endian integers from stored values and transaction notes, without copying."""
 
 from mypy_extensions import i64
 
 
 def read_fixed(data: bytes, offset: i64, size: i64) -> i64:
-    """The signed number in `size` bytes, lowest first. Raises IndexError if it ends beyond the data.
+    """Reads a signed little-endian integer of `size` bytes. Raises IndexError if the data is too short.
 
-    Compiled, it costs a fifth of what a struct asks for each of its fields.
+    In the compiled build this costs a fifth of unpacking one field with `struct`.
     """
     end = offset + size - 1
     highest: i64 = data[end]
@@ -18,5 +18,5 @@ def read_fixed(data: bytes, offset: i64, size: i64) -> i64:
 
 
 def read_length(data: bytes, offset: i64) -> i64:
-    """The unsigned number in four bytes, lowest first. Raises IndexError if it ends beyond the data."""
+    """Reads an unsigned little-endian integer of four bytes. Raises IndexError if the data is too short."""
     return read_fixed(data, offset, 4) & 0xFFFFFFFF

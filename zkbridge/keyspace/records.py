@@ -1,11 +1,11 @@
-"""Values of the store's keys, to bytes and back. The messages are those of proto/zkbridge/keyspace.proto.
+"""Encodes and decodes the values of the tree's keys, which are the messages of proto/zkbridge/keyspace.proto.
 
-Written by hand: a generated class costs several times as much to fill or to read, and ties the server to one protobuf
-runtime. The bytes are those of the generated code (fields in order of their numbers); a property test holds that.
+The codec is hand-written because the generated classes are several times slower and would tie the server to one
+protobuf runtime. A property test checks that both produce the same bytes (fields in order of their numbers).
 
 Znode: 09 ctime i64 LE | 11 mtime i64 LE | 1d version i32 LE | 22 length, data | 2d aversion i32 LE | 31 owner i64 LE |
-3a length, AclEntry | 41 mzxid i64 LE | 49 czxid i64 LE | 50 reborn. Lengths are varints. Only the first three are
-always there.
+3a length, AclEntry | 41 mzxid i64 LE | 49 czxid i64 LE | 50 reborn. Lengths are varints. Only the first three fields
+are always present. They have a fixed width, so one struct call packs them.
 """
 
 import struct
@@ -17,7 +17,7 @@ from zkbridge.tree.acl import OPEN_ACL, Acl, AclEntry, intern_acl
 from zkbridge.tree.znode import INT32_MAX
 
 NO_OVERRIDE: Final = -1
-"""In place of an mzxid override, which may be 0 (the system znodes)."""
+"""Means that a record does not override its mzxid. Zero cannot serve, because system znodes have mzxid 0."""
 
 _HEAD: Final = struct.Struct("<BqBqBi")
 _HEAD_BYTES: Final = _HEAD.size
@@ -25,7 +25,7 @@ _TAGGED_INT: Final = struct.Struct("<Bi")
 _TAGGED_LONG: Final = struct.Struct("<Bq")
 
 _INT64_MAX: Final = 2**63 - 1
-_SURELY_LONG: Final = 2**61
+_SMALL_INT_MAX: Final = 2**61
 
 _VARINT: Final = 0
 _FIXED64: Final = 1
@@ -37,12 +37,15 @@ _acl_bytes: Final[dict[Acl, bytes]] = {}
 
 
 class KeyspaceError(Exception):
-    """A key or value under our prefix that this version doesn't understand. The bridge must not start on it."""
+    """A key or value of the tree is malformed or has an unknown schema version. The server refuses to start on it."""
 
 
 @final
 class ZnodeRecord:
-    """A decoded znode value. `mzxid` is `NO_OVERRIDE`, `czxid` 0 where the store's own figure holds."""
+    """The decoded value of a znode's key.
+
+    `mzxid` is `NO_OVERRIDE` and `czxid` is 0 unless they override the key's mod_revision and create_revision.
+    """
 
     __slots__ = ("acl", "aversion", "ctime", "czxid", "data", "mtime", "mzxid", "owner", "reborn", "version")
 
@@ -79,7 +82,7 @@ def encode_znode(
     czxid: int = 0,
     reborn: bool = False,
 ) -> bytes:
-    """Value of a znode key."""
+    """Encodes the value of a znode's key."""
     value = _HEAD.pack(0x09, ctime, 0x11, mtime, 0x1D, version)
     if data is not None:
         length = len(data)
@@ -110,7 +113,7 @@ def _encode_rare(aversion: int, owner: int, acl: Acl, mzxid: int, czxid: int, re
 
 
 def encode_acl(acl: Acl) -> bytes:
-    """The repeated acl field; kept for the ACLs in use, since most trees know a handful."""
+    """Encodes the repeated `acl` field. Results are cached, because most trees use only a few distinct ACLs."""
     encoded = _acl_bytes.get(acl)
     if encoded is None:
         parts: list[bytes] = []
@@ -128,16 +131,16 @@ def encode_acl(acl: Acl) -> bytes:
 
 
 def encode_children(created_count: int, pzxid: int = 0) -> bytes:
-    """Value of a children key. `pzxid` overrides the key's mod_revision.
+    """Encodes the value of a children key. A non-zero `pzxid` overrides the key's mod_revision.
 
-    A count that plans in flight have run past the end is stored as the end: the tree's own stays there, as ZooKeeper's.
+    Plans in flight can count past 2**31 - 1. As in ZooKeeper, the stored count stops at that maximum.
     """
     value = _TAGGED_INT.pack(0x0D, created_count if created_count <= INT32_MAX else INT32_MAX)
     return value if pzxid == 0 else value + _TAGGED_LONG.pack(0x11, pzxid)
 
 
 def encode_session(password: bytes, timeout_ms: int, bridge: str) -> bytes:
-    """Value of a session key."""
+    """Encodes the value of a session's key."""
     value = b""
     if password:
         value = b"\x0a" + encode_varint(len(password)) + password
@@ -147,7 +150,7 @@ def encode_session(password: bytes, timeout_ms: int, bridge: str) -> bytes:
 
 
 def encode_format(version: int) -> bytes:
-    """Value of the format key."""
+    """Encodes the value of the format key, which holds the schema version."""
     return b"\x08" + encode_varint(version)
 
 
@@ -162,16 +165,16 @@ def _encode_text(tag: int, text: str) -> bytes:
 
 
 def decode_znode(value: bytes) -> ZnodeRecord:
-    """A znode's value. Raises KeyspaceError on what is none."""
+    """Decodes the value of a znode's key. Raises KeyspaceError if it is malformed."""
     record = ZnodeRecord()
     length = len(value)
     offset = 0
     if length >= _HEAD_BYTES and value[0] == 0x09 and value[9] == 0x11 and value[18] == 0x1D:
-        # As `encode_znode` begins; data comes next, if there is any.
+        # Fast path for the fixed prefix that `encode_znode` writes, and for the data that follows it.
         record.ctime = read_fixed(value, 1, 8)
         record.mtime = read_fixed(value, 10, 8)
         if record.mtime == record.ctime:
-            # Equal times share one integer object where this is not compiled: a million of them are 32 MB.
+            # In the plain build equal times share one int object, which saves 32 MB per million znodes.
             record.mtime = record.ctime
         record.version = read_fixed(value, 19, 4)
         offset = _HEAD_BYTES
@@ -212,7 +215,7 @@ def _decode_znode_fields(value: bytes, offset: int, record: ZnodeRecord) -> None
             record.reborn = number_value != 0
     if acl:
         record.acl = intern_acl(tuple(acl))
-    # A foreign hand can have written any number as a varint; what no Stat can hold must not get into the tree.
+    # An etcd client can write any number as a varint. Values that do not fit a Stat must stay out of the tree.
     _check_int(record.version, "version")
     _check_int(record.aversion, "aversion")
     _check_long(record.ctime, "ctime")
@@ -225,19 +228,19 @@ def _decode_znode_fields(value: bytes, offset: int, record: ZnodeRecord) -> None
 
 def _check_int(number: int, name: str) -> None:
     if not -INT32_MAX - 1 <= number <= INT32_MAX:
-        raise KeyspaceError(f"{name} {number} is out of its range")
+        raise KeyspaceError(f"{name} {number} is out of range")
 
 
 def _check_long(number: int, name: str) -> None:
-    # Compares with what is no small integer only where it has to.
-    if not -_SURELY_LONG <= number <= _SURELY_LONG and not -_INT64_MAX - 1 <= number <= _INT64_MAX:
-        raise KeyspaceError(f"{name} {number} is out of its range")
+    # The first comparison uses small integers, which is cheaper, and decides nearly every case.
+    if not -_SMALL_INT_MAX <= number <= _SMALL_INT_MAX and not -_INT64_MAX - 1 <= number <= _INT64_MAX:
+        raise KeyspaceError(f"{name} {number} is out of range")
 
 
 def _check_revision(number: int, name: str) -> None:
     _check_long(number, name)
     if number < 0:
-        raise KeyspaceError(f"{name} {number} is no revision")
+        raise KeyspaceError(f"{name} {number} is not a valid revision")
 
 
 def _decode_acl_entry(value: bytes) -> AclEntry:
@@ -257,7 +260,7 @@ def _decode_acl_entry(value: bytes) -> AclEntry:
 
 
 def decode_children(value: bytes) -> tuple[int, int]:
-    """Children ever created, and the pzxid override or 0."""
+    """Decodes a children key's value into (count of created children, pzxid override or 0)."""
     created_count = 0
     pzxid = 0
     offset = 0
@@ -273,7 +276,7 @@ def decode_children(value: bytes) -> tuple[int, int]:
 
 
 def decode_session(value: bytes) -> tuple[bytes, int, str]:
-    """Password, timeout in milliseconds, bridge."""
+    """Decodes a session key's value into (password, timeout in milliseconds, name of its server)."""
     password = b""
     timeout_ms = 0
     bridge = ""
@@ -287,12 +290,12 @@ def decode_session(value: bytes) -> tuple[bytes, int, str]:
         elif number == 3:
             bridge = _decode_text(raw)
     if timeout_ms > INT32_MAX:
-        raise KeyspaceError(f"session timeout {timeout_ms} ms is out of its range")
+        raise KeyspaceError(f"session timeout {timeout_ms} ms is out of range")
     return password, timeout_ms, bridge
 
 
 def decode_format(value: bytes) -> int:
-    """The schema version."""
+    """Decodes the format key's value into the schema version."""
     version = 0
     offset = 0
     while offset < len(value):
@@ -310,7 +313,7 @@ def check_format(value: bytes, version: int) -> None:
 
 
 def _decode_field(value: bytes, offset: int) -> tuple[int, int, bytes, int]:
-    """One field: number, its value if a number, its bytes if delimited, the offset behind it."""
+    """Decodes one protobuf field into (field number, integer value, length-delimited bytes, next offset)."""
     tag, offset = _decode_varint(value, offset)
     number = tag >> 3
     wire_type = tag & 7

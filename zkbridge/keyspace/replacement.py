@@ -1,14 +1,14 @@
-"""The store's state read anew, told as one revision: what is different from the replica.
+"""Compares a full read of the store with the replica, and expresses the difference as the events of one revision.
 
-Needed when the history between the two is gone: a watch whose revisions were compacted, a member that took a snapshot,
-a watch that lost events.
+This is needed when the history between the two is unavailable: the watched revisions were compacted, the member
+installed a snapshot, or the watch lost events.
 
     replica at 40: /a (czxid 7), /b      store at 90: /a (czxid 7, set at 60), /c
     events of 90: put n/a, delete n/b, put n/c; each value carries the revisions that the store has for it
 
 Invariants:
-1. Applying the events leaves the replica that loading the store would have made.
-2. What was deleted and made again is told as both, so that its watches fire.
+1. Applying the events gives the same replica as loading the store.
+2. A znode that was deleted and created again yields both events, so that its watches fire.
 """
 
 from collections.abc import Sequence
@@ -31,10 +31,10 @@ from zkbridge.tree.replica import CONFIG_VERSION, Replica, with_version
 
 @final
 class Replacement:
-    """Takes the state page by page, in any order. The replica must not move meanwhile.
+    """Computes the events that bring the replica up to the store's state, which it receives in pages of any order.
 
-    `fence_value` names the writer, as in `ReplicaLoader`. With `key_revisions` the replica need not have all that is
-    older than its zxid: each key is compared with that table, which `finish` then replaces.
+    The replica must not change meanwhile. `fence_value` identifies the writer. With `key_revisions`, the replica may
+    lack changes older than its zxid. Each key is then compared with that table, which `finish` rebuilds.
     """
 
     __slots__ = ("_changed", "_key_revisions", "_keyspace", "_pairs", "_replica", "_seen", "fence_value")
@@ -49,7 +49,7 @@ class Replacement:
         self.fence_value = b""
 
     def add(self, pairs: Sequence[StoreEvent]) -> None:
-        """One page of keys. What the replica knows already is only noted."""
+        """Adds one page of the store's keys, and keeps those that are newer than the replica."""
         if self._key_revisions is not None:
             self._pairs.extend(pairs)
         for pair in pairs:
@@ -60,20 +60,21 @@ class Replacement:
                 self._changed.append(pair)
 
     def finish(self, revision: int) -> list[StoreEvent]:
-        """All pages are in: the events of `revision`."""
-        events = [StoreEvent(False, key, b"", 0, revision, 0) for key in self._gone()]
+        """Returns the difference as events of `revision`. Call it after the last page."""
+        events = [StoreEvent(False, key, b"", 0, revision, 0) for key in self._deleted_keys()]
         for pair in self._changed:
             try:
                 self._add_changed(pair, revision, events)
             except (KeyspaceError, UnicodeDecodeError):
-                events.append(pair)  # An etcd client wrote it. Whoever reads the events passes over it, and says so.
+                # An etcd client wrote a malformed value. `changes_from_events` ignores and reports it.
+                events.append(pair)
         if self._key_revisions is not None:
             self._key_revisions.reset(revision)
             self._key_revisions.record_events(self._pairs)
         return events
 
     def _known_up_to(self, key: bytes) -> int:
-        """The revision up to which the replica surely has the key's changes."""
+        """Returns the revision up to which the replica is known to have all changes of the key."""
         return self._replica.zxid if self._key_revisions is None else self._key_revisions.revision_of(key)
 
     def _add_changed(self, pair: StoreEvent, revision: int, events: list[StoreEvent]) -> None:
@@ -91,8 +92,8 @@ class Replacement:
             value = encode_children(count, pzxid or pair.mod_revision)
         events.append(StoreEvent(True, pair.key, value, pair.create_revision, revision, pair.lease))
 
-    def _gone(self) -> list[bytes]:
-        """Keys that the replica's tree stands for and the store has not."""
+    def _deleted_keys(self) -> list[bytes]:
+        """Returns the keys of the replica's znodes and sessions that the store no longer has."""
         keyspace = self._keyspace
         gone: list[bytes] = []
         for path, znode in self._replica.znodes.items():
@@ -112,7 +113,7 @@ class Replacement:
 
 
 def _with_revisions(pair: StoreEvent, path: str) -> bytes:
-    """The znode's value with its mzxid, and its czxid where that is not the key's create_revision."""
+    """Re-encodes a znode's value with an explicit mzxid, and a czxid if that is not the key's create_revision."""
     record = decode_znode(pair.value)
     is_members = path == CONFIG_PATH and record.version == CONFIG_VERSION
     return encode_znode(

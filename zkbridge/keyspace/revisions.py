@@ -1,11 +1,11 @@
-"""The mod_revision of each key as the replica holds it. Writes to a shared store compare with these numbers.
+"""Tracks the mod_revision of each key in the replica. Transactions on an external etcd compare against these.
 
-A znode's own zxids cannot serve: setACL, a multi that recreates a znode and a settled lease expiry all put a key later
-than its zxids say, and a key that no tree can have is not in the replica at all.
+A znode's zxids cannot be used instead. A setACL, a multi that recreates a znode and the repair after a lease expiry all
+put a key later than its zxids show, and an invalid key is not in the replica at all.
 
 etcd counts the puts of each key in its `version`, so the next event of a key reveals a missed one:
 
-    held: c/a at revision 7, version 2      event: put c/a at 12, version 3      it follows
+    held: c/a at revision 7, version 2      event: put c/a at 12, version 3      no gap
                                             event: put c/a at 12, version 4      one put was missed
 
 Invariants:
@@ -26,7 +26,7 @@ DELETIONS_MAX: Final = 10_000
 
 @final
 class KeyRevisions:
-    """Covers the tree's keys, not those that other etcd clients keep below the prefix."""
+    """The mod_revision and version of each of the tree's keys, as of the replica. Foreign keys are not tracked."""
 
     __slots__ = ("_deletions", "_deletions_known_after", "_keyspace", "_revisions", "_versions")
 
@@ -40,17 +40,17 @@ class KeyRevisions:
         self._deletions_known_after = 0
 
     def revision_of(self, key: bytes) -> int:
-        """0 for an absent key, as in etcd's compares."""
+        """Returns the key's mod_revision, or 0 for an absent key, as in etcd's compares."""
         return self._revisions.get(key, 0)
 
     def may_have_changed(self, key: bytes, revision: int, view: int) -> bool:
-        """Whether a key that was held at `revision` may have changed in the replica since its zxid was `view`."""
+        """Returns True if a key that had mod_revision `revision` at replica zxid `view` may have changed since."""
         if self._revisions.get(key, 0) != revision:
             return True
         return revision == 0 and self._deletions.get(hash(key), self._deletions_known_after) > view
 
     def key_with_gap(self, events: Sequence[StoreEvent]) -> bytes:
-        """The first key whose event does not follow the last one recorded for it; empty if all follow."""
+        """Returns the first key whose event shows that an earlier event was missed, or b"" if there is no gap."""
         for event in events:
             key = event.key
             revision = self._revisions.get(key, 0)
@@ -65,7 +65,7 @@ class KeyRevisions:
         return b""
 
     def reset(self, revision: int) -> None:
-        """Forgets all keys. The store's state at this revision follows through `record_events`."""
+        """Forgets all keys. The caller then passes the store's state at `revision` to `record_events`."""
         self._revisions.clear()
         self._versions.clear()
         self._forget_deletions(revision)
@@ -84,7 +84,7 @@ class KeyRevisions:
                 self._record_deletion(key, event.mod_revision)
 
     def record_write(self, puts: list[tuple[bytes, bytes, int]], deletes: list[bytes], revision: int) -> None:
-        """Records a write of this bridge, whose events are not read."""
+        """Records one of this server's own writes, whose events it does not decode."""
         for key, _, _ in puts:
             if key in self._revisions:
                 self._versions[key] = self._versions.get(key, 1) + 1

@@ -1,4 +1,4 @@
-"""What of a tree's keys goes along when the tree moves to another store, whose revisions are others."""
+"""Selects and converts a tree's keys for a copy to another store, where the revisions will differ."""
 
 from typing import Final
 
@@ -9,8 +9,11 @@ _UNPREFIXED: Final = Keyspace(b"")
 
 
 def carried_value(key: bytes, value: bytes, lease: int) -> bytes | None:
-    """The value for the other store; `key` is without the prefix. None for what stays: sessions and their ephemerals,
-    bridges, the fence, the format, foreign keys. Overrides name revisions of their own store, so they stay, too."""
+    """Returns the value to write to the destination store, or None to skip the key. `key` excludes the prefix.
+
+    Sessions, ephemerals, server keys, the fence, the format key and foreign keys are skipped. Zxid overrides are
+    removed, because they refer to revisions of the source store.
+    """
     if lease or _UNPREFIXED.is_foreign(key):
         return None
     if key[0] == KIND_ZNODE:

@@ -1,8 +1,13 @@
-"""Planning: (request, pending view of the tree) to a `Plan` of puts, deletes and changes, or to an error code.
+"""Turns each write request into a `Plan` (store operations plus tree changes) or into an error code.
 
-Pure: the clock comes in as `PlanContext.now_ms`. May import tree, keyspace, backend.interface (the token's base class),
-jute, types and errors. Invariants:
-1. A planner that does not return a Plan has not touched the overlay.
-2. A plan names every store key at most once, deletes and puts taken together.
-3. Applying a plan's changes gives the replica that reading its puts and deletes back would give.
+Planners check a request against the overlay, which is the tree including the writes in flight. Start with `plan` for
+the types and `steps` for ZooKeeper's checks. Most other modules plan one kind of request.
+
+The package is pure: the time arrives as `PlanContext.now_ms`. It may import tree, keyspace, protocol, jute,
+backend.interface, opcodes, types and errors.
+
+Invariants:
+1. A planner that does not return a Plan has changed no znode or session in the overlay.
+2. A plan's puts and deletes together name each key at most once.
+3. Applying a plan's changes gives the same replica as decoding its puts and deletes from the store.
 """

@@ -1,4 +1,4 @@
-"""Plans create, create2, createContainer and createTTL: a put of the znode, a put of its parent's count."""
+"""Plans create, create2, createContainer and createTTL as two puts: the znode and its parent's child counter."""
 
 from zkbridge.jute.records import CreateRequest, CreateTTLRequest
 from zkbridge.keyspace.records import encode_children
@@ -11,7 +11,7 @@ from zkbridge.tree.overlay import Overlay
 def plan_create(
     request: CreateRequest | CreateTTLRequest, opcode: int, overlay: Overlay, context: PlanContext
 ) -> Plan | int:
-    """A plan, or an error code as `step_create` refuses."""
+    """Plans a create request. Returns the plan, STALL, or the error code of `step_create`."""
     change = step_create(request, opcode, overlay, context)
     if isinstance(change, int):
         return change

@@ -1,6 +1,6 @@
-"""Plans delete, and the reaper's deleteContainer: the znode's keys go, the parent's count is written as it is.
+"""Plans delete and deleteContainer: deletes the znode's keys and rewrites its parent's children key.
 
-The put of an unchanged count moves the children key's mod_revision, and so the parent's pzxid.
+The value of the children key stays the same. The put advances the key's mod_revision, which is the parent's pzxid.
 """
 
 from zkbridge import opcodes
@@ -16,7 +16,7 @@ from zkbridge.tree.znode import is_session_owner
 
 
 def plan_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """A plan, or an error code as `step_delete` refuses."""
+    """Plans a delete request. Returns the plan, STALL, or the error code of `step_delete`."""
     change = step_delete(request, overlay, context)
     if isinstance(change, int):
         return change
@@ -24,9 +24,10 @@ def plan_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) 
 
 
 def plan_delete_container(path: str, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """The reaper's delete of a container or TTL znode; no ACL. Source: ZooKeeper PrepRequestProcessor, deleteContainer.
+    """Plans the server's own deletion of an empty container or an expired TTL znode, without an ACL check.
 
-    Refuses BAD_ARGUMENTS, NO_NODE, NOT_EMPTY, BAD_VERSION (an ephemeral of a session).
+    The errors are BAD_ARGUMENTS, NO_NODE, NOT_EMPTY and, if the znode is ephemeral, BAD_VERSION.
+    Source: ZooKeeper PrepRequestProcessor, deleteContainer.
     """
     slash = path.rfind("/")
     if slash < 0 or path in SYSTEM_PATHS:

@@ -1,7 +1,7 @@
-"""Plans multi: every operation on a scratch overlay, then at most one put or delete for each key.
+"""Plans a multi: runs its operations on a scratch overlay, then emits at most one put or delete per key.
 
     create /a, setData /a            one put: version 1
-    create /a, delete /a             nothing but the parent's count, which went up
+    create /a, delete /a             only the parent's child counter, which increased
     delete /a, create /a             one put, marked reborn: the key is older than the znode
     create /a, create /a/b           puts of n/a, n/a/b, c/, c/a
 
@@ -30,23 +30,23 @@ from zkbridge.tree.changes import Change, ZnodeChange
 from zkbridge.tree.overlay import Overlay, PendingZnode
 
 ACL_BYTES_MAX: Final = 32 * 1024 * 1024
-"""The ACLs that one multi may write. Each put holds its znode's ACL, which may be far longer than the operation."""
+"""The total size of the ACLs that one multi may write. A short operation can rewrite a znode with a very long ACL."""
 
 _FLAG_CONTAINER = 4
 _FLAG_TTL = 5
 
 
 def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
-    """A plan; or how the operations failed; STALL; or MARSHALLING_ERROR for the whole request (a null path or ACL).
+    """Plans a multi request. Returns the plan, a FailedMulti if an operation fails, or STALL.
 
-    Differs: a multi that passes ACL_BYTES_MAX is refused as a whole too.
+    A null path or ACL fails the whole request with MARSHALLING_ERROR. Differs: so does exceeding ACL_BYTES_MAX.
     """
     operations = request.operations
     for _, operation in operations:
-        # Looked at before any operation is: the first one's refusal does not hide a later null.
+        # Nulls are checked first, so that the error of an earlier operation does not hide them.
         if operation.path is None:
             return MARSHALLING_ERROR
-        # A createTTL is refused on its own for that.
+        # A createTTL with a null ACL fails later, as a single operation.
         if isinstance(operation, CreateRequest) and operation.acl is None:
             return MARSHALLING_ERROR
     scratch = Overlay(overlay.replica, overlay)
@@ -100,7 +100,7 @@ def _step(type: int, operation: MultiOperation, scratch: Overlay, context: PlanC
 def _step_create_ttl(
     operation: CreateTTLRequest, type: int, scratch: Overlay, context: PlanContext
 ) -> ZnodeChange | int:
-    """In a multi, a createTTL whose flag has no TTL is a plain create. Source: ZooKeeper Op.create."""
+    """Runs a multi's createTTL, as a plain create if its flags have no TTL. Source: ZooKeeper Op.create."""
     if operation.flags >= _FLAG_TTL:
         return step_create(operation, type, scratch, context)
     plain = CreateRequest(operation.path, operation.data, operation.acl, operation.flags)
@@ -110,7 +110,7 @@ def _step_create_ttl(
 
 
 def _result_type(operation: MultiOperation, type: int) -> int:
-    """The type in the result's header: 15 for every create whose result has a Stat."""
+    """Returns the opcode for the header of an operation's result. Every create that returns a Stat gets create2."""
     if isinstance(operation, DeleteRequest):
         return opcodes.DELETE
     if isinstance(operation, SetDataRequest):
@@ -125,10 +125,12 @@ def _result_type(operation: MultiOperation, type: int) -> int:
 def _flatten(
     znode: PendingZnode, keyspace: Keyspace, puts: list[tuple[bytes, bytes, int]], deletes: list[bytes]
 ) -> None:
-    """What the multi as a whole does to the two keys of one znode.
+    """Appends the net effect of a multi on one znode's two keys to `puts` and `deletes`.
 
-    Cases: 1. it is there: its dirty keys are put. 2. deleted and born again childless: the old children key goes.
-    3. it was there and is gone: its keys go. 4. it was not there and is not: no key.
+    1. The znode exists afterward: its changed keys are put.
+    2. It was deleted and created again without children: the old children key is deleted.
+    3. It existed before and no longer does: its keys are deleted.
+    4. It exists neither before nor after: no key is written.
     """
     path = znode.path
     if znode.exists:

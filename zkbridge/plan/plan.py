@@ -1,14 +1,20 @@
-"""A decided write: what goes to the store, what changes in the tree, and how it is answered once applied.
+"""The types of planning: a `Plan`, the context that it is made in, and the encoding of its reply.
 
-answer bodies: create: path | create2, createContainer, createTTL: path, Stat | setData, setACL: Stat | reconfig: data,
-Stat | multi: per operation MultiHeader(type, false, 0) and its result, then MultiHeader(-1, true, -1) | anything else:
-empty.
+Reply bodies:
+
+    create                                path
+    create2, createContainer, createTTL   path, Stat
+    setData, setACL                       Stat
+    reconfig                              data, Stat
+    multi                                 { MultiHeader(type, false, 0), result }*, MultiHeader(-1, true, -1)
+    any other                             empty
+
 Source: ZooKeeper FinalRequestProcessor, MultiResponse; docs/zookeeper-protocol.md#multi.
 
 Invariants:
-1. `changes` are in the order of the operations, with the final values; `results` has one item per operation of a multi.
-2. A plan without puts and deletes (a multi of checks only, or an empty one) changes nothing: it is an answer about the
-   view, and needs no transaction.
+1. `changes` are in the order of the operations and hold final values. `results` has one item per operation of a multi.
+2. A plan without puts and deletes (an empty multi, or one of checks only) changes nothing. Its reply only reports the
+   state of the overlay.
 """
 
 from abc import ABC, abstractmethod
@@ -25,8 +31,10 @@ from zkbridge.tree.changes import Change, DataSet, ZnodeChange, ZnodeCreated
 from zkbridge.tree.overlay import PendingZnode, TouchingWrite
 
 STALL: Final = 1
-"""Returned instead of a Plan: can't be planned until the plans in flight are applied, since it has to store a revision
-that is not known yet. No error code is positive."""
+"""A planner's result that means "retry once the plans in flight are applied".
+
+The write must store a revision that is not known yet, or affects a reserved znode. No error code is positive.
+"""
 
 _NO_IDS: Final = Credentials()
 _INT: Final = layout("i")
@@ -37,11 +45,12 @@ _RESULTS_END: Final = _RESULT.pack(-1, True, -1)
 
 @final
 class PlanContext:
-    """Who asks, when, and under which settings. One for each session, `now_ms` set anew for each batch of requests.
+    """The session, credentials, time and settings under which a request is planned. Each session has one.
 
-    `now_ms`: Unix milliseconds for ctime and mtime. `session_id` 0: the server itself, whose session is not checked.
-    `session_key` is the store's key of the session, None for the server itself. `holder` names the connection that
-    speaks for the session, where sessions move between bridges. `acl_schemes`: whose ids an ACL may have here.
+    - `session_id` is 0, and `session_key` None, for the server's own writes, which skip the session check.
+    - `now_ms` is the Unix time for ctime and mtime. The caller updates it for each batch of requests.
+    - `holder` names the connection that owns the session, in the modes where sessions move between servers.
+    - `acl_schemes` are the ACL schemes that this server supports.
     """
 
     __slots__ = (
@@ -79,39 +88,40 @@ class PlanContext:
 
 
 def server_context(keyspace: Keyspace, now_ms: int) -> PlanContext:
-    """For the server's own plans."""
+    """Returns the context for writes that the server makes itself, without a session or credentials."""
     return PlanContext(keyspace, 0, _NO_IDS, now_ms)
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PendingWrite(ABC):
-    """Who waits for the fate of a plan: its own write, or one that was decided on a view that shows the plan.
+    """Receives the outcome of a submitted plan: exactly one call of `applied`, `refused` or `dropped`.
 
-    It is told one of three: applied, refused, dropped.
+    It represents either the plan's own request, or a request whose reply was computed from an overlay that included the
+    plan.
     """
 
     __slots__ = ()
 
     @abstractmethod
     def applied(self, plan: "Plan") -> None:
-        """The replica shows it and its events are queued: now answers may follow."""
+        """Called when the replica has applied the plan and its watch events are queued. The reply may now be sent."""
 
     @abstractmethod
     def refused(self, plan: "Plan") -> None:
-        """It took no effect. Others were refused with it: `plan_again` follows when each of them has heard."""
+        """Called when the plan was rejected without effect. `plan_again` follows once all rejections are reported."""
 
     @abstractmethod
     def plan_again(self) -> None:
-        """The view shows nothing of what was refused: it may be planned and submitted anew."""
+        """Called when the rejected plans have left the overlay, so that the request can be planned and resubmitted."""
 
     @abstractmethod
     def dropped(self, plan: "Plan", reason: str, is_decided: bool) -> None:
-        """The store let go of it: surely without effect if `is_decided`, else its fate is unknown."""
+        """Called when the store abandoned the plan. If `is_decided`, it had no effect; otherwise that is unknown."""
 
 
 @final
 class _Nobody(PendingWrite):
-    """For a write that is seen to be missing by whoever would make it again: the next scan, the next start."""
+    """Ignores a plan's outcome. For writes that the next scan or the next start repeats if they are lost."""
 
     __slots__ = ()
 
@@ -131,16 +141,17 @@ class _Nobody(PendingWrite):
 NOBODY: Final[PendingWrite] = _Nobody()
 _NO_GUARDS: Final[list[tuple[bytes, int]]] = []
 NO_DELETES: Final[list[bytes]] = []
-"""Plans that only put share this list, and nobody changes it."""
+"""The empty list of deletes that all put-only plans share. It must never be modified."""
 
 
 @final
 class Plan(TouchingWrite):
-    """One write. The planner fills it; `seq`, `write`, `guards`, `view` and `followers` belong to the committer.
-    `note` says whose request it was, if another bridge's (see `commit.decisions`).
+    """A validated write: the puts and deletes for the store, and the changes that they make to the tree.
 
-    `session_key`: the key whose existence the transaction compares, None for the server's own writes. `touched` and
-    `touched_session` are the overlay's, see `Overlay.record` and `Overlay.settle`.
+    - `session_key` is the key that must exist for the transaction to succeed, or None for the server's own writes.
+    - `touched` and `touched_session` belong to the overlay (see `Overlay.record` and `Overlay.settle`).
+    - `seq`, `write`, `guards`, `view` and `followers` belong to the committer.
+    - `note` identifies the request if another server forwarded it (see `commit.decisions`).
     """
 
     __slots__ = (
@@ -185,7 +196,7 @@ class Plan(TouchingWrite):
         self.note = b""
 
     def tell(self, note: bytes) -> None:
-        """Another bridge reads this beside the transaction and answers: here nobody needs the Stats of the answer."""
+        """Attaches the note from which another server builds the reply. This server then skips computing the Stats."""
         self.note = note
         for change in self.changes:
             if isinstance(change, ZnodeChange):
@@ -194,7 +205,7 @@ class Plan(TouchingWrite):
 
 @final
 class FailedMulti:
-    """A multi refused by one of its operations; `codes` has 0 before it, its error, and -2 after it."""
+    """The result of a failed multi. `codes` has 0 before the failed operation, then its error, then -2 for the rest."""
 
     __slots__ = ("codes",)
 
@@ -202,13 +213,13 @@ class FailedMulti:
         self.codes: Final = [0] * failed_index + [code] + [RUNTIME_INCONSISTENCY] * (count - failed_index - 1)
 
     def encode(self) -> bytes:
-        """Reply body; the reply's header says 0 all the same."""
+        """Encodes the reply body. The error in the reply header stays 0."""
         results = [_ERROR_RESULT.pack(opcodes.ERROR, False, code, code) for code in self.codes]
         return b"".join(results) + _RESULTS_END
 
 
 def encode_answer(plan: Plan) -> bytes:
-    """Reply body of an applied plan."""
+    """Encodes the reply body for a plan that the replica has applied."""
     opcode = plan.opcode
     if opcode in (opcodes.SET_DATA, opcodes.SET_ACL):
         return stat_of(plan.changes[0])
@@ -224,7 +235,7 @@ def encode_answer(plan: Plan) -> bytes:
 
 
 def stat_of(change: Change) -> bytes:
-    """The Stat that the replica captured right after this change."""
+    """Returns the encoded Stat that the replica recorded when it applied this change."""
     assert isinstance(change, ZnodeChange)
     stat = change.stat
     assert stat is not None, "answered before it was applied"
@@ -259,5 +270,5 @@ def _encode_results(plan: Plan) -> bytes:
 
 
 def empty_plan() -> Plan:
-    """A write that changes nothing. It only takes a place in the order of writes."""
+    """Returns a plan that changes nothing and only takes a position in the order of writes."""
     return Plan(opcodes.CHECK, 0, None, [], [], [], [])

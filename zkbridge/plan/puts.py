@@ -1,4 +1,4 @@
-"""Pending znodes as puts: the values that a plan writes."""
+"""Encodes pending znodes into the values and leases of a plan's puts."""
 
 from zkbridge.keyspace.records import NO_OVERRIDE, encode_znode
 from zkbridge.tree.acl import OPEN_ACL
@@ -7,7 +7,7 @@ from zkbridge.tree.znode import is_session_owner
 
 
 def encode_pending(znode: PendingZnode) -> bytes:
-    """Value of the znode's key. mzxid is the revision that writes it."""
+    """Encodes the value of a znode's key for a create or setData. The put's revision becomes the mzxid."""
     override = znode.czxid_override
     if override == 0:
         if znode.owner == 0 and znode.aversion == 0 and znode.acl is OPEN_ACL:
@@ -17,7 +17,7 @@ def encode_pending(znode: PendingZnode) -> bytes:
 
 
 def encode_pending_acl(znode: PendingZnode) -> bytes:
-    """Value of the znode's key, written for the sake of its ACL: mzxid stays what it is."""
+    """Encodes the value of a znode's key for a setACL. The value stores the old mzxid, which must not change."""
     return _encode_overridden(znode, znode.mzxid)
 
 
@@ -39,5 +39,5 @@ def _encode_overridden(znode: PendingZnode, mzxid: int) -> bytes:
 
 
 def lease_of(owner: int) -> int:
-    """The lease that a znode's key hangs on: its session's, if it is an ephemeral."""
+    """Returns the lease for a znode's key: the session id if the znode is ephemeral, otherwise 0."""
     return owner if owner != 0 and is_session_owner(owner) else 0

@@ -1,4 +1,4 @@
-"""Whether a quota stands against a create or a setData. Source: ZooKeeper ZooKeeperServer.checkQuota."""
+"""Checks a create or setData against the quota that covers its path. Source: ZooKeeperServer.checkQuota."""
 
 from zkbridge.errors import OK
 from zkbridge.tree.quota import LIMITS_NAME, QUOTA_PATH, STATS_NAME, namespace_of
@@ -6,9 +6,9 @@ from zkbridge.tree.replica import Replica
 
 
 def check_quota(replica: Replica, path: str, added: int, new_data: bytes | None, old_data: bytes | None) -> int:
-    """OK, QUOTA_EXCEEDED, or MARSHALLING_ERROR where limits or stats can't be read.
+    """Checks a write against its quota. Returns OK, QUOTA_EXCEEDED, or MARSHALLING_ERROR for an unparsable quota.
 
-    The tree as applied decides, so plans in flight and the rest of a multi may go past a limit, as in ZooKeeper.
+    Only the applied tree counts. As in ZooKeeper, writes in flight and the operations of one multi can exceed a limit.
     """
     quotas = replica.quotas
     over = quotas.path_over(path)

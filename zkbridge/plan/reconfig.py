@@ -1,11 +1,11 @@
-"""Plans reconfig: the record of the members in /zookeeper/config.
+"""Validates a reconfig request and plans the update of the member list in /zookeeper/config.
 
-The members themselves are the store's own and change first (`server.reconfiguration`); the record says where clients
-find them and under which numbers. Its last line, the version, is the revision that put it, and is added by the replica.
+The server changes the store's Raft membership first. The znode then records the members' server ids and client
+addresses. The replica appends the last line, the version, which is the revision of the put.
 
-Source: ZooKeeper PrepRequestProcessor (case reconfig), whose order of checks is `judge_reconfig`'s.
+Source: ZooKeeper PrepRequestProcessor (case reconfig). `validate_reconfig` follows its order of checks.
 
-Differs: a server that joins with a port of another's is refused. ZooKeeper 3.9.4 means to, and takes it.
+Differs: a joining server that uses another member's port is rejected. ZooKeeper 3.9.4 has this check but accepts it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -30,7 +30,7 @@ ANY_CONFIG: Final = -1
 
 @final
 class ConfigRefused(Exception):
-    """`code` is the answer."""
+    """A reconfig request is rejected. `code` is the ZooKeeper error code for the reply."""
 
     def __init__(self, code: int, reason: str) -> None:
         super().__init__(reason)
@@ -38,15 +38,15 @@ class ConfigRefused(Exception):
 
 
 def read_config(data: bytes | None) -> Membership:
-    """The lines of /zookeeper/config; none if a client has written something else there."""
+    """Parses the data of /zookeeper/config. Returns no members if a client has written something else there."""
     try:
         return members_of(_properties((data or b"").decode("utf-8", "replace")), is_multi_address=True)
     except (MembershipError, ValueError):
         return Membership()
 
 
-def wanted_lines(request: ReconfigRequest, shown: Sequence[ServerLine]) -> tuple[ServerLine, ...]:
-    """The members as the request wants them. Raises ConfigRefused."""
+def requested_lines(request: ReconfigRequest, shown: Sequence[ServerLine]) -> tuple[ServerLine, ...]:
+    """Returns the member list that results from applying the request to `shown`. Raises ConfigRefused."""
     try:
         if request.new_members is not None:
             return members_of(_properties(request.new_members.replace(",", "\n")), is_multi_address=True).lines
@@ -56,19 +56,19 @@ def wanted_lines(request: ReconfigRequest, shown: Sequence[ServerLine]) -> tuple
         for joining in _parts(request.joining_servers, ","):
             line = _joining_line(joining)
             for server_id, other in list(lines.items()):
-                if server_id != line.server_id and _places(line) & _places(other):
-                    raise ConfigRefused(BAD_ARGUMENTS, f"{joining}: server.{server_id} has one of these ports")
+                if server_id != line.server_id and _peer_addresses(line) & _peer_addresses(other):
+                    raise ConfigRefused(BAD_ARGUMENTS, f"{joining}: server.{server_id} already uses one of these ports")
             lines[line.server_id] = line
         return tuple([lines[server_id] for server_id in sorted(lines)])
     except MembershipError as error:
         raise ConfigRefused(BAD_ARGUMENTS, str(error)) from error
     except ValueError as error:
-        # ZooKeeper has no answer of its own for a number that is none.
+        # ZooKeeper has no specific error code for a malformed number.
         raise ConfigRefused(MARSHALLING_ERROR, str(error)) from error
 
 
 def named_to_leave(request: ReconfigRequest, config: Znode) -> list[ServerLine] | None:
-    """The lines that a judged request takes away; None: it names those who stay."""
+    """Returns the members that a validated incremental reconfig removes, or None if the request gives a full list."""
     if request.new_members is not None:
         return None
     numbers = {int(part) for part in _parts(request.leaving_servers, ",")}
@@ -78,36 +78,39 @@ def named_to_leave(request: ReconfigRequest, config: Znode) -> list[ServerLine] 
 def judge_reconfig(
     request: ReconfigRequest, config: Znode, credentials: Credentials, voters_min: int
 ) -> tuple[ServerLine, ...]:
-    """What the members shall be, for a request that may be obeyed. Raises ConfigRefused."""
+    """Checks a reconfig's version, member list and permission, and returns the new members. Raises ConfigRefused."""
     shown = read_config(config.data)
     if request.cur_config_id not in (ANY_CONFIG, shown.version):
         raise ConfigRefused(BAD_VERSION, f"the configuration's version is {shown.version:x}")
-    lines = wanted_lines(request, shown.lines)
+    lines = requested_lines(request, shown.lines)
     voter_count = sum([not line.is_observer for line in lines])
     if voter_count < voters_min:
-        raise ConfigRefused(BAD_ARGUMENTS, f"{voter_count} participants, expected {voters_min} at least")
+        raise ConfigRefused(BAD_ARGUMENTS, f"{voter_count} participants, expected at least {voters_min}")
     if not check_acl(config.acl, WRITE, credentials):
-        raise ConfigRefused(NO_AUTH, "no right to write /zookeeper/config")
+        raise ConfigRefused(NO_AUTH, "no permission to write /zookeeper/config")
     return lines
 
 
 def plan_reconfig(request: ReconfigRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """The record after the members have changed. What was judged before is not judged again but for the rights."""
+    """Plans the write of /zookeeper/config after the membership has changed.
+
+    `validate_reconfig` has accepted the request before, so the version and the number of voters are not checked again.
+    """
     znode = overlay.get(CONFIG_PATH)
-    assert znode is not None, "the system's znodes are always there"
+    assert znode is not None, "system znodes always exist"
     if not check_acl(znode.acl, WRITE, context.credentials):
         return NO_AUTH
     try:
-        lines = wanted_lines(request, _without(request, read_config(znode.data).lines))
+        lines = requested_lines(request, _without_joining(request, read_config(znode.data).lines))
     except ConfigRefused as refused:
         return refused.code
     return plan_config(lines, overlay, context)
 
 
 def plan_config(lines: Sequence[ServerLine], overlay: Overlay, context: PlanContext) -> Plan:
-    """These lines are shown from now on."""
+    """Plans a write that sets the member list in /zookeeper/config to `lines`."""
     znode = overlay.get(CONFIG_PATH)
-    assert znode is not None, "the system's znodes are always there"
+    assert znode is not None, "system znodes always exist"
     znode.data = encode_lines(lines)
     znode.version = CONFIG_VERSION
     znode.mtime = context.now_ms
@@ -120,35 +123,38 @@ def plan_config(lines: Sequence[ServerLine], overlay: Overlay, context: PlanCont
 
 
 def encode_lines(lines: Sequence[ServerLine]) -> bytes:
-    """The record without its version."""
+    """Encodes the member lines of /zookeeper/config, without the version line."""
     return "".join([f"server.{line.server_id}={line.text()}\n" for line in lines]).encode()
 
 
-def _without(request: ReconfigRequest, shown: Sequence[ServerLine]) -> list[ServerLine]:
-    """A member that joins may have got a line of its own meanwhile, since the store had it already."""
+def _without_joining(request: ReconfigRequest, shown: Sequence[ServerLine]) -> list[ServerLine]:
+    """Returns `shown` without the lines that use the address of a joining server.
+
+    The store already has the joining member, so the writer may have added a line for it in the meantime.
+    """
     joining: set[tuple[str, int]] = set()
     for text in _parts(request.joining_servers, ","):
-        joining |= _places(_joining_line(text))
-    return [line for line in shown if not joining & _places(line)]
+        joining |= _peer_addresses(_joining_line(text))
+    return [line for line in shown if not joining & _peer_addresses(line)]
 
 
 def _joining_line(text: str) -> ServerLine:
-    """`server.N=host:port:port[:role];[host:]port`. Raises ConfigRefused, MembershipError."""
+    """Parses a joining server, `server.N=host:port:port[:role];[host:]port`. Raises ConfigRefused, MembershipError."""
     name, *rest = _parts(text, "=")
     if len(rest) != 1:
         raise ConfigRefused(BAD_ARGUMENTS, f"{text!r}, expected server.N=HOST:PORT:PORT;PORT")
     line = parse_server_line(name, rest[0], is_multi_address=True)
     if line.client is None:
-        raise ConfigRefused(BAD_ARGUMENTS, f"{text!r} has no port for clients")
+        raise ConfigRefused(BAD_ARGUMENTS, f"{text!r} has no client port")
     return line
 
 
-def _places(line: ServerLine) -> set[tuple[str, int]]:
+def _peer_addresses(line: ServerLine) -> set[tuple[str, int]]:
     return {(host.lower(), port) for host, quorum, election in line.addresses for port in (quorum, election)}
 
 
 def _parts(text: str | None, separator: str) -> list[str]:
-    """ZooKeeper's StringUtils.split: without blanks around and empty parts."""
+    """Splits like ZooKeeper's StringUtils.split, which strips each part and drops empty ones."""
     return [part.strip() for part in (text or "").split(separator) if part.strip()]
 
 

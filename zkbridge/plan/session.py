@@ -1,4 +1,4 @@
-"""Plans the life of a session: opened, changed when reattached, closed with all its ephemerals in one revision."""
+"""Plans the writes that open, update and close a session. A close deletes all its ephemerals in one revision."""
 
 from collections.abc import Sequence
 from hmac import compare_digest
@@ -10,12 +10,13 @@ from zkbridge.plan.plan import STALL, Plan, PlanContext
 from zkbridge.plan.steps import delete_znode
 from zkbridge.tree.changes import Change, CreatedCountSet, SessionChanged, SessionClosed, SessionOpened
 from zkbridge.tree.overlay import Overlay, PendingSession, PendingZnode
+from zkbridge.tree.paths import parent_of
 
 
 def plan_open_session(
     session_id: int, timeout_ms: int, password: bytes, overlay: Overlay, context: PlanContext, bridge: str = ""
 ) -> Plan:
-    """The session's key, on the session's lease, which must have been granted under the same number."""
+    """Plans the put of a new session's key. The caller must have granted a lease whose id is the session id."""
     session = PendingSession(session_id, True, timeout_ms, password, bridge)
     key = context.keyspace.session_key(session_id)
     value = encode_session(password, timeout_ms, bridge)
@@ -29,7 +30,7 @@ def plan_open_session(
 def plan_change_session(
     session_id: int, timeout_ms: int, overlay: Overlay, context: PlanContext, bridge: str = ""
 ) -> Plan | int:
-    """A new timeout, and the bridge that holds the connection from now on. Refuses SESSION_EXPIRED."""
+    """Plans a change of the session's timeout and of the server that has its connection, or returns SESSION_EXPIRED."""
     if not overlay.is_session_open(session_id):
         return SESSION_EXPIRED
     password = overlay.session_password(session_id)
@@ -46,16 +47,19 @@ def plan_change_session(
 def plan_attach_session(
     session_id: int, password: bytes, timeout_ms: int, overlay: Overlay, context: PlanContext, bridge: str
 ) -> Plan | int:
-    """Another connection speaks for the session from now on. Refuses SESSION_EXPIRED, also for a wrong password."""
+    """Plans the move of a session to a new connection. Returns SESSION_EXPIRED if it is closed or the password is
+    wrong.
+    """
     if not overlay.is_session_open(session_id) or not compare_digest(password, overlay.session_password(session_id)):
         return SESSION_EXPIRED
     return plan_change_session(session_id, timeout_ms, overlay, context, bridge)
 
 
 def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """All ephemerals, those still in flight too, their parents' children keys and the session's key.
+    """Plans a session's close: deletes its key and all its ephemerals, and updates their parents' pzxid.
 
-    Refuses SESSION_EXPIRED when a plan in flight has closed it. Source: ZooKeeper PrepRequestProcessor, closeSession.
+    Ephemerals whose create is still in flight are included. Returns SESSION_EXPIRED if the session is closed or a plan
+    in flight closes it. Source: ZooKeeper PrepRequestProcessor, closeSession.
     """
     if not overlay.is_session_open(session_id):
         return SESSION_EXPIRED
@@ -67,7 +71,7 @@ def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) 
     parents: dict[str, PendingZnode] = {}
     for path in overlay.ephemerals_of(session_id):
         znode = overlay.get(path)
-        parent = overlay.get(path[: path.rindex("/")] or "/")
+        parent = overlay.get(parent_of(path))
         assert znode is not None and parent is not None
         changes.append(delete_znode(znode, parent, overlay))
         deletes.append(keyspace.znode_key(path))
@@ -85,9 +89,10 @@ def plan_close_session(session_id: int, overlay: Overlay, context: PlanContext) 
 
 
 def plan_settle_parents(paths: Sequence[str], overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Writes down the pzxid that the end of a lease moved behind our back (`keyspace.changes.unsettled_parents`).
+    """Plans puts that store the pzxid and child counter of parents whose children key is out of date.
 
-    Leaves out parents that are gone. Returns NO_NODE if none is left, STALL if a plan in flight concerns one of them.
+    This is needed after a lease expiry or an etcd client changed their children (`keyspace.changes.unsettled_parents`).
+    Deleted parents are skipped. Returns NO_NODE if none is left, and STALL if a plan in flight changes one of them.
     """
     replica = overlay.replica
     puts: list[tuple[bytes, bytes, int]] = []

@@ -1,4 +1,4 @@
-"""Plans setACL: one put, which carries the znode's mzxid along because writing the key would move it."""
+"""Plans setACL as one put. The value stores the znode's mzxid, which the put would otherwise advance."""
 
 from zkbridge import opcodes
 from zkbridge.jute.records import SetACLRequest
@@ -9,7 +9,7 @@ from zkbridge.tree.overlay import Overlay
 
 
 def plan_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """A plan, STALL, or an error code as `step_set_acl` refuses."""
+    """Plans a setACL request. Returns the plan, STALL, or the error code of `step_set_acl`."""
     change = step_set_acl(request, overlay, context)
     if isinstance(change, int):
         return change

@@ -1,4 +1,4 @@
-"""Plans setData: one put."""
+"""Plans setData as one put of the znode's key."""
 
 from zkbridge import opcodes
 from zkbridge.jute.records import SetDataRequest
@@ -9,7 +9,7 @@ from zkbridge.tree.overlay import Overlay
 
 
 def plan_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """A plan, STALL, or an error code as `step_set_data` refuses."""
+    """Plans a setData request. Returns the plan, STALL, or the error code of `step_set_data`."""
     change = step_set_data(request, overlay, context)
     if isinstance(change, int):
         return change

@@ -1,12 +1,13 @@
-"""What one operation does: checked against the overlay and, if nothing stands against it, done to the overlay.
+"""Checks one write operation against the overlay and, if it is allowed, applies it to the overlay.
 
-A step is the part that a single request and an operation of a multi share. It returns the change that the replica will
-see, an error code, or `STALL`. The order of the checks is ZooKeeper's, and part of the protocol: clients see the first
-one that fails. Source: ZooKeeper PrepRequestProcessor.pRequest2Txn; docs/zookeeper-protocol.md#errors.
+Single requests and the operations of a multi share these steps. A step returns the change for the replica, an error
+code, or `STALL`. The order of the checks is ZooKeeper's and is part of the protocol, because clients see the first one
+that fails. Source: ZooKeeper PrepRequestProcessor.pRequest2Txn; docs/zookeeper-protocol.md#errors.
 
 Invariants:
-1. A step that returns a number has not changed the overlay. It may have reserved the znode that it waits for.
-2. A step that returns a change has touched every pending znode that it changed.
+1. A step that returns a number has not changed the overlay, except that it may have reserved the znode that it waits
+   for.
+2. A step that returns a change has called `Overlay.touch` for every pending znode that it changed.
 """
 
 from typing import Final
@@ -51,7 +52,7 @@ _FLAG_SEQUENTIAL_TTL: Final = 6
 
 
 def is_session_gone(overlay: Overlay, context: PlanContext) -> bool:
-    """Whether the asking session will have been closed by a plan in flight, or is unknown."""
+    """Returns True if the requesting session is unknown or a plan in flight closes it."""
     session_id = context.session_id
     return session_id != 0 and not overlay.is_session_open(session_id)
 
@@ -60,7 +61,7 @@ def is_session_gone(overlay: Overlay, context: PlanContext) -> bool:
 
 
 def check_create_mode(opcode: int, flags: int, ttl_ms: int, context: PlanContext) -> int:
-    """OK, or what is wrong with flags and TTL. `ttl_ms` is -1 for requests without one.
+    """Validates a create's flags and TTL, and returns OK or an error code. `ttl_ms` is -1 if the request has none.
 
     Source: ZooKeeper PrepRequestProcessor.validateCreateRequest, EphemeralType.validateTTL.
     """
@@ -72,7 +73,7 @@ def check_create_mode(opcode: int, flags: int, ttl_ms: int, context: PlanContext
         if ttl_ms <= 0 or ttl_ms > TTL_MS_MAX:
             return BAD_ARGUMENTS
     elif ttl_ms >= 0 or opcode == opcodes.CREATE_TTL:
-        # Differs: ZooKeeper takes a negative TTL with a flag that has none, and then fails while applying it.
+        # Differs: ZooKeeper accepts a negative TTL with non-TTL flags, and then fails while applying the create.
         return BAD_ARGUMENTS
     return OK
 
@@ -80,10 +81,12 @@ def check_create_mode(opcode: int, flags: int, ttl_ms: int, context: PlanContext
 def step_create(
     request: CreateRequest | CreateTTLRequest, opcode: int, overlay: Overlay, context: PlanContext
 ) -> ZnodeCreated | int:
-    """create, create2, createContainer, createTTL. The opcode decides what is stored, the flags only what is checked.
+    """Checks a create of any kind and applies it to the overlay.
 
-    Refuses BAD_ARGUMENTS, UNIMPLEMENTED, MARSHALLING_ERROR, SESSION_EXPIRED, INVALID_ACL, NO_NODE, NO_AUTH,
-    NODE_EXISTS, NO_CHILDREN_FOR_EPHEMERALS, QUOTA_EXCEEDED, in this order but for the path, which is looked at twice.
+    The opcode, not the flags, decides whether the znode is a container or has a TTL. The errors, in order, are
+    BAD_ARGUMENTS, UNIMPLEMENTED, MARSHALLING_ERROR, SESSION_EXPIRED, INVALID_ACL, NO_NODE, NO_AUTH, NODE_EXISTS,
+    NO_CHILDREN_FOR_EPHEMERALS and QUOTA_EXCEEDED. The path is checked twice: for a slash before the ACL, and fully once
+    the sequence number is appended.
     """
     path = request.path
     flags = request.flags
@@ -158,7 +161,11 @@ def step_create(
 
 
 def step_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) -> ZnodeDeleted | int:
-    """Refuses MARSHALLING_ERROR, SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE, NO_AUTH, NO_NODE, BAD_VERSION, NOT_EMPTY."""
+    """Checks a delete and applies it to the overlay.
+
+    The errors, in order, are MARSHALLING_ERROR, SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE (parent), NO_AUTH, NO_NODE,
+    BAD_VERSION and NOT_EMPTY.
+    """
     path = request.path
     if path is None:
         return MARSHALLING_ERROR
@@ -186,7 +193,7 @@ def step_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) 
 
 
 def delete_znode(znode: PendingZnode, parent: PendingZnode, overlay: Overlay) -> ZnodeDeleted:
-    """Deletes a childless znode, with nothing left to check."""
+    """Deletes a childless znode from the overlay. The caller has made all checks."""
     znode.exists = False
     overlay.touch(znode)
     parent.child_count -= 1
@@ -199,14 +206,17 @@ def delete_znode(znode: PendingZnode, parent: PendingZnode, overlay: Overlay) ->
 
 
 def step_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContext) -> DataSet | int:
-    """Refuses SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE, NO_AUTH, QUOTA_EXCEEDED, BAD_VERSION."""
+    """Checks a setData and applies it to the overlay.
+
+    The errors, in order, are SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE, NO_AUTH, QUOTA_EXCEEDED and BAD_VERSION.
+    """
     session_id = context.session_id
     if session_id != 0 and not overlay.is_session_open(session_id):
         return SESSION_EXPIRED
     path = request.path
     znode = None if path is None else overlay.get(path)
     if path is None or znode is None or not znode.exists:
-        # A path that exists is valid, so only one that does not needs the look.
+        # An existing path is valid, so only a missing one needs validation.
         return NO_NODE if is_valid_path(path) else BAD_ARGUMENTS
     if znode.acl is not OPEN_ACL and not check_acl(znode.acl, WRITE, context.credentials):
         return NO_AUTH
@@ -236,7 +246,10 @@ def step_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContex
 
 
 def step_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext) -> AclSet | int:
-    """Refuses SESSION_EXPIRED, BAD_ARGUMENTS, INVALID_ACL, NO_NODE, NO_AUTH, BAD_VERSION (of the ACL)."""
+    """Checks a setACL and applies it to the overlay.
+
+    The errors, in order, are SESSION_EXPIRED, BAD_ARGUMENTS, INVALID_ACL, NO_NODE, NO_AUTH and BAD_VERSION (aversion).
+    """
     if is_session_gone(overlay, context):
         return SESSION_EXPIRED
     path = request.path
@@ -263,13 +276,13 @@ def step_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext)
 
 
 def step_check(request: CheckVersionRequest, overlay: Overlay, context: PlanContext) -> int:
-    """OK, or why the multi fails: SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE, NO_AUTH, BAD_VERSION."""
+    """Runs a multi's version check. Returns OK, SESSION_EXPIRED, BAD_ARGUMENTS, NO_NODE, NO_AUTH or BAD_VERSION."""
     if is_session_gone(overlay, context):
         return SESSION_EXPIRED
     path = request.path
     znode = None if path is None else overlay.get(path)
     if path is None or znode is None or not znode.exists:
-        # A path that exists is valid, so only one that does not needs the look.
+        # An existing path is valid, so only a missing one needs validation.
         return NO_NODE if is_valid_path(path) else BAD_ARGUMENTS
     if not check_acl(znode.acl, READ, context.credentials):
         return NO_AUTH

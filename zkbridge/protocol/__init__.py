@@ -1,8 +1,10 @@
-"""The client port without its sockets: opcodes, frames to requests, replies to bytes, four-letter words.
+"""The formats of ZooKeeper's client port and configuration, without any I/O.
 
-Pure: may import `jute`, `types` and `errors` of ours, no IO, clock or asyncio.
+Start with `connection`, which splits the byte stream, and `replies`, which encodes replies. `four_letter` and `monitor`
+format the monitoring output. `properties` and `server_lines` parse configuration text. The package is pure, and imports
+only other pure modules such as jute, types and errors.
 
 Invariants:
-1. A connection yields whole frames in the order in which they arrived, or raises ProtocolError and yields no more.
-2. Nothing is allocated for a frame beyond the bytes that have arrived; a length above the limit ends the connection.
+1. A connection yields complete frames in the order of arrival, or raises ProtocolError and yields no more.
+2. A frame takes no more memory than the bytes that have arrived. A length above the limit ends the connection.
 """

@@ -1,10 +1,10 @@
-"""The byte stream of one client connection: a four-letter word told apart from frames, the frames cut.
+"""Parses the byte stream of one client connection into either a four-letter word or a sequence of frames.
 
-stream: four letters | (length i32 BE, body)*      The letters count only before the first frame.
+stream: four letters | (length i32 BE, body)*      A word is recognized only at the start of the stream.
 
 Invariants:
-1. Frames leave in the order of their bytes, each exactly once.
-2. A stream that began with a four-letter word never yields a frame, and one that yielded a frame never a word.
+1. Each frame is returned exactly once, in stream order.
+2. A stream yields a four-letter word or frames, never both.
 
 Source: ZooKeeper NIOServerCnxn.readLength, FourLetterCommands.
 """
@@ -17,7 +17,7 @@ from zkbridge.jute.wire import JuteError
 
 _TELNET_CLOSE: Final = b"\xff\xf4\xff\xfd"
 MASK_BYTES: Final = 8
-"""`stmk` is followed by its trace mask."""
+"""The size of the trace mask that follows the four-letter word `stmk`."""
 
 FOUR_LETTER_WORDS: Final[frozenset[bytes]] = frozenset(
     b"conf cons crst dirs dump envi gtmk isro mntr ruok srst srvr stat stmk wchc wchp wchs hash".split()
@@ -26,8 +26,11 @@ FOUR_LETTER_WORDS: Final[frozenset[bytes]] = frozenset(
 
 @final
 class ClientStream:
-    """`four_letter_word` is set when the stream began with one. stmk's `mask` is shorter than `MASK_BYTES` until all of
-    it came: whether the word is answered at all does not depend on it."""
+    """Splits a client's bytes into frames, or sets `four_letter_word` if the stream begins with one.
+
+    For `stmk`, `mask` holds the bytes of the trace mask received so far. The word is reported before the mask is
+    complete, because the server can refuse it without the mask.
+    """
 
     __slots__ = ("_began", "_splitter", "four_letter_word", "mask")
 
@@ -38,26 +41,29 @@ class ClientStream:
         self.mask = b""
 
     def receive_bytes(self, data: bytes) -> list[bytes]:
-        """Returns the bodies of the frames that are now whole. Raises ProtocolError on a length that can't be, once the
-        frames before it were returned: while the list is not empty, `take_frames` again."""
+        """Buffers received bytes and returns the bodies of the frames that are now complete.
+
+        An invalid length raises ProtocolError only after the frames before it were returned. Callers therefore call
+        `take_frames` until it returns an empty list.
+        """
         self._splitter.receive_bytes(data)
         if not self._began and not self._begin():
             return []
         return self.take_frames()
 
     def take_frames(self) -> list[bytes]:
-        """The frames behind those that were taken. Raises ProtocolError as above."""
+        """Returns the remaining complete frames. Raises ProtocolError if the next frame's length is invalid."""
         try:
             return self._splitter.take_frames()
         except JuteError as error:
             raise ProtocolError(str(error)) from error
 
     def buffered_size(self) -> int:
-        """Bytes of the unfinished frame."""
+        """Returns the number of buffered bytes of the incomplete frame."""
         return self._splitter.buffered_size()
 
     def _begin(self) -> bool:
-        """Whether the stream is one of frames; not known, hence False, before its first four bytes."""
+        """Checks the first four bytes. Returns True for frames, False for a four-letter word or too few bytes."""
         word = self._splitter.peek(4)
         if len(word) < 4:
             return False

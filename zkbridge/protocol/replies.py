@@ -1,6 +1,6 @@
-"""Replies as bytes.
+"""Encodes the replies of the client port.
 
-reply: length i32 | xid i32 | zxid i64 | err i32 | body        A reply with err != 0 has no body, but for multiRead.
+reply: length i32 | xid i32 | zxid i64 | err i32 | body        Only a multiRead has a body when err != 0.
 connect response: length i32 | protocol version i32 | timeout i32 | session id i64 | password buffer | [read only u8]
 
 Source: ZooKeeper ReplyHeader, ConnectResponse; docs/zookeeper-protocol.md.
@@ -22,18 +22,21 @@ NO_PASSWORD: Final = bytes(PASSWORD_BYTES)
 
 
 def encode_reply(xid: int, zxid: int, body: bytes) -> bytes:
-    """A successful reply; `body` may be empty."""
+    """Encodes a successful reply as a complete frame. `body` may be empty."""
     return _PACK_REPLY_HEADER(REPLY_HEADER_BYTES + len(body), xid, zxid, 0) + body
 
 
 def encode_error(xid: int, zxid: int, code: int) -> bytes:
-    """A refusal: the header alone."""
+    """Encodes an error reply, which is a header without a body."""
     return _PACK_REPLY_HEADER(REPLY_HEADER_BYTES, xid, zxid, code)
 
 
 @final
 class ReplyEncoder:
-    """Successful replies to reads, of which many have the same zxid: compiled, a third of `encode_reply`'s time."""
+    """Encodes successful replies to reads, and reuses the header bytes while the zxid stays the same.
+
+    In the compiled build this is three times as fast as `encode_reply`.
+    """
 
     __slots__ = ("_header_end", "_zxid")
 
@@ -42,7 +45,7 @@ class ReplyEncoder:
         self._header_end = _PACK_HEADER_END(0, 0)
 
     def encode(self, request: bytes, zxid: int, body: bytes) -> bytes:
-        """`request`: the whole frame, which begins with the xid."""
+        """Encodes the reply to `request`, whose first four bytes are the xid."""
         if zxid != self._zxid:
             self._zxid = zxid
             self._header_end = _PACK_HEADER_END(zxid, 0)
@@ -56,7 +59,7 @@ class ReplyEncoder:
 
 @final
 class RefusedAnswer:
-    """The odd answer that has a body beside its error: a multiRead that can't be decoded whole."""
+    """An error reply that also has a body. Only a multiRead that fails as a whole produces one."""
 
     __slots__ = ("body", "code")
 
@@ -66,19 +69,22 @@ class RefusedAnswer:
 
 
 def encode_refused_answer(xid: int, zxid: int, answer: RefusedAnswer) -> bytes:
-    """Its code in the header and its body behind."""
+    """Encodes a reply that has both an error code and a body."""
     return _PACK_REPLY_HEADER(REPLY_HEADER_BYTES + len(answer.body), xid, zxid, answer.code) + answer.body
 
 
 def encode_connect_response(
     timeout_ms: int, session_id: int, password: bytes, with_read_only: bool, is_read_only: bool = False
 ) -> bytes:
-    """The handshake's answer; `with_read_only` only if the request carried the byte (3.3 clients and go-zk do not)."""
+    """Encodes the reply to a connect request.
+
+    Set `with_read_only` only if the request had the readOnly byte, which 3.3 clients and go-zk omit.
+    """
     assert len(password) == PASSWORD_BYTES
     tail = bytes((is_read_only,)) if with_read_only else b""
     return _CONNECT.pack(20 + PASSWORD_BYTES + len(tail), 0, timeout_ms, session_id, PASSWORD_BYTES) + password + tail
 
 
 def encode_session_expired(with_read_only: bool) -> bytes:
-    """What an unknown session and a wrong password both get, before the connection closes."""
+    """Encodes the connect response for an unknown session or a wrong password. Clients read it as "expired"."""
     return encode_connect_response(0, 0, NO_PASSWORD, with_read_only)

@@ -1,9 +1,14 @@
-"""Sessions as one bridge knows them, and who a connection is.
+"""The state of client sessions on one server, and the authentication of connections.
 
-Lives here: session ids (`ids`), who holds which session (`table`), when silence ends one (`expiry`), the ids that a
-connection has proven (`credentials`). May import: tree.acl, types, errors. No IO, clock, randomness, logging or
-asyncio: time is a monotonic `now_ms` argument, passwords come from the caller.
-Invariants: a session never expires before its full timeout has passed in silence; one connection at most holds it.
+Start with `table`, which maps sessions to connections. `expiry` computes deadlines, `ids` generates session ids,
+`owners` decides which server expires a session, and `credentials` handles auth packets.
+
+The package is pure: the caller supplies the monotonic time (`now_ms`) and the passwords. It may import tree.acl, types
+and errors.
+
+Invariants:
+1. A session never expires before it has been idle for its full timeout.
+2. At most one connection holds a session.
 """
 
 from zkbridge.sessions.expiry import ExpiryQueue

@@ -1,8 +1,8 @@
-"""What an auth packet proves, and how whoAmI tells it.
+"""Derives a connection's identities from auth packets, TLS and SASL, and lists them for whoAmI.
 
-Nothing is verified here: a digest id is whatever user and password hash to, and it is the ACLs that know whether that
-is anybody. Who came by TLS has the subject of his certificate for an id, which the handshake has proven; who
-authenticates by SASL has proven his password (`zkbridge.sasl`).
+Nothing is verified here. A digest id is simply the hash of the user and password, and matters only if an ACL names it.
+The TLS handshake has already verified a certificate's subject, and `zkbridge.sasl` a SASL user's password.
+
 Source: ZooKeeper DigestAuthenticationProvider, IPAuthenticationProvider, X509AuthenticationProvider.
 """
 
@@ -37,19 +37,20 @@ DIGEST_ALGORITHMS: Final[dict[str, str]] = {
     "SHA3-256": "sha3_256",
     "MD5": "md5",
 }
-"""Java's names for `DigestAuthenticationProvider.digestAlg`, and Python's."""
+"""Maps the Java algorithm names that `DigestAuthenticationProvider.digestAlg` accepts to those of hashlib."""
 IDS_LENGTH_MAX: Final = 16 * 1024
-"""The characters of all ids of one connection: some 400 digests. They travel with each write that is forwarded."""
+"""The total length of one connection's ids, about 400 digests. They are sent along with each forwarded write."""
 
 
 @final
 class AuthRules:
-    """What the configuration says of authentication. `super_digest`: `user:hash` of the super user, "" for none.
+    """The server's authentication settings.
 
-    `enforced_schemes`: a client may ask only with an identity of one of them; empty for no such rule. `ensemble_names`:
-    what the scheme `ensemble` takes; None if there is no such scheme, empty for any name. `super_subject`: the subject
-    of the super user's certificate, "" for none. `sasl_super_users`: who may do anything once SASL has shown who it is.
-    `any_sasl_user`: see `Credentials`.
+    - `super_digest` is the super user's `user:hash`, and `super_subject` its certificate subject. "" means none.
+    - `enforced_schemes`, if not empty, requires each client to have an identity in one of these schemes.
+    - `ensemble_names` are the names that the scheme `ensemble` accepts. Empty accepts all; None disables the scheme.
+    - `sasl_super_users` are the SASL users that pass every ACL check.
+    - `any_sasl_user` is described in `Credentials`.
     """
 
     __slots__ = (
@@ -89,19 +90,19 @@ class AuthRules:
 
 
 def initial_credentials(peer_host: str, rules: AuthRules) -> Credentials:
-    """What a connection has from the start: its address. skipACL makes every check pass, yet adds no id."""
+    """Returns a new connection's credentials: only its IP address. skipACL passes every check but adds no id."""
     return Credentials((("ip", peer_host),), rules.skips_acl, rules.any_sasl_user)
 
 
 def certified_credentials(credentials: Credentials, subject: str, rules: AuthRules) -> Credentials:
-    """Those of a client that has shown a certificate with this subject."""
+    """Adds the identity of a verified TLS client certificate with this subject to the credentials."""
     if rules.super_subject and subject == rules.super_subject:
         credentials = credentials.with_id("super", subject)
     return credentials.with_id("x509", subject)
 
 
 def sasl_credentials(credentials: Credentials, user: str, rules: AuthRules) -> Credentials:
-    """Those of a client that has proven by SASL to be this user."""
+    """Adds the identity of a user that SASL has authenticated to the credentials."""
     credentials = credentials.with_id("sasl", user)
     return credentials.with_id("super", "") if user in rules.sasl_super_users else credentials
 
@@ -109,9 +110,9 @@ def sasl_credentials(credentials: Credentials, user: str, rules: AuthRules) -> C
 def authenticate(
     credentials: Credentials, scheme: str | None, auth: bytes | None, peer_host: str, rules: AuthRules
 ) -> Credentials | None:
-    """The credentials after an auth packet, or None when it fails: answer AUTH_FAILED (zxid 0) and close.
+    """Returns the credentials after an auth packet, or None if the caller must reply AUTH_FAILED and disconnect.
 
-    Differs: a digest that takes the ids past IDS_LENGTH_MAX fails. ZooKeeper has no bound.
+    Differs: a digest fails if the ids would exceed IDS_LENGTH_MAX. ZooKeeper has no bound.
     """
     if scheme == "digest" and rules.is_digest_enabled:
         if auth is None:
@@ -131,8 +132,11 @@ def authenticate(
 
 
 def is_of_other_ensemble(scheme: str | None, auth: bytes | None, rules: AuthRules) -> bool:
-    """Whether an auth packet names an ensemble that this server is not of: its connection is closed without an answer,
-    so that the client tries its next server. Source: ZooKeeper EnsembleAuthenticationProvider."""
+    """Returns True if an auth packet of the scheme `ensemble` names an ensemble other than this server's.
+
+    The caller then closes the connection without a reply, so that the client tries its next server.
+    Source: ZooKeeper EnsembleAuthenticationProvider.
+    """
     names = rules.ensemble_names
     if scheme != "ensemble" or not names or not auth:
         return False
@@ -140,13 +144,13 @@ def is_of_other_ensemble(scheme: str | None, auth: bytes | None, rules: AuthRule
 
 
 def is_let_in(credentials: Credentials, rules: AuthRules) -> bool:
-    """Whether the client may ask anything but who it is. Source: ZooKeeper AuthenticationHelper."""
+    """Returns True if no auth scheme is enforced or the client has an identity in one. Source: AuthenticationHelper."""
     schemes = rules.enforced_schemes
     return not schemes or not schemes.isdisjoint([scheme for scheme, _ in credentials.ids])
 
 
 def digest_id(user_and_password: str, algorithm: str = DIGEST_ALGORITHM_DEFAULT) -> str:
-    """`user:base64(hash(user:password))`; what comes before the first colon is the user.
+    """Returns the digest id `user:base64(hash(user:password))`. The user is the text before the first colon.
 
     Source: ZooKeeper DigestAuthenticationProvider.generateDigest.
     """
@@ -156,7 +160,7 @@ def digest_id(user_and_password: str, algorithm: str = DIGEST_ALGORITHM_DEFAULT)
 
 
 def client_infos(credentials: Credentials) -> list[tuple[str, str]]:
-    """whoAmI's entries, (scheme, user): never a password's hash, and no name for `super`, which has no provider."""
+    """Returns the (scheme, user) pairs of a whoAmI reply. Password hashes are omitted, and `super` has no name."""
     infos: list[tuple[str, str]] = []
     for scheme, identity in credentials.ids:
         if scheme == "digest":

@@ -1,6 +1,6 @@
-"""When silence ends a session: deadlines rounded up to ticks, one bucket a tick.
+"""The session expiry queue: rounds each deadline up to a tick and keeps one bucket of sessions per tick.
 
-deadline = ((now + timeout) / tick + 1) * tick, so a silent session ends between its timeout and one tick after it.
+deadline = ((now + timeout) / tick + 1) * tick, so an idle session expires at most one tick after its timeout.
 
 Worked example, tick 2000, session S with timeout 5000 (deadline of S after each step):
     now 1000  touch S   8000     (6000/2000+1)*2000
@@ -10,8 +10,8 @@ Worked example, tick 2000, session S with timeout 5000 (deadline of S after each
     now 10000 expired  -> [S]
 
 Invariants:
-1. A queued session is in the bucket of its `deadline_ms`, and in no other; one that is not queued has deadline 0.
-2. While `now < session.fresh_until_ms` a touch would leave the session in its bucket.
+1. A queued session is in the bucket of its `deadline_ms` and in no other. A session that is not queued has deadline 0.
+2. While `now < session.fresh_until_ms`, a touch would leave the session in its bucket.
 
 Source: ZooKeeper ExpiryQueue; docs/zookeeper-protocol.md#sessions.
 """
@@ -27,10 +27,12 @@ _NEVER_MS: Final = 1 << 62
 
 @final
 class Session:
-    """A session as this bridge knows it. The table and its queue own it; others read.
+    """One session's runtime state on this server. The session table and its expiry queue own it.
 
-    `is_closing`: a close is on its way, requests are dropped. `has_expired`: because of silence. `holder`: the
-    connection, if it is on this bridge; `peer`: the address of the last one, for the log.
+    - `is_closing` means that a close is in flight and requests are dropped. `has_expired` means that a timeout caused
+      it.
+    - `holder` is the session's connection, if that is on this server.
+    - `peer` is the address of its latest connection, for the log.
     """
 
     __slots__ = (
@@ -59,16 +61,16 @@ class Session:
         self.fresh_until_ms = 0
 
     def seen_from(self, host: str, port: int) -> None:
-        """Its client's connection comes from there."""
+        """Records the address from which the session's client connected."""
         self.peer_host = host
         self.peer_port = port
 
     def mark_never_expiring(self) -> None:
-        """No queue looks at it: it lives as long as its connection."""
+        """Makes every touch a no-op, for a session that is in no expiry queue and ends with its connection."""
         self.fresh_until_ms = _NEVER_MS
 
     def let_go(self) -> "SessionHolder | None":
-        """Returns the connection, which is not the session's any more."""
+        """Detaches the session's connection and returns it, or None if it had none."""
         holder = self.holder
         self.holder = None
         return holder
@@ -84,14 +86,14 @@ class Session:
 @trait
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SessionHolder:
-    """A connection as the sessions see it: opaque, compared by identity."""
+    """The base class of a connection that can hold a session. This package only compares holders by identity."""
 
     __slots__ = ()
 
 
 @final
 class ExpiryQueue:
-    """Sessions by deadline. `expired` wants to be called at least twice a tick."""
+    """Orders sessions by their expiry deadline. The owner must call `expired` at least twice per tick."""
 
     __slots__ = ("_buckets", "_hold_until_ms", "_next_ms", "_polled_ms", "_tick_ms")
 
@@ -104,7 +106,7 @@ class ExpiryQueue:
         self._hold_until_ms = now_ms
 
     def touch(self, session: Session, now_ms: int) -> None:
-        """The client was heard. Cheap when its deadline stays in the same tick."""
+        """Extends the session's deadline after client activity. This is cheap if the deadline does not change."""
         if now_ms < session.fresh_until_ms:
             return  # I2
         tick_ms = self._tick_ms
@@ -120,13 +122,13 @@ class ExpiryQueue:
         session.fresh_until_ms = deadline_ms - timeout_ms
 
     def retime(self, session: Session, timeout_ms: int, now_ms: int) -> None:
-        """A new timeout counts from now on."""
+        """Sets the session's timeout and restarts it from `now_ms`."""
         session.timeout_ms = timeout_ms
         session.fresh_until_ms = 0
         self.touch(session, now_ms)
 
     def remove(self, session: Session) -> None:
-        """Stop watching the clock for a session; harmless if it isn't queued."""
+        """Removes the session from the queue if it is queued."""
         deadline_ms = session.deadline_ms
         if deadline_ms == 0:
             return
@@ -138,10 +140,10 @@ class ExpiryQueue:
         session.fresh_until_ms = 0
 
     def expired(self, now_ms: int, delay_ms: int = 0) -> list[Session]:
-        """Take out the sessions whose deadline was `delay_ms` ago or earlier, oldest deadline first.
+        """Removes and returns the sessions whose deadline passed at least `delay_ms` ago, oldest first.
 
-        Differs from ZooKeeper: after a pause of this process (no poll for more than two ticks) one more tick passes
-        before anything expires. The silence was ours, and what the clients sent meanwhile still has to be read.
+        Differs: if the process was paused (no call for more than two ticks), nothing expires for one more tick. The
+        server first has to read what the clients sent during the pause.
         """
         tick_ms = self._tick_ms
         if now_ms - self._polled_ms > 2 * tick_ms:
@@ -152,7 +154,7 @@ class ExpiryQueue:
         if now_ms < self._hold_until_ms or expiry_ms < self._next_ms:
             return sessions
         self._next_ms = (expiry_ms // tick_ms + 1) * tick_ms
-        # By the buckets that there are, not tick by tick: who becomes the writer may not have asked for months.
+        # Iterates over buckets, not ticks: a server that has just become the writer may not have polled for months.
         for deadline_ms in sorted([deadline_ms for deadline_ms in self._buckets if deadline_ms <= expiry_ms]):
             for session in self._buckets.pop(deadline_ms):
                 session.deadline_ms = 0
@@ -161,7 +163,7 @@ class ExpiryQueue:
         return sessions
 
     def deadlines(self) -> list[tuple[int, list[Session]]]:
-        """Each tick with its sessions, ascending (for `dump`)."""
+        """Returns each deadline with its sessions, in ascending order, for the four-letter word `dump`."""
         return [(deadline_ms, list(self._buckets[deadline_ms])) for deadline_ms in sorted(self._buckets)]
 
     def check_invariants(self) -> None:

@@ -1,25 +1,28 @@
-"""Which bridge speaks for a session, and which one ends it when nobody does.
+"""Decides which server is responsible for expiring a session.
 
-A session's record names the bridge that holds its connection, and that bridge alone counts its silence. If the bridge
-is gone, the living one with the least name is its heir: it gives each session a whole timeout and then ends it.
+A session's record names the server that has its connection, and only that server tracks its timeout. If that server
+dies, the live server with the lowest name takes over. It gives each such session a full timeout and then expires it.
 
-    living 3, 7     a session of 7: only 7 ends it     one of 5, which is gone: 3 does
+    live servers: 3 and 7      7 expires the sessions of 7      3 expires those of 5, which is dead
 
-Invariant: at most one bridge believes that it ends a session, as long as they agree on who lives. If they do not, the
-transaction that ends it takes effect once.
+Invariant: while the servers agree on which of them are alive, at most one is responsible for a session. If they
+disagree, the transaction that closes the session still takes effect only once.
 """
 
 from typing import final
 
 
 def bridge_name(member_id: int) -> str:
-    """Names the bridge beside a member of an ensemble, where the writer ends all sessions."""
+    """Returns the name of the server that embeds this Raft member: the member id in hexadecimal."""
     return f"{member_id:x}"
 
 
 @final
 class SessionOwners:
-    """`own` is this bridge's name; empty where there is only one and records name none."""
+    """Tracks the live servers, to decide which sessions this server must expire.
+
+    `own` is this server's name, or "" until it is set.
+    """
 
     __slots__ = ("_live", "own")
 
@@ -28,15 +31,15 @@ class SessionOwners:
         self._live: frozenset[str] = frozenset()
 
     def be(self, own: str) -> None:
-        """This bridge has its name."""
+        """Sets the name by which session records refer to this server."""
         self.own = own
 
     def see(self, live: frozenset[str]) -> frozenset[str]:
-        """These live now. Returns those that are gone since the last time."""
+        """Replaces the set of live servers, and returns those that have disappeared since the last call."""
         gone = self._live - live
         self._live = live
         return gone
 
     def ends(self, bridge: str) -> bool:
-        """Whether this bridge ends a session whose record names that one."""
+        """Returns True if this server must expire the sessions whose record names the server `bridge`."""
         return bridge == self.own or (bridge not in self._live and self.own == min(self._live, default=self.own))

@@ -1,13 +1,12 @@
-"""The sessions that this bridge knows, who holds them, and when they end.
+"""The session table: maps each session to its connection and tracks when it expires.
 
-A session is fed in from applied changes (or at start), never invented here: the replica decides that it exists, this
-table decides who speaks for it and when it has been silent for too long.
+The table never creates a session itself. The caller adds sessions from applied changes or from the loaded replica.
 
     absent --opened/restored--> OPEN --closing/expired--> CLOSING --closed--> absent
-                                 ^---------reopened---------'      (the close could not be written)
+                                  ^---------reopened---------'      (the close could not be written)
 
 Invariants:
-1. A session's holder is the one connection that attached last; it is None once that connection detached.
+1. A session's holder is the connection that attached last, or None once that connection has detached.
 2. OPEN sessions are in the expiry queue, CLOSING ones are not.
 
 Source: ZooKeeper SessionTrackerImpl, ZooKeeperServer.reopenSession; docs/zookeeper-protocol.md.
@@ -26,17 +25,18 @@ SESSION_TIMEOUT_MAX_TICKS: Final = 20
 
 
 def negotiate_timeout(requested_ms: int, min_ms: int, max_ms: int) -> int:
-    """What a client gets for its wish, milliseconds; zero and negative wishes are raised to the least."""
+    """Clamps the session timeout that a client requested to the server's bounds."""
     return min(max(requested_ms, min_ms), max_ms)
 
 
 @final
 class Attachment:
-    """What a client's wish to go on with a session comes to.
+    """The result of a client's attempt to resume a session.
 
-    `session` is None when it is refused: answer "expired" and close. `displaced` is the connection that held the
-    session until now; close it silently, even on refusal (ZooKeeper cuts it before it looks at the password).
-    `timeout_changed`: the stored timeout has to be written anew.
+    - `session` is None if the attempt failed. The caller then replies "expired" and closes the connection.
+    - `displaced` is the session's previous connection. The caller closes it without a reply even if the attempt failed,
+      because ZooKeeper disconnects it before checking the password.
+    - `timeout_changed` means that the new timeout must be written to the store.
     """
 
     __slots__ = ("displaced", "session", "timeout_changed")
@@ -49,7 +49,7 @@ class Attachment:
 
 @final
 class SessionTable:
-    """Owned by the bridge's loop. All times are milliseconds of one monotonic clock."""
+    """All sessions that this server knows, with their connections and deadlines. Times are monotonic milliseconds."""
 
     __slots__ = ("_queue", "_sessions", "_timeout_max_ms", "_timeout_min_ms")
 
@@ -60,13 +60,12 @@ class SessionTable:
         self._queue: Final = ExpiryQueue(tick_ms, now_ms)
         self._sessions: Final[dict[int, Session]] = {}
 
-    # What the replica says.
+    # Changes that the replica has applied.
 
     def opened(
         self, session_id: int, timeout_ms: int, password: bytes, now_ms: int, holder: SessionHolder | None = None
     ) -> Session:
-        """A session exists from now on, with its full timeout ahead: just opened, or found at start (so that a
-        restart ends nothing early)."""
+        """Adds a session that was just opened or loaded. It gets a full timeout, so a restart expires nothing early."""
         assert session_id not in self._sessions, f"session {session_id:#x} opened twice"
         session = Session(session_id, timeout_ms, password)
         session.holder = holder
@@ -75,7 +74,7 @@ class SessionTable:
         return session
 
     def changed(self, session_id: int, timeout_ms: int, password: bytes, now_ms: int) -> None:
-        """The session's key was written: attached with a new timeout, or by a foreign hand."""
+        """Updates a session's timeout and password after its key was rewritten, by a reconnect or an etcd client."""
         session = self._sessions.get(session_id)
         if session is None:
             return
@@ -86,13 +85,13 @@ class SessionTable:
             self._queue.retime(session, timeout_ms, now_ms)
 
     def restart(self, now_ms: int) -> None:
-        """Every session that is open has its whole timeout ahead of it again."""
+        """Restarts the full timeout of every open session."""
         for session in self._sessions.values():
             if not session.is_closing:
                 self._queue.retime(session, session.timeout_ms, now_ms)
 
     def closed(self, session_id: int) -> Session | None:
-        """The session is over. It still names the connection that holds it, whose end is the caller's to choose."""
+        """Removes a closed session and returns it, or None if unknown. The caller deals with its connection."""
         session = self._sessions.pop(session_id, None)
         if session is None:
             return None
@@ -100,22 +99,22 @@ class SessionTable:
         session.is_closing = True
         return session
 
-    # What clients ask.
+    # Client requests.
 
     def negotiate(self, requested_ms: int) -> int:
-        """The timeout that a new session gets."""
+        """Returns the timeout that a session gets when its client requests `requested_ms`."""
         return negotiate_timeout(requested_ms, self._timeout_min_ms, self._timeout_max_ms)
 
     def attach(
         self, session_id: int, password: bytes | None, requested_ms: int, holder: SessionHolder, now_ms: int
     ) -> Attachment:
-        """A connection asks to go on with a session."""
+        """Resumes an existing session on the connection `holder` if the password matches."""
         session = self._sessions.get(session_id)
         if session is None:
             return Attachment(None, None, False)
         displaced = session.holder if session.holder is not holder else None
         session.holder = None
-        # ZooKeeper's order: the old connection goes, then the password, then whether the session lives.
+        # ZooKeeper's order: drop the old connection, check the password, then check that the session is open.
         if password is None or not compare_digest(password, session.password) or session.is_closing:
             return Attachment(None, displaced, False)
         timeout_ms = self.negotiate(requested_ms)
@@ -125,7 +124,7 @@ class SessionTable:
         return Attachment(session, displaced, timeout_changed)
 
     def detach(self, session_id: int, holder: SessionHolder) -> bool:
-        """A connection is gone; its session lives on. False if it is over, or another connection holds it by now."""
+        """Detaches a closed connection from its session, which stays open. Returns False if it was not the holder."""
         session = self._sessions.get(session_id)
         if session is None or session.holder is not holder:
             return False
@@ -133,20 +132,25 @@ class SessionTable:
         return True
 
     def touch(self, session: Session, now_ms: int) -> None:
-        """Bytes came from the client. Callers that count nanoseconds test `now_ms < session.fresh_until_ms` first."""
+        """Records client activity on the session. Hot paths skip the call while `now_ms < session.fresh_until_ms`."""
         if now_ms < session.fresh_until_ms or session.is_closing:
             return
         self._queue.touch(session, now_ms)
 
     def heard_elsewhere(self, session_id: int, now_ms: int) -> None:
-        """Its client has spoken to another server. A move counts at once, since it may be written late."""
+        """Touches a session whose client was active on another server.
+
+        Callers also use it as soon as a session asks to move, because the write of the move may be delayed.
+        """
         session = self._sessions.get(session_id)
         if session is not None:
             self.touch(session, now_ms)
 
     def listen_anew(self, session_ids: Iterable[int]) -> None:
-        """The next word of these clients is worth a `touch` again, though it may leave the deadline here as it is:
-        somebody else, with ticks of his own, counts their silence too."""
+        """Makes the next request of each session call `touch`, even if its deadline here would not change.
+
+        The leader tracks these sessions too, with different tick boundaries, and must be notified of new activity.
+        """
         for session_id in session_ids:
             session = self._sessions.get(session_id)
             if session is not None:
@@ -155,7 +159,7 @@ class SessionTable:
     # The end of a session.
 
     def closing(self, session_id: int) -> Session | None:
-        """A close is on its way: no more touches or requests. None if the session is unknown or closing already."""
+        """Marks a session as closing and stops its timeout. Returns None if it is unknown or already closing."""
         session = self._sessions.get(session_id)
         if session is None or session.is_closing:
             return None
@@ -164,7 +168,7 @@ class SessionTable:
         return session
 
     def reopened(self, session_id: int, now_ms: int) -> None:
-        """The close could not be written (the store refuses writes): the session lives on with a full timeout."""
+        """Reopens a closing session with a full timeout, because the store rejected the write of its close."""
         session = self._sessions.get(session_id)
         if session is not None and session.is_closing:
             session.is_closing = False
@@ -172,9 +176,9 @@ class SessionTable:
             self._queue.touch(session, now_ms)
 
     def expired(self, now_ms: int, delay_ms: int = 0) -> list[Session]:
-        """Sessions that were silent for too long; they are CLOSING now and wait for their close to be written.
+        """Marks the sessions that have timed out as closing and returns them. The caller must write their close.
 
-        Call it at least twice a tick. The last `delay_ms` do not count as silence.
+        Call it at least twice per tick. Every deadline is extended by `delay_ms`.
         """
         sessions = self._queue.expired(now_ms, delay_ms)
         for session in sessions:
@@ -185,19 +189,19 @@ class SessionTable:
     # Look-ups.
 
     def get(self, session_id: int) -> Session | None:
-        """The session, closing ones included."""
+        """Returns the session, even if it is closing, or None if it is unknown."""
         return self._sessions.get(session_id)
 
     def session_count(self) -> int:
-        """How many there are (mntr's zk_global_sessions)."""
+        """Returns the number of sessions (mntr's zk_global_sessions)."""
         return len(self._sessions)
 
     def session_ids(self) -> list[int]:
-        """All of them, in order of opening."""
+        """Returns the ids of all sessions, in the order in which they were added."""
         return list(self._sessions)
 
     def deadlines(self) -> list[tuple[int, list[Session]]]:
-        """Each tick with the sessions that end at it, ascending (for `dump`)."""
+        """Returns each deadline with its sessions, in ascending order, for the four-letter word `dump`."""
         return self._queue.deadlines()
 
     def check_invariants(self) -> None:

@@ -1,7 +1,10 @@
-"""The tree of znodes as this bridge sees it: the replica, the pending view over it, reads, ACLs and paths.
+"""The in-memory tree of znodes: the replica, the overlay of writes in flight, reads, ACLs, quotas and paths.
 
-Pure: no clock, no I/O. May import jute.records, types and errors. Invariants:
-1. The replica changes only by `Replica.apply`, one whole revision at a time, in the order of the revision's changes.
-2. Every znode but `/` has its parent in the tree, and is in exactly one set of children: its parent's.
-3. A znode's cached Stat is None or is what packing its fields would give.
+Start with `replica`, which applies `changes`. `reads` answers from the replica, and the planners work on `overlay`.
+The package is pure (no clock, no I/O). It may import jute, errors, types and backend.interface.
+
+Invariants:
+1. After loading, only `Replica.apply` changes the replica: one complete revision at a time, change by change.
+2. The parent of every znode except `/` is in the tree. The znode is in its parent's set of children and in no other.
+3. A znode's cached Stat is None or equals the encoding of its fields.
 """

@@ -1,4 +1,4 @@
-"""Access control lists: entries, who passes them, how requests' lists are fixed up, what readers may see of them.
+"""Access control lists: checks permissions, validates the ACL of a request, and masks ACLs for getACL.
 
 Source: ZooKeeper ZooKeeperServer.checkACL, PrepRequestProcessor.fixupACL, DigestAuthenticationProvider,
 IPAuthenticationProvider, X509AuthenticationProvider, SASLAuthenticationProvider.
@@ -21,7 +21,7 @@ ADMIN: Final = 16
 ALL: Final = 31
 
 DEFAULT_SCHEMES: Final = frozenset(("digest", "ip"))
-"""Schemes of ids that have a provider on a server without TLS and SASL."""
+"""The ACL schemes that a server without TLS and SASL supports, apart from `world` and `auth`."""
 
 
 @final
@@ -53,39 +53,41 @@ class AclEntry:
 
 Acl = tuple[AclEntry, ...]
 
-# Made from a list, since compiled code would unpack a literal tuple and box it anew at each use: not one object.
+# Built from a list: mypyc would rebuild a literal tuple at each use, and OPEN_ACL must stay one object.
 _OPEN_ENTRIES: Final = [AclEntry(ALL, "world", "anyone")]
 OPEN_ACL: Final[Acl] = tuple(_OPEN_ENTRIES)
-"""world:anyone with every permission: one shared object, tested by identity on the hot path."""
+"""The ACL that gives world:anyone every permission. Hot paths recognize this one object with `is`."""
 
 IP_MATCHES_MAX: Final = 10_000
 IP_MATCH_LENGTH_MAX: Final = 64
 _ip_matches: Final[dict[tuple[str, str], bool]] = {}
-"""Verdicts by address and expression, since parsing them is dear and a multi asks for each of its operations. So many
-are kept, and no expression longer than that: clients choose them."""
+"""Caches IP matches by (address, expression), because parsing is slow and a multi checks each of its operations.
+
+Clients choose the expressions, so the two constants above bound the number and the length of the entries.
+"""
 INTERNED_ACLS_MAX: Final = 10_000
-"""Distinct ACLs kept for sharing; past it they start anew, since clients choose them. Sharing only saves memory."""
+"""The most distinct ACLs that `intern_acl` keeps before it clears its table. Interning only saves memory."""
 
 SHORT_ACL_ENTRIES_MAX: Final = 8
 VERDICTS_MAX: Final = 4096
-"""The verdicts on longer ACLs that are cached. A multi asks again for each operation, and so does each event."""
+"""The most permission checks of long ACLs that are cached. Each multi operation and watch event repeats a check."""
 
 EXPANDED_BYTES_MAX: Final = 1024 * 1024
-"""What the `auth` entries of one ACL may become. Twenty bytes of a request stand for all ids of its connection."""
+"""The size to which the `auth` entries of one ACL may expand. Each 20-byte entry becomes all ids of the connection."""
 
 _ENTRY_BYTES: Final = 16
-"""About what an entry takes beside its id."""
+"""The approximate size of an ACL entry without its id."""
 
 _interned: Final[dict[Acl, Acl]] = {}
 
 
 def acl_bytes(acl: Acl) -> int:
-    """About how much room it takes in a record."""
+    """Estimates the bytes that the ACL takes in a stored znode."""
     return sum([_ENTRY_BYTES + len(entry.id) for entry in acl])
 
 
 def intern_acl(acl: Acl) -> Acl:
-    """The shared object equal to this ACL; `OPEN_ACL` itself for what equals it, which checks rely on."""
+    """Returns one shared object for all equal ACLs. For the open ACL that is `OPEN_ACL`, which checks rely on."""
     if acl == OPEN_ACL:
         return OPEN_ACL
     shared = _interned.get(acl)
@@ -98,12 +100,14 @@ def intern_acl(acl: Acl) -> Acl:
 
 @final
 class Credentials:
-    """The ids of one connection, (scheme, id) each. Immutable: authentication makes a new one, so that a request keeps
-    the ids that it was received with. `is_super` passes every check (scheme `super`, or skipACL). What an ACL lets the
-    SASL user `any_sasl_user` do, every SASL user may do; empty for none.
+    """The identities of one client connection, as (scheme, id) pairs.
 
-    `added` has the ids in the order in which they came, `ids` in that of ZooKeeper's set of them, which `whoAmI` and an
-    ACL of `auth` entries show (`java_order`).
+    The object is immutable: authentication creates a new one, so a request keeps the ids that it arrived with.
+
+    - `added` lists the ids in the order in which they were added.
+    - `ids` lists them in ZooKeeper's order (`java_order`), which whoAmI and expanded `auth` entries expose.
+    - `is_super` makes every ACL check pass (the scheme `super`, or skipACL).
+    - `any_sasl_user` is a SASL user name whose permissions apply to every SASL user, or "" for none.
     """
 
     __slots__ = ("added", "any_sasl_user", "ids", "is_super")
@@ -117,22 +121,25 @@ class Credentials:
         self.any_sasl_user: Final = any_sasl_user
 
     def with_id(self, scheme: str, id: str) -> "Credentials":
-        """These and one more; itself if it is there already."""
+        """Returns credentials that also include the given id."""
         if (scheme, id) in self.added:
             return self
         return Credentials((*self.added, (scheme, id)), self.is_super or scheme == "super", self.any_sasl_user)
 
 
 def _in_java_order(ids: tuple[tuple[str, str], ...]) -> tuple[tuple[str, str], ...]:
-    return tuple([ids[place] for place in concurrent_order([id_hash(scheme, id) for scheme, id in ids])])
+    return tuple([ids[index] for index in concurrent_order([id_hash(scheme, id) for scheme, id in ids])])
 
 
 _verdicts: Final[dict[tuple[int, int, Credentials], tuple[Acl, bool]]] = {}
-"""By the ACL's address, since its hash takes as long as a check. The value holds the ACL, so the address stays its."""
+"""Caches permission checks, keyed by `id(acl)` because hashing an ACL takes as long as checking it.
+
+Each value references its ACL, so that Python cannot reuse the id.
+"""
 
 
 def check_acl(acl: Acl, perms: int, credentials: Credentials) -> bool:
-    """Whether the ids may do any of `perms`. Source: ZooKeeper ZooKeeperServer.checkACL."""
+    """Returns True if the ACL grants the client any of `perms`. Source: ZooKeeper ZooKeeperServer.checkACL."""
     if acl is OPEN_ACL or credentials.is_super or not acl:
         return True
     if len(acl) <= SHORT_ACL_ENTRIES_MAX:
@@ -162,29 +169,32 @@ def _has_matching_entry(acl: Acl, perms: int, credentials: Credentials) -> bool:
 
 
 def _is_match(scheme: str, id: str, expression: str, any_sasl_user: str) -> bool:
-    """Whether a connection's id is the one that an ACL entry of the same scheme speaks of."""
+    """Returns True if a connection's `id` matches `expression`, the id of an ACL entry of the same scheme."""
     if scheme == "sasl":
         return id == expression or id == "super" or (any_sasl_user != "" and expression == any_sasl_user)
-    if _is_proof(scheme):
+    if _is_user_scheme(scheme):
         return id == expression
     if scheme == "ip":
         return is_ip_match(id, expression)
     return False
 
 
-def _is_proof(scheme: str) -> bool:
-    """Whether an id of the scheme says who somebody is, not only where."""
+def _is_user_scheme(scheme: str) -> bool:
+    """Returns True if the scheme's ids identify a user, unlike those of `ip`, which only give an address."""
     return scheme == "digest" or scheme == "x509" or scheme == "sasl"
 
 
 def fixup_acl(
     requested: list[ACL] | None, credentials: Credentials, schemes: frozenset[str] = DEFAULT_SCHEMES
 ) -> Acl | int:
-    """The ACL to store, or an error code. Source: ZooKeeper PrepRequestProcessor.fixupACL.
+    """Validates a request's ACL and expands its `auth` entries. Returns the ACL to store, or an error code.
 
-    `schemes`: those that have a provider on this server, beside `world` and `auth`. Duplicates go first, so that two
-    `auth` entries may leave duplicates behind: as in ZooKeeper. Refuses INVALID_ACL; MARSHALLING_ERROR for a null id,
-    on which ZooKeeper trips. Differs: `auth` entries that grow past EXPANDED_BYTES_MAX are invalid.
+    `schemes` are those that this server supports apart from `world` and `auth`. As in ZooKeeper, duplicates are removed
+    before the expansion, so two `auth` entries can still produce duplicates. The error is INVALID_ACL, or
+    MARSHALLING_ERROR for a null id, on which ZooKeeper throws an exception.
+
+    Differs: `auth` entries that expand beyond EXPANDED_BYTES_MAX are invalid.
+    Source: ZooKeeper PrepRequestProcessor.fixupACL.
     """
     if not requested:
         return INVALID_ACL
@@ -205,7 +215,9 @@ def fixup_acl(
         if scheme is None:
             return INVALID_ACL
         if scheme == "auth":
-            expanded = [AclEntry(perms, id_scheme, id) for id_scheme, id in credentials.ids if _is_proof(id_scheme)]
+            expanded = [
+                AclEntry(perms, id_scheme, id) for id_scheme, id in credentials.ids if _is_user_scheme(id_scheme)
+            ]
             expanded_bytes += acl_bytes(tuple(expanded))
             if not expanded or expanded_bytes > EXPANDED_BYTES_MAX:
                 return INVALID_ACL
@@ -225,7 +237,7 @@ _KERBEROS_NAME: Final = re.compile(r"[^/@]*(/[^/@]*)?@[^/@]*")
 
 
 def _is_valid_id(scheme: str, id: str) -> bool:
-    """Whether the scheme, which has a provider, may be stored with this id."""
+    """Returns True if `id` is well-formed for an ACL entry of this supported scheme."""
     if scheme == "world":
         return id == "anyone"
     if scheme == "digest":
@@ -237,7 +249,7 @@ def _is_valid_id(scheme: str, id: str) -> bool:
 
 
 def readable_acl(acl: Acl, credentials: Credentials) -> list[ACL] | None:
-    """What getACL shows these ids, None if they may neither READ nor ADMIN.
+    """Returns the ACL as getACL shows it to this client, or None if the client has neither READ nor ADMIN.
 
     Without ADMIN the hash of a digest id is hidden. Source: ZooKeeper FinalRequestProcessor.handleGetACLRequest.
     """
@@ -259,17 +271,17 @@ _DECIMAL: Final = re.compile(r"[+-]?[0-9]{1,10}")
 
 
 def is_ip_expression(expression: str) -> bool:
-    """Whether an ACL id of scheme ip is an address, or an address and a prefix length within its bits."""
+    """Returns True if the text is a valid id of the scheme `ip`: an address with an optional prefix length."""
     address, slash, bits = expression.partition("/")
     raw = _address_bytes(address)
     if raw is None or "%" in address or (len(raw) == IPV6_BYTES and "." in address):
-        # ZooKeeper's parser of IPv6 knows neither zones nor a dotted tail.
+        # ZooKeeper's IPv6 parser accepts neither zones nor an embedded IPv4 address.
         return False
     return not slash or _prefix_bits(bits, len(raw) * 8) >= 0
 
 
 def is_ip_match(address: str, expression: str) -> bool:
-    """Whether the address is in the expression's net; families never mix."""
+    """Returns True if the address is in the network `expression`. IPv4 and IPv6 never match each other."""
     key = (address, expression)
     verdict = _ip_matches.get(key)
     if verdict is None:
@@ -296,7 +308,7 @@ def _is_in_net(address: str, expression: str) -> bool:
 
 
 def _prefix_bits(text: str, width: int) -> int:
-    """The prefix length, -1 if it is none."""
+    """Parses a network prefix length of at most `width` bits. Returns -1 if it is invalid."""
     if _DECIMAL.fullmatch(text) is None:
         return -1
     bits = int(text)
@@ -304,7 +316,7 @@ def _prefix_bits(text: str, width: int) -> int:
 
 
 def _address_bytes(text: str) -> bytes | None:
-    """4 or 16 bytes of an address literal."""
+    """Parses an IPv4 or IPv6 address into its 4 or 16 bytes. Returns None if it is invalid."""
     parts = text.split(".")
     if len(parts) == 4 and ":" not in text:
         numbers = [int(part) if _DECIMAL.fullmatch(part) is not None else -1 for part in parts]

@@ -1,12 +1,11 @@
-"""What one revision did to the tree and the sessions, one object for each step, in the order of the operations.
+"""The changes that a revision makes to the tree and the sessions: one object per operation, in request order.
 
-Changes carry final values, so that applying one is a few assignments. They are the only way in which the replica
-changes, and what the watches are fired from. The revision itself is not in them: nobody knows it before the store
-has given it.
+The replica applies these objects, and the watch table fires events from them. A change carries final values, so
+applying it takes a few assignments. It does not carry the revision, which the store assigns only at commit.
 
 Invariants:
-1. `stat` is None until `Replica.apply` has run, and stays None unless `wants_stat`.
-2. `ZnodeDeleted.acl` is set by `Replica.apply`: the last ACL of the znode, for the watches' READ filter.
+1. `stat` is None until `Replica.apply` has run, and stays None unless `wants_stat` is set.
+2. `Replica.apply` sets `ZnodeDeleted.acl` to the znode's last ACL, which decides who may receive the watch event.
 """
 
 from typing import Final, final
@@ -18,14 +17,14 @@ from zkbridge.tree.acl import OPEN_ACL, Acl
 
 @mypyc_attr(acyclic=True)
 class Change:
-    """One step of a revision. Closed: the subclasses below are all there are."""
+    """The base class of all changes within a revision. Every subclass is in this module."""
 
     __slots__ = ()
 
 
 @mypyc_attr(acyclic=True)
 class ZnodeChange(Change):
-    """A step that concerns one znode; `stat` is its encoded Stat right after the step, if `wants_stat`."""
+    """A change to one znode. If `wants_stat` is set, the replica saves the resulting encoded Stat in `stat`."""
 
     __slots__ = ("path", "stat", "wants_stat")
 
@@ -38,7 +37,7 @@ class ZnodeChange(Change):
 @final
 @mypyc_attr(acyclic=True)
 class DataSet(ZnodeChange):
-    """New data; `version` is the data version after it. Moves mzxid and mtime."""
+    """Sets a znode's data, which also updates its mzxid and mtime. `version` is the new data version."""
 
     __slots__ = ("data", "mtime_ms", "version")
 
@@ -54,10 +53,10 @@ class DataSet(ZnodeChange):
 @final
 @mypyc_attr(acyclic=True)
 class ZnodeCreated(ZnodeChange):
-    """A new znode. The parent's count of children ever created goes up by one and its pzxid moves.
+    """Creates a znode, increments the parent's count of created children and updates the parent's pzxid.
 
-    `reborn`: the store's key was there before this revision (deleted and created in one transaction), so its
-    create_revision is not this znode's czxid.
+    `reborn` means that one transaction deleted the znode and created it again. Its key in the store is then older than
+    the znode, so the key's create_revision is not the czxid.
     """
 
     __slots__ = ("acl", "ctime_ms", "data", "owner", "parent", "reborn")
@@ -86,7 +85,7 @@ class ZnodeCreated(ZnodeChange):
 @final
 @mypyc_attr(acyclic=True)
 class ZnodeDeleted(ZnodeChange):
-    """A znode is gone; the parent's pzxid moves."""
+    """Deletes a znode and updates its parent's pzxid."""
 
     __slots__ = ("acl", "parent")
 
@@ -101,7 +100,7 @@ class ZnodeDeleted(ZnodeChange):
 @final
 @mypyc_attr(acyclic=True)
 class AclSet(ZnodeChange):
-    """A new ACL; mzxid stays. Fires no watch."""
+    """Sets a znode's ACL. It leaves mzxid unchanged and fires no watch."""
 
     __slots__ = ("acl", "aversion")
 
@@ -116,9 +115,9 @@ class AclSet(ZnodeChange):
 @final
 @mypyc_attr(acyclic=True)
 class RecordSet(ZnodeChange):
-    """All that a foreign put says of a znode beside its data and their version. Fires no watch.
+    """Sets a znode's metadata (ACL, owner, times, zxids) after an etcd client wrote its key. Fires no watch.
 
-    `is_reborn`: the record names a czxid that is not its key's create_revision.
+    `is_reborn` means that the stored record overrides the czxid, which is otherwise the key's create_revision.
     """
 
     __slots__ = ("acl", "aversion", "ctime_ms", "czxid", "is_reborn", "mtime_ms", "mzxid", "owner")
@@ -149,16 +148,16 @@ class RecordSet(ZnodeChange):
 
 
 OF_CZXID: Final = -1
-"""As the pzxid of a `CreatedCountSet`: the znode's own czxid, as of one that never had a child."""
+"""A value for `CreatedCountSet.pzxid` that resets pzxid to the znode's czxid, as if it had never had a child."""
 
 
 @final
 @mypyc_attr(acyclic=True)
 class CreatedCountSet(ZnodeChange):
-    """The stored count of children ever created, from a foreign revision. Fires no watch.
+    """Sets a znode's count of created children and its pzxid from its children key. Fires no watch.
 
-    `pzxid` is 0 when it is the revision itself, else the older one that a settled lease expiry left behind, or
-    `OF_CZXID` when the key that held both is gone.
+    `pzxid` is 0 for the revision being applied, an older revision if the key overrides it (after a lease expired), or
+    `OF_CZXID` if the children key was deleted.
     """
 
     __slots__ = ("count", "pzxid")
@@ -174,7 +173,7 @@ class CreatedCountSet(ZnodeChange):
 @final
 @mypyc_attr(acyclic=True)
 class SessionOpened(Change):
-    """A new session; `timeout_ms` is the negotiated timeout, `bridge` names the bridge that holds its connection."""
+    """Opens a session. `timeout_ms` is the negotiated timeout, and `bridge` names the server of its connection."""
 
     __slots__ = ("bridge", "password", "session_id", "timeout_ms")
 
@@ -188,8 +187,10 @@ class SessionOpened(Change):
 @final
 @mypyc_attr(acyclic=True)
 class SessionChanged(Change):
-    """A session was reattached: its timeout and the bridge that holds its connection are new. Only a foreign put can
-    bring another password."""
+    """Updates a session's timeout and server after its client reconnected.
+
+    The password changes only if an etcd client wrote the session's key.
+    """
 
     __slots__ = ("bridge", "password", "session_id", "timeout_ms")
 
@@ -203,7 +204,7 @@ class SessionChanged(Change):
 @final
 @mypyc_attr(acyclic=True)
 class SessionClosed(Change):
-    """A session is over, closed or expired. Its ephemerals are `ZnodeDeleted` steps of the same revision."""
+    """Ends a closed or expired session. The same revision has a `ZnodeDeleted` for each of its ephemerals."""
 
     __slots__ = ("session_id",)
 

@@ -1,14 +1,14 @@
-"""The order in which Java's hash tables give back what was put into them, where clients can see it.
+"""Reproduces the iteration order of Java's hash tables where ZooKeeper exposes that order to clients.
 
-A session's ephemerals are deleted in the order of a `HashSet` of paths; a connection's ids stand in that of a
-`ConcurrentHashMap`, and so does what `auth` expands to, which is stored. Both orders follow from the hash codes and
-from the table's size: bin by bin, and within one bin mostly the older first.
+ZooKeeper deletes a session's ephemerals in the order of a `HashSet` of paths. It lists a connection's ids, and expands
+`auth` in a stored ACL, in the order of a `ConcurrentHashMap`. Both orders follow from the hash codes and the table's
+size: bin by bin, and within one bin mostly oldest first.
 
     items    "a" "b" "q"     hashes 97 98 113; in a table of 16 the bins are 1 2 1
     order    a q b           the table grows when it is three quarters full, and never shrinks
 
-Differs: Java turns a bin of nine and more into a tree, or doubles a table below 64 for it. Nine of a session's paths in
-one bin is what happens to nobody whose names were not made for it; their order is that of a list here.
+Differs: when a bin reaches nine items, Java converts it to a tree, or doubles a table smaller than 64. Here the bin
+stays a list. In practice only paths that were chosen to collide fill a bin that far.
 
 Source: OpenJDK 17 HashMap (putVal, resize, clone), ConcurrentHashMap (putVal, addCount, transfer), String.hashCode.
 """
@@ -24,7 +24,7 @@ ORDERED_ITEMS_MAX: Final = 5000
 
 
 def string_hash(text: str) -> int:
-    """`String.hashCode` as an unsigned number: a polynomial over the units of UTF-16."""
+    """Computes Java's `String.hashCode` over the UTF-16 code units, as an unsigned number."""
     result: i64 = 0
     for character in text:
         code: i64 = ord(character)
@@ -37,30 +37,30 @@ def string_hash(text: str) -> int:
 
 
 def id_hash(scheme: str, id: str) -> int:
-    """`hashCode` of the jute record Id."""
+    """Computes the `hashCode` of ZooKeeper's Java class `Id`."""
     return (37 * (37 * 17 + string_hash(scheme)) + string_hash(id)) & 0xFFFFFFFF
 
 
 def _spread(code: int) -> int:
-    """What both kinds of tables take the bin from: the high half of the hash mixed into the low one."""
+    """Mixes the high half of a hash code into the low half, as Java's tables do before they choose a bin."""
     return code ^ (code >> 16)
 
 
 def _in_bins(items: list[str], table_size: int) -> list[str]:
-    """Bin by bin; within one, in the order given."""
+    """Sorts the items by hash bin, keeping their order within each bin."""
     if len(items) > ORDERED_ITEMS_MAX:
         return items
     mask = table_size - 1
-    # The bin above, the place below: sorting plain integers is cheaper than sorting pairs.
-    places = [(_spread(string_hash(item)) & mask) << 32 | place for place, item in enumerate(items)]
-    places.sort()
-    return [items[place & 0xFFFFFFFF] for place in places]
+    # Packs (bin, index) into one integer, because integers sort faster than pairs.
+    sort_keys = [(_spread(string_hash(item)) & mask) << 32 | index for index, item in enumerate(items)]
+    sort_keys.sort()
+    return [items[key & 0xFFFFFFFF] for key in sort_keys]
 
 
 @final
 @mypyc_attr(acyclic=True)
 class JavaHashSet:
-    """A set of strings that knows in which order a `java.util.HashSet` with this history would give them back."""
+    """A set of strings that iterates in the order of a `java.util.HashSet` after the same additions and removals."""
 
     __slots__ = ("_items", "_table_size")
 
@@ -76,27 +76,27 @@ class JavaHashSet:
         return item in self._items
 
     def add(self, item: str) -> None:
-        """Harmless if it is there."""
+        """Adds the item if it is absent."""
         items = self._items
         items[item] = None
         if len(items) * 4 > self._table_size * 3:
             self._table_size *= 2
 
     def discard(self, item: str) -> None:
-        """Harmless if it is not there. The table keeps its size."""
+        """Removes the item if it is present. As in Java, the table does not shrink."""
         self._items.pop(item, None)
 
     def total_length(self) -> int:
-        """The characters of all items together."""
+        """Returns the total number of characters in all items."""
         return sum([len(item) for item in self._items])
 
     def ordered(self) -> list[str]:
-        """All items, in the order of Java's iteration."""
+        """Returns all items in Java's iteration order."""
         items = list(self._items)
         return items if len(items) < 2 else _in_bins(items, self._table_size)
 
     def clone(self) -> "JavaHashSet":
-        """A copy as `HashSet.clone` makes it: in a table of the least size, filled in the order of iteration."""
+        """Copies the set like `HashSet.clone`: into the smallest table that fits, in iteration order."""
         copy = JavaHashSet()
         items = self.ordered()
         if items:
@@ -106,12 +106,15 @@ class JavaHashSet:
 
 
 def clone_order(items: list[str]) -> list[str]:
-    """What `ordered` gives for a clone of the set that has these items in this order."""
+    """Returns the iteration order of a clone of the `HashSet` that iterates as `items`."""
     return items if len(items) < 2 else _in_bins(items, _clone_table_size(len(items)))
 
 
 def _clone_table_size(count: int) -> int:
-    """The power of two that is not below count / 0.75 + 1. From Java 19 on the 1 is not added."""
+    """Returns the table size of a cloned `HashSet`: the smallest power of two of at least count / 0.75 + 1.
+
+    Java 19 and later do not add the 1.
+    """
     wanted = (4 * count + 3) // 3
     size = 1
     while size < wanted:
@@ -120,27 +123,27 @@ def _clone_table_size(count: int) -> int:
 
 
 def concurrent_order(codes: list[int]) -> list[int]:
-    """Places of the hash codes, which were added in this order, as a `ConcurrentHashMap` iterates."""
+    """Returns the indexes of `codes` in the order of a `ConcurrentHashMap` to which they were added one by one."""
     size = DEFAULT_TABLE_SIZE
     spread = [_spread(code) for code in codes]
     bins: list[list[int]] = [[] for _ in range(size)]
-    for place, code in enumerate(spread):
-        bins[code & (size - 1)].append(place)
-        if (place + 1) * 4 >= size * 3:
+    for index, code in enumerate(spread):
+        bins[code & (size - 1)].append(index)
+        if (index + 1) * 4 >= size * 3:
             lower = [_transferred(bin, spread, size, 0) for bin in bins]
             bins = lower + [_transferred(bin, spread, size, size) for bin in bins]
             size *= 2
-    return [place for bin in bins for place in bin]
+    return [index for bin in bins for index in bin]
 
 
 def _transferred(bin: list[int], spread: list[int], bit: int, wanted: int) -> list[int]:
-    """What one bin leaves to one of the two that follow it when the table doubles.
+    """Returns the items of `bin` that move to one of its two successors when a `ConcurrentHashMap` doubles.
 
-    The longest tail that stays together is reused as it is; what stands before it is put in front, one by one.
+    Java reuses the longest tail that stays together, and prepends the earlier items one by one.
     """
     tail = len(bin)
     while tail > 0 and spread[bin[tail - 1]] & bit == spread[bin[-1]] & bit:
         tail -= 1
-    front = [place for place in bin[:tail] if spread[place] & bit == wanted]
+    front = [index for index in bin[:tail] if spread[index] & bit == wanted]
     front.reverse()
-    return front + [place for place in bin[tail:] if spread[place] & bit == wanted]
+    return front + [index for index in bin[tail:] if spread[index] & bit == wanted]

@@ -1,21 +1,22 @@
-"""The tree as it will be when all plans in flight are applied: ZooKeeper's outstanding changes.
+"""The tree as it will be once all plans in flight are applied. ZooKeeper calls these the outstanding changes.
 
-Planning works on `PendingZnode`s, mutable copies that shadow the replica's znodes. A plan keeps the ones it touched;
-once it is applied, those that no later plan touched are dropped and the replica shows through again.
+Planners work on `PendingZnode`s, mutable copies that shadow the replica's znodes. Each plan lists the copies that it
+changed. When the plan is applied, the overlay drops those that no later plan changed, and reads the replica again.
 
     create /a (plan 1)    pending /a seq 1, / seq 1
     set /a    (plan 2)    pending /a seq 2, / seq 1
     1 applied             pending /a seq 2            / is read from the replica again
     2 applied             nothing pending
 
-A multi is planned on a nested overlay of copies, and merged only if all its operations succeed.
+A multi is planned on a nested scratch overlay, which is merged only if all operations succeed.
 
-Who has to store a revision that is in flight waits for it, and might wait for ever if others write to the znode all the
-time. So the znode is reserved: creates, deletes and sets that concern it wait until all plans of now are decided.
+Some writes, such as setACL, must store the revision of an earlier write and so wait until that write is applied. A
+stream of writes to the same znode could starve them. They therefore reserve the znode: creates, deletes and setData
+requests that affect it wait until the plans now in flight are decided.
 
 Invariants:
-1. A pending znode in the table is at least as new as the replica's; it never outlives the last plan that touched it.
-2. `mzxid` and `czxid_override` are revisions that are known, or say that they are in flight.
+1. A pending znode in the table is at least as new as the replica's. It never outlives the last plan that changed it.
+2. `mzxid` and `czxid_override` hold either a known revision or a marker that the revision is not known yet.
 """
 
 from typing import Final, final
@@ -28,22 +29,23 @@ from zkbridge.tree.java_order import JavaHashSet, clone_order
 from zkbridge.tree.replica import Replica
 
 IN_FLIGHT: Final = -1
-"""In place of a revision: a plan in flight will make it."""
+"""Marks a revision that is not known yet, because the plan that creates it is still in flight."""
 
 REBORN_HERE: Final = -2
-"""As a czxid override: deleted and created by the very multi that is being planned."""
+"""A `czxid_override` that means that the multi being planned has deleted the znode and created it again."""
 
 
 @final
 @mypyc_attr(acyclic=True)
 class PendingZnode:
-    """A znode's fields as the plans so far leave them; `exists` is False after a delete.
+    """A mutable copy of a znode that includes the effect of all plans so far. `exists` is False after a delete.
 
-    `created_count` goes on past 2**31 - 1 while plans are in flight, where ZooKeeper's pending record wraps around;
-    what is stored and applied stays there. `mzxid` is what a setACL must carry over. `czxid_override` is 0 when the
-    store key's create_revision is the czxid. `existed` and `had_children_key` say how the store stands before the
-    multi that works on this copy;
-    `is_data_dirty` and `is_count_dirty` which of its two keys that multi writes.
+    - `created_count` can exceed 2**31 - 1 while plans are in flight, where ZooKeeper's pending record wraps around. The
+      stored and applied count stops at that maximum.
+    - `mzxid` is kept because a setACL must store it.
+    - `czxid_override` is 0 if the czxid is the key's create_revision.
+    - `existed` and `had_children_key` record which of the znode's two keys the store had before the current multi.
+    - `is_data_dirty` and `is_count_dirty` record which of the two keys that multi must write.
     """
 
     __slots__ = (
@@ -103,7 +105,7 @@ class PendingZnode:
         self.czxid_override = czxid_override
 
     def mark_created(self, data: bytes | None, acl: Acl, owner: int, now_ms: int) -> None:
-        """Becomes a new znode."""
+        """Resets all fields to those of a newly created znode."""
         self.exists = True
         self.data = data
         self.acl = acl
@@ -121,7 +123,7 @@ class PendingZnode:
 @final
 @mypyc_attr(acyclic=True)
 class PendingSession:
-    """A session as the plans in flight leave it. `holder` names the connection that speaks for it."""
+    """A session's state after the plans in flight. `holder` names the connection that owns the session."""
 
     __slots__ = ("holder", "is_open", "password", "seq", "session_id", "timeout_ms")
 
@@ -135,7 +137,10 @@ class PendingSession:
 
 
 class TouchingWrite(WriteToken):
-    """A plan as the overlay sees it: `plan.Plan` is the only subclass."""
+    """The part of a plan that the overlay needs: the znodes and the session that the plan changed.
+
+    `plan.Plan` is the only subclass.
+    """
 
     __slots__ = ("seq", "touched", "touched_session")
 
@@ -147,10 +152,11 @@ class TouchingWrite(WriteToken):
 
 @final
 class Overlay:
-    """The pending view. `under` is None but for a multi's scratch overlay.
+    """A view of the replica that includes the plans in flight. Planners check requests against it.
 
-    With `records_reads` it remembers every path that was looked up, also those that a refusal came from. `reserved`:
-    paths, each with the sequence of the plan whose decision ends that.
+    - `under` is set only on a multi's scratch overlay, and is the overlay that it is nested in.
+    - With `records_reads`, the overlay records every path that it looks up in the replica, even for rejected requests.
+    - `reserved` maps each reserved path to the sequence number of the plan whose outcome ends the reservation.
     """
 
     __slots__ = (
@@ -179,10 +185,10 @@ class Overlay:
     # Reading
 
     def get(self, path: str) -> PendingZnode | None:
-        """The znode as it will be, for a planner to look at and, once nothing can fail any more, to change and `touch`.
+        """Returns the znode with all plans in flight applied, or None if neither they nor the replica know it.
 
-        Not in the table until touched, so a planner that refuses leaves no trace. None if it will not exist and no plan
-        in flight has deleted it; a deleted one comes with `exists` False.
+        A znode that a plan in flight deletes is returned with `exists` False. A planner changes and `touch`es the
+        result only after all its checks have passed, so a rejected request leaves no trace.
         """
         pending = self._pending.get(path)
         if pending is not None:
@@ -237,7 +243,7 @@ class Overlay:
         return copy
 
     def is_session_open(self, session_id: int) -> bool:
-        """Whether the session will still be there."""
+        """Returns True if the session will be open once the plans in flight are applied."""
         sessions = self._sessions
         if sessions:
             pending = sessions.get(session_id)
@@ -249,12 +255,12 @@ class Overlay:
         return session_id in self.replica.sessions
 
     def session_password(self, session_id: int) -> bytes:
-        """The password of a session that is open."""
+        """Returns the password of a session, which must be open."""
         pending = self._sessions.get(session_id)
         return self.replica.sessions[session_id].password if pending is None else pending.password
 
     def session_holder(self, session_id: int) -> str | None:
-        """The connection that will speak for the session; None if it will not be open."""
+        """Returns the name of the connection that will own the session, or None if the session will not be open."""
         if self._sessions:
             pending = self._sessions.get(session_id)
             if pending is not None:
@@ -263,10 +269,10 @@ class Overlay:
         return None if record is None else record.bridge
 
     def ephemerals_of(self, session_id: int) -> list[str]:
-        """Paths of the ephemerals that the session will have, in the order in which ZooKeeper deletes them.
+        """Returns the paths of the session's ephemerals, including pending ones, in ZooKeeper's order of deletion.
 
-        It clones the set of those applied and does to the clone what is in flight. Source: ZooKeeper
-        PrepRequestProcessor, closeSession.
+        ZooKeeper clones the set of applied ephemerals and replays the outstanding changes on the clone.
+        Source: ZooKeeper PrepRequestProcessor, closeSession.
         """
         applied = self.replica.ephemerals.get(session_id)
         pending = self._pending
@@ -285,30 +291,30 @@ class Overlay:
             for path in created:
                 znode = pending.get(path)
                 if znode is not None and znode.exists and znode.owner == session_id:
-                    paths.discard(path)  # deleted and created anew
+                    paths.discard(path)  # The znode was deleted and created again.
                     paths.add(path)
         return paths.ordered()
 
     def take_reads(self) -> dict[str, None]:
-        """What was looked up in the replica since the last time."""
+        """Returns the paths that were looked up in the replica since the previous call."""
         reads, self._reads = self._reads, {}
         return reads
 
     # Writing
 
     def touch(self, znode: PendingZnode) -> None:
-        """Enters a znode that was changed."""
+        """Records a changed znode, so that later lookups return it."""
         self._pending[znode.path] = znode
 
     def touch_ephemeral(self, znode: PendingZnode) -> None:
-        """Remembers a new ephemeral, so that a close of its session planned behind it takes it along."""
+        """Records a pending ephemeral, so that a later close of its session deletes it too."""
         paths = self._ephemerals.get(znode.owner)
         if paths is None:
             paths = self._ephemerals[znode.owner] = {}
         paths[znode.path] = None
 
     def forget_ephemeral(self, znode: PendingZnode) -> None:
-        """Undoes `touch_ephemeral`: settled, or the path is about to be somebody else's."""
+        """Undoes `touch_ephemeral`, because the plan was applied or the path is getting another owner."""
         paths = self._ephemerals.get(znode.owner)
         if paths is not None:
             paths.pop(znode.path, None)
@@ -316,30 +322,30 @@ class Overlay:
                 del self._ephemerals[znode.owner]
 
     def reserve(self, path: str) -> None:
-        """Whoever asks for it can't be planned before a plan in flight is decided, and has the next turn then."""
+        """Holds back new writes to `path` until the plans now in flight are decided, so a stalled write goes next."""
         if self._under is not None:
             self._under.reserve(path)
         elif path not in self.reserved:
             self.reserved[path] = self._newest_seq
 
     def touch_session(self, session: PendingSession) -> None:
-        """Enters a session that was opened, changed or closed."""
+        """Records a session that a plan opened, changed or closed."""
         self._sessions[session.session_id] = session
 
     def pending(self, path: str) -> PendingZnode:
-        """A znode that was touched."""
+        """Returns the pending copy of a znode that a plan has changed. Raises KeyError for any other path."""
         return self._pending[path]
 
     def is_pending(self, path: str) -> bool:
-        """Whether a plan in flight concerns the znode."""
+        """Returns True if a plan in flight changes the znode."""
         return path in self._pending
 
     def touched(self) -> list[PendingZnode]:
-        """All pending znodes in the order of their first touch; of a scratch overlay, what its multi touched."""
+        """Returns all pending znodes, in the order in which they were first changed."""
         return list(self._pending.values())
 
     def merge(self, scratch: "Overlay") -> None:
-        """Takes over a scratch overlay whose multi succeeded."""
+        """Adds the changes of a successful multi's scratch overlay to this overlay."""
         for znode in scratch._pending.values():
             if znode.czxid_override == REBORN_HERE:
                 znode.czxid_override = IN_FLIGHT
@@ -354,10 +360,10 @@ class Overlay:
         for session_id, paths in scratch._ephemerals.items():
             self._ephemerals.setdefault(session_id, {}).update(paths)
 
-    # The plans' life
+    # The life cycle of a plan
 
     def record(self, plan: TouchingWrite) -> None:
-        """The plan is on its way under the sequence number it was given; call it before the next one is planned."""
+        """Stamps the plan's znodes and session with its sequence number. Call it before planning the next write."""
         seq = self._newest_seq = plan.seq
         for znode in plan.touched:
             znode.seq = seq
@@ -366,7 +372,7 @@ class Overlay:
             session.seq = seq
 
     def settle(self, plan: TouchingWrite) -> None:
-        """The plan is applied to the replica: what no later plan touched is dropped."""
+        """Drops the pending state of a plan that the replica has applied, unless a later plan changed that state."""
         seq = plan.seq
         pending = self._pending
         for znode in plan.touched:
@@ -383,16 +389,16 @@ class Overlay:
                     del self.reserved[path]
 
     def clear(self) -> None:
-        """Nothing is in flight any more: the replica alone is the truth."""
+        """Discards all pending state, so that the overlay equals the replica."""
         self._pending.clear()
         self._ephemerals.clear()
         self._sessions.clear()
         self.reserved.clear()
 
     def pending_ephemeral_count(self) -> int:
-        """Ephemerals whose create is in flight."""
+        """Returns the number of ephemerals whose create is in flight."""
         return sum(map(len, self._ephemerals.values()))
 
     def pending_count(self) -> int:
-        """Znodes and sessions that shadow the replica's."""
+        """Returns the number of pending znodes and sessions."""
         return len(self._pending) + len(self._sessions)

@@ -1,4 +1,4 @@
-"""Which paths name a znode. Source: ZooKeeper PathUtils.validatePath; docs/zookeeper-protocol.md#paths."""
+"""Validates and splits znode paths. Source: ZooKeeper PathUtils.validatePath; docs/zookeeper-protocol.md#paths."""
 
 import re
 from typing import Final
@@ -10,24 +10,24 @@ _ILLEGAL: Final = re.compile(
     "|/(?:/|\\.{1,2}(?:/|\\Z)|\\Z)"
 )
 
-# Nearly all paths are made of these; twice as fast as to look for what is illegal.
+# Nearly all paths match this pattern, which is twice as fast as searching for illegal characters.
 _PLAIN: Final = re.compile(r"(?:/[\w:@=+,-][\w.:@=+,-]*+)++", re.ASCII)
 
 CONFIG_PATH: Final = "/zookeeper/config"
 
 SYSTEM_PATHS: Final = frozenset(("/", "/zookeeper", "/zookeeper/quota", CONFIG_PATH))
-"""Made at server start, never deleted. Source: ZooKeeper DataTree.isSpecialPath."""
+"""The znodes that exist from the start and cannot be deleted. Source: ZooKeeper DataTree.isSpecialPath."""
 
 
 def parent_of(path: str) -> str:
-    """The parent's path. The root has no parent, and yields itself."""
+    """Returns the parent's path. For the root it returns the root."""
     return path[: path.rfind("/")] or "/"
 
 
 def ancestors_of_lengths(path: str, lengths: set[int]) -> list[str]:
-    """The path and its ancestors, the deepest first, but only those of the given lengths.
+    """Returns the path and its ancestors, deepest first, limited to those whose length is in `lengths`.
 
-    Building every ancestor of a deep path would take time in the square of its length.
+    Building every ancestor of a deep path would take quadratic time.
     """
     found: list[str] = []
     end = len(path)
@@ -41,7 +41,7 @@ def ancestors_of_lengths(path: str, lengths: set[int]) -> list[str]:
 
 
 def is_valid_path(path: str | None) -> bool:
-    """Whether create, setData, setACL and check accept the path."""
+    """Returns True if the path is well-formed, as create, setData, setACL and check require."""
     if path is None:
         return False
     if _PLAIN.fullmatch(path) is not None:

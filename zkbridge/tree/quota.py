@@ -1,19 +1,19 @@
-"""Quotas: the figures of what stands below a path, and the limits that creates and setData may not pass.
+"""ZooKeeper's quotas: parses limits and usage statistics, and checks creates and setData requests against them.
 
-A client makes `/zookeeper/quota<path>/zookeeper_limits`, which sets the quota, and `.../zookeeper_stats` beside it,
-whose data the server then keeps at the count and bytes of the path itself and all below it. Both are text:
+A client sets a quota by creating `/zookeeper/quota<path>/zookeeper_limits` and its sibling `zookeeper_stats`. The
+server then keeps the znode count and the bytes of the subtree at `<path>` in the stats znode. Both hold text:
 
-    limits   count=-1,bytes=-1=;byteHardLimit=100;countHardLimit=-1      -1 or no word: no limit
+    limits   count=-1,bytes=-1=;byteHardLimit=100;countHardLimit=-1      -1 or absent: no limit
     stats    count=4,bytes=59
 
-A change counts for the deepest path at or above it that has limits. The stats are made in memory, as the tree changes
-and anew at each start: no key is written for it, and neither version nor mzxid nor a watch tells of it.
+A change counts toward the deepest path at or above it that has limits. The replica updates the stats in memory and
+recomputes them at each start. An update writes no key, changes neither version nor mzxid, and fires no watch.
 
-Limits are looked at only where `enforceQuota` is set, against the tree as applied: what is in flight, the operations of
-the same multi too, is not in it. A hard limit refuses, a soft one is told to the log.
+Limits are checked only with `enforceQuota`, and against the applied tree, which excludes writes in flight and earlier
+operations of the same multi. A hard limit rejects the write. A soft limit logs a warning.
 
-Differs: stats that are no figures are counted anew with the next change, and limits of the root do nothing; a client
-that writes the former, or creates the latter, ends a ZooKeeper server.
+Differs: unparsable stats are recomputed at the next change, and limits on the root are ignored. Either one crashes a
+ZooKeeper server.
 
 Source: ZooKeeper StatsTrack, Quotas, DataTree (updateQuotaStat, getCounts, setupQuota), ZooKeeperServer.checkQuota.
 """
@@ -38,10 +38,10 @@ BYTES_HARD: Final = "byteHardLimit"
 NO_LIMIT: Final = -1
 
 WARNINGS_MAX: Final = 100
-"""Paths whose exceeded limits are remembered for the log until it asks; those of others only count."""
+"""The most quota warnings that wait to be logged. Warnings about further paths are dropped."""
 
 NAMESPACES_MAX: Final = 10_000
-"""Top-level names whose exceeded limits are counted, since clients choose them."""
+"""The most top-level znodes for which quota violations are counted. Clients choose the names, hence the bound."""
 
 FIGURES_BYTES_MAX: Final = 1024
 """Longer limits or stats count as unreadable. Every write below the quota parses them, and zkCli writes 130 at most."""
@@ -52,7 +52,7 @@ _INT64_MAX: Final = 2**63 - 1
 
 
 def parse_figures(data: bytes | None) -> dict[str, int] | None:
-    """The words of limits or stats with their numbers, None for what Java's parser trips over. StatsTrack(String)."""
+    """Parses the `name=number` pairs of a limits or stats znode. Returns None where Java's StatsTrack would throw."""
     if data is None or len(data) > FIGURES_BYTES_MAX:
         return None
     figures: dict[str, int] = {}
@@ -63,7 +63,7 @@ def parse_figures(data: bytes | None) -> dict[str, int] | None:
     while pairs and pairs[-1] == "":
         pairs.pop()
     for pair in pairs:
-        # As Java splits: empty parts at the end are none, so "count=" has no second one.
+        # Java's split drops empty parts at the end, so "count=" has only one part.
         parts = pair.rstrip("=").split("=")
         if len(parts) < 2:
             return None
@@ -78,7 +78,7 @@ def parse_figures(data: bytes | None) -> dict[str, int] | None:
 
 
 def encode_figures(figures: dict[str, int]) -> bytes:
-    """As StatsTrack.toString: count and bytes first, all else behind an "=" that old parsers need."""
+    """Encodes limits or stats like StatsTrack.toString: count and bytes, then an "=" for old parsers, then the rest."""
     text = f"count={figures.get(COUNT, NO_LIMIT)},bytes={figures.get(BYTES, NO_LIMIT)}"
     others = sorted([name for name in figures if name not in (COUNT, BYTES)])
     if others:
@@ -87,13 +87,17 @@ def encode_figures(figures: dict[str, int]) -> bytes:
 
 
 def namespace_of(path: str) -> str:
-    """The first name of a path."""
+    """Returns the first component of a path."""
     return path.split("/", 2)[1]
 
 
 @final
 class QuotaWarning:
-    """A limit that was passed: `figure` would have become `value`. `times` since the log was last told."""
+    """An exceeded quota limit that is waiting to be logged.
+
+    `figure` is "count" or "bytes", and a write would have raised it to `value`. `times` counts the violations since the
+    last log entry.
+    """
 
     __slots__ = ("figure", "is_hard", "limit", "path", "times", "value")
 
@@ -108,20 +112,20 @@ class QuotaWarning:
 
 @final
 class Quotas:
-    """Which paths have limits, and what was refused or warned of because of them. The replica owns it."""
+    """Tracks which paths have quota limits, and the violations of those limits. The replica owns it."""
 
     __slots__ = ("_lengths", "_warnings", "exceeded", "limited")
 
     def __init__(self) -> None:
         self.limited: Final[set[str]] = set()
         self._lengths: Final[set[int]] = set()
-        """Of the paths that have or had limits."""
+        """The lengths of all paths that have or had limits."""
         self.exceeded: Final[dict[str, int]] = {}
-        """Refusals by top-level name (mntr's quota_exceeded_error_per_namespace)."""
+        """The number of rejected writes per top-level znode (mntr's quota_exceeded_error_per_namespace)."""
         self._warnings: dict[tuple[str, str], QuotaWarning] = {}
 
     def znode_created(self, path: str) -> None:
-        """A znode below QUOTA_PATH is there. Limits of the root are none."""
+        """Registers a quota if the new znode below QUOTA_PATH is a limits znode. Ignores limits on the root."""
         if path.endswith("/" + LIMITS_NAME):
             limited = path[len(QUOTA_PATH) : -len(LIMITS_NAME) - 1]
             if limited != "":
@@ -129,12 +133,12 @@ class Quotas:
                 self._lengths.add(len(limited))
 
     def znode_deleted(self, path: str) -> None:
-        """A znode below QUOTA_PATH is gone."""
+        """Removes a quota if the deleted znode below QUOTA_PATH was a limits znode."""
         if path.endswith("/" + LIMITS_NAME):
             self.limited.discard(path[len(QUOTA_PATH) : -len(LIMITS_NAME) - 1])
 
     def path_over(self, path: str) -> str:
-        """The deepest path with limits at or above this one, "" if there is none. DataTree.getMaxPrefixWithQuota."""
+        """Returns the deepest path with limits at or above `path`, or "". Source: DataTree.getMaxPrefixWithQuota."""
         for ancestor in ancestors_of_lengths(path, self._lengths):
             if ancestor in self.limited:
                 return ancestor
@@ -150,7 +154,10 @@ class Quotas:
         added: int,
         added_bytes: int,
     ) -> int:
-        """OK, QUOTA_EXCEEDED, or MARSHALLING_ERROR for limits or stats that can't be read, as in ZooKeeper."""
+        """Checks a write that adds `added` znodes and `added_bytes` bytes against the quota on the path `over`.
+
+        Returns OK, QUOTA_EXCEEDED or, as ZooKeeper does for unparsable limits or stats, MARSHALLING_ERROR.
+        """
         wanted = parse_figures(limits)
         if wanted is None:
             return MARSHALLING_ERROR
@@ -175,9 +182,9 @@ class Quotas:
 
     def _exceeded(self, over: str, namespace: str, figure: str, value: int, limit: int, is_hard: bool) -> bool:
         warnings = self._warnings
-        told = warnings.get((over, figure))
-        times = 1 if told is None else told.times + 1
-        if told is not None or len(warnings) < WARNINGS_MAX:
+        previous = warnings.get((over, figure))
+        times = 1 if previous is None else previous.times + 1
+        if previous is not None or len(warnings) < WARNINGS_MAX:
             warning = QuotaWarning(over, figure, value, limit, is_hard)
             warning.times = times
             warnings[(over, figure)] = warning
@@ -186,7 +193,7 @@ class Quotas:
         return is_hard
 
     def take_warnings(self) -> list[QuotaWarning]:
-        """What the log has not been told: one a path and figure, the last."""
+        """Returns and clears the warnings that are not logged yet: the latest one for each path and limit."""
         warnings = self._warnings
         if not warnings:
             return []
@@ -195,7 +202,7 @@ class Quotas:
 
 
 def _limit_of(figures: dict[str, int], soft: str, hard: str) -> tuple[int, bool]:
-    """The limit in force: a hard one goes before a soft one."""
+    """Returns the limit in force and whether it is hard. A hard limit takes precedence over a soft one."""
     limit = figures.get(hard, NO_LIMIT)
     if limit > NO_LIMIT:
         return limit, True
@@ -203,10 +210,10 @@ def _limit_of(figures: dict[str, int], soft: str, hard: str) -> tuple[int, bool]
 
 
 def namespace_figures(znodes: dict[str, Znode]) -> dict[str, tuple[int, int, int, int]]:
-    """By top-level name: the limits of count and bytes, hard ones first, and the count and bytes in use.
+    """Returns (count limit, bytes limit, count, bytes) per top-level znode, for mntr's quota_*_per_namespace.
 
-    Sums over all quotas below the name, -1 for each without a limit, as mntr's quota_*_per_namespace have them. Source:
-    ZooKeeper QuotaMetricsUtils, but for leaves alone and passing over what can't be read.
+    Each number is the sum over all quotas below that znode. A hard limit takes precedence, and an absent limit adds -1.
+    Source: ZooKeeper QuotaMetricsUtils, except that this reads only leaves and skips unparsable data.
     """
     found: dict[str, tuple[int, int, int, int]] = {}
     paths = [QUOTA_PATH]

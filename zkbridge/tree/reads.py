@@ -1,7 +1,7 @@
-"""One function for each read opcode: from the replica to the reply's body, or to an error code.
+"""Answers read requests from the replica. Each opcode has a function that returns the reply body or an error code.
 
-Paths are not validated: a malformed one names nothing. The empty string names the root. Source: ZooKeeper
-FinalRequestProcessor; docs/zookeeper-protocol.md.
+Paths are not validated, so a malformed path gives NO_NODE. The empty path means the root.
+Source: ZooKeeper FinalRequestProcessor; docs/zookeeper-protocol.md.
 """
 
 from typing import Final
@@ -23,7 +23,7 @@ _NULL: Final = _INT.pack(-1)
 _EMPTY_VECTOR: Final = pack_length(0)
 
 MULTI_READ_BYTES_MAX: Final = 16 * 1024 * 1024
-"""The longest answer to one multiRead; a request of a megabyte can name one big znode tens of thousands of times."""
+"""The largest reply to one multiRead. A 1 MB request can name a large znode tens of thousands of times."""
 
 _OP_ERROR: Final = -1
 _OP_GET_DATA: Final = 4
@@ -31,7 +31,7 @@ _OP_GET_CHILDREN: Final = 8
 
 
 def read_data(replica: Replica, path: str, credentials: Credentials) -> bytes | int:
-    """getData: data buffer | Stat. Refuses NO_NODE, NO_AUTH."""
+    """Answers getData with the encoded data and Stat, or with NO_NODE or NO_AUTH."""
     znode = replica.znodes.get(path or "/")
     if znode is None:
         return NO_NODE
@@ -43,11 +43,11 @@ def read_data(replica: Replica, path: str, credentials: Credentials) -> bytes | 
     data = znode.data
     if data is None:
         return _NULL + stat
-    return b"%b%b%b" % (pack_length(len(data)), data, stat)  # compiled, it is one allocation
+    return b"%b%b%b" % (pack_length(len(data)), data, stat)  # One allocation in the compiled build.
 
 
 def read_exists(replica: Replica, path: str, credentials: Credentials) -> bytes | int:
-    """exists: Stat. Refuses NO_NODE, NO_AUTH."""
+    """Answers exists with the encoded Stat, or with NO_NODE or NO_AUTH."""
     znode = replica.znodes.get(path or "/")
     if znode is None:
         return NO_NODE
@@ -58,7 +58,7 @@ def read_exists(replica: Replica, path: str, credentials: Credentials) -> bytes 
 
 
 def read_children(replica: Replica, path: str, credentials: Credentials) -> bytes | int:
-    """getChildren: vector of names. Refuses NO_NODE, NO_AUTH."""
+    """Answers getChildren with the encoded names, or with NO_NODE or NO_AUTH."""
     path = path or "/"
     znode = replica.znodes.get(path)
     if znode is None:
@@ -70,7 +70,7 @@ def read_children(replica: Replica, path: str, credentials: Credentials) -> byte
 
 
 def read_children2(replica: Replica, path: str, credentials: Credentials) -> bytes | int:
-    """getChildren2: vector of names | Stat. Refuses NO_NODE, NO_AUTH."""
+    """Answers getChildren2 with the encoded names and Stat, or with NO_NODE or NO_AUTH."""
     path = path or "/"
     znode = replica.znodes.get(path)
     if znode is None:
@@ -85,7 +85,10 @@ def read_children2(replica: Replica, path: str, credentials: Credentials) -> byt
 
 
 def _encode_children(replica: Replica, path: str, znode: Znode) -> bytes:
-    """The list of a parent's names, kept until one is created or deleted."""
+    """Encodes the names of a znode's children, and caches the result until a child is created or deleted.
+
+    The order is that of a Python set. Java's order would triple the cost, and clients must not rely on any order.
+    """
     children = znode.children
     if children is None:
         return _EMPTY_VECTOR
@@ -103,7 +106,7 @@ def _encode_children(replica: Replica, path: str, znode: Znode) -> bytes:
 
 
 def read_acl(replica: Replica, path: str, credentials: Credentials) -> bytes | int:
-    """getACL: vector of ACL | Stat. READ or ADMIN will do; hashes only with ADMIN. Refuses NO_NODE, NO_AUTH."""
+    """Answers getACL with the encoded ACL and Stat, or with NO_NODE or NO_AUTH. It needs READ or ADMIN."""
     znode = replica.znodes.get(path or "/")
     if znode is None:
         return NO_NODE
@@ -118,9 +121,9 @@ def read_acl(replica: Replica, path: str, credentials: Credentials) -> bytes | i
 
 
 def read_all_children_number(replica: Replica, path: str, credentials: Credentials) -> bytes | int:
-    """getAllChildrenNumber: number of all descendants. Refuses NO_NODE, NO_AUTH.
+    """Answers getAllChildrenNumber with the number of descendants, or with NO_NODE or NO_AUTH.
 
-    The root under its other name "" counts "/" as a descendant, as ZooKeeper does (DataTree.getAllChildrenNumber).
+    For the empty path the root itself is counted too, as in ZooKeeper (DataTree.getAllChildrenNumber).
     """
     is_nameless = path == ""
     path = path or "/"
@@ -133,9 +136,9 @@ def read_all_children_number(replica: Replica, path: str, credentials: Credentia
 
 
 def read_ephemerals(replica: Replica, session_id: int, prefix: str | None) -> bytes:
-    """getEphemerals: the session's own ephemerals whose path starts with the prefix, as text; blank or "/" is all.
+    """Answers getEphemerals with the session's ephemerals whose path starts with the string `prefix`.
 
-    In the order of a cloned set, see `java_order`.
+    A blank prefix or "/" selects all. The order is that of a cloned Java set (`java_order`).
     """
     paths = replica.ephemerals.get(session_id)
     wanted = [] if paths is None else clone_order(paths.ordered())
@@ -150,15 +153,15 @@ def read_ephemerals(replica: Replica, session_id: int, prefix: str | None) -> by
 
 
 NO_RESULTS: Final = _RESULTS_END
-"""The answer to a multiRead that can't be decoded, beside its error code."""
+"""The empty result list that accompanies the error code when a multiRead fails as a whole."""
 
 
 def read_multi(replica: Replica, request: MultiReadRequest, credentials: Credentials) -> tuple[int, bytes]:
-    """multiRead: (error code, results); each operation succeeds or fails on its own.
+    """Answers multiRead with (error code, encoded results). Each operation succeeds or fails on its own.
 
-    A null path ends it with MARSHALLING_ERROR, and the results before it are sent all the same, as ZooKeeper does.
+    A null path stops it with MARSHALLING_ERROR. As in ZooKeeper, the results before that path are still sent.
 
-    Differs: an answer past MULTI_READ_BYTES_MAX is refused the same way; ZooKeeper tries, and runs out of memory.
+    Differs: a reply larger than MULTI_READ_BYTES_MAX gives MARSHALLING_ERROR, where ZooKeeper can run out of memory.
     """
     parts: list[bytes] = []
     size = 0

@@ -1,10 +1,10 @@
-"""The whole tree in memory, as of one revision.
+"""The replica: the complete tree of znodes and the sessions in memory, as of one revision.
 
 Invariants:
-1. `zxid` never goes back.
-2. Every path's parent is in `znodes`, and its name is in that parent's children, and nothing else is.
+1. `zxid` never decreases.
+2. Every path's parent is in `znodes`, and a znode's `children` are exactly the names of the paths directly below it.
 3. `ephemerals`, `containers`, `ttl_znodes`, `subtrees` and the counters agree with the znodes' owners and data.
-4. A child list in `child_lists` is the encoding of the children as they are.
+4. Each entry of `child_lists` is the encoding of that znode's current children.
 """
 
 from typing import Final, final
@@ -42,12 +42,12 @@ from zkbridge.tree.znode import CONTAINER_OWNER, INT32_MAX, Znode, is_session_ow
 _CONFIG_ENTRIES: Final = [AclEntry(READ, "world", "anyone")]
 CONFIG_ACL: Final = tuple(_CONFIG_ENTRIES)
 CONFIG_AVERSION: Final = -1
-"""What `/zookeeper/config` has on a fresh server, where the other system znodes are open."""
+"""The ACL version of `/zookeeper/config` on a fresh server. Its ACL is read-only; other system znodes are open."""
 CONFIG_VERSION: Final = -1
-"""The data version while the data says who the members are. Only a count that ran over could come here otherwise."""
+"""The data version of `/zookeeper/config` while it lists the members. A setData reaches -1 only by overflow."""
 
 CHILD_LISTS_MAX: Final = 10_000
-"""Parents whose encoded child list is kept; past it all are dropped: cheap to make, large to keep."""
+"""The most encoded child lists that are cached. They are large and cheap to rebuild, so a full cache is cleared."""
 
 
 _STATS_END: Final = "/" + STATS_NAME
@@ -59,7 +59,7 @@ def _size_of(data: bytes | None) -> int:
 
 @final
 class SessionRecord:
-    """A session as the store knows it. `timeout_ms` is the negotiated one; `bridge` holds its connection."""
+    """A session as stored: its negotiated timeout, its password, and the server (`bridge`) that has its connection."""
 
     __slots__ = ("bridge", "password", "session_id", "timeout_ms")
 
@@ -71,14 +71,14 @@ class SessionRecord:
 
 
 def with_version(members: bytes | None, revision: int) -> bytes:
-    """The data of /zookeeper/config: the members' lines, and last the revision that put them."""
+    """Returns the data of /zookeeper/config: the member lines plus `version=<revision>`, unless they have a version."""
     text = members or b""
     return text if b"version=" in text else text + b"version=%x" % revision
 
 
 @final
 class Replica:
-    """The tree, the sessions and every index over them. Read it freely; only `apply` and the loader change it."""
+    """The in-memory tree with its sessions and indexes. Any code may read it; only `apply` and the loader change it."""
 
     __slots__ = (
         "child_lists",
@@ -98,23 +98,23 @@ class Replica:
     def __init__(self) -> None:
         self.zxid = 0
         self.znodes: Final[dict[str, Znode]] = {}
-        # By owner, those of a session that has none any more too, as in ZooKeeper: its table keeps its size.
+        # Paths by owning session. As in ZooKeeper, an open session's empty set is kept, so its table keeps its size.
         self.ephemerals: Final[dict[int, JavaHashSet]] = {}
         self.sessions: Final[dict[int, SessionRecord]] = {}
         self.containers: Final[set[str]] = set()
         self.ttl_znodes: Final[set[str]] = set()
-        # Paths whose store key is older than the znode: their czxid must be written into every new value.
+        # Paths whose key in the store is older than the znode. Every new value of such a key must include the czxid.
         self.reborn: Final[set[str]] = set()
         self.child_lists: Final[dict[str, bytes]] = {}
         self.quotas: Final = Quotas()
         self.subtrees: Final = Subtrees()
         self.ephemeral_count = 0
-        # Bytes of all paths and data, as ZooKeeper's approximate data size counts them.
+        # The total size of all paths and data, which ZooKeeper reports as the approximate data size.
         self.data_bytes = 0
         self._make_system_znodes()
 
     def _make_system_znodes(self) -> None:
-        """The four znodes of a fresh server, which have no key in the store until they change."""
+        """Creates the four znodes of a fresh server. They have no key in the store until they change."""
         for path in sorted(SYSTEM_PATHS):
             self.znodes[path] = Znode(b"", OPEN_ACL, 0, 0, 0)
             self.data_bytes += len(path)
@@ -127,7 +127,7 @@ class Replica:
         config.aversion = CONFIG_AVERSION
 
     def show_config(self, text: bytes, version: int, now_ms: int) -> None:
-        """What a member of an ensemble shows in /zookeeper/config, from its start on. It has no key in the store."""
+        """Sets the member list that /zookeeper/config shows from startup, without writing a key to the store."""
         config = self.znodes[CONFIG_PATH]
         self.set_data(CONFIG_PATH, config, text)
         config.version = CONFIG_VERSION
@@ -146,7 +146,7 @@ class Replica:
         return added_bytes
 
     def clear(self) -> None:
-        """It is loaded anew. What /zookeeper/config shows stays."""
+        """Empties the replica before a reload. Keeps the content of /zookeeper/config."""
         config = self.znodes[CONFIG_PATH]
         self.znodes.clear()
         self.ephemerals.clear()
@@ -163,7 +163,7 @@ class Replica:
     # Applying
 
     def apply(self, revision: int, changes: list[Change]) -> None:
-        """One whole revision. Fills in the Stats that were asked for, and the last ACL of what was deleted."""
+        """Applies one revision's changes, and saves in them the requested Stats and the ACLs of deleted znodes."""
         for change in changes:
             if isinstance(change, DataSet):
                 znode = self.znodes[change.path]
@@ -176,7 +176,7 @@ class Replica:
                 if change.wants_stat:
                     change.stat = znode.stat()
                 if self.quotas.limited:
-                    self._count(change.path, 0, added_bytes)
+                    self._update_quota(change.path, 0, added_bytes)
             elif isinstance(change, ZnodeCreated):
                 self._create(revision, change)
             elif isinstance(change, ZnodeDeleted):
@@ -217,9 +217,9 @@ class Replica:
         if path.startswith(QUOTA_PREFIX):
             self.quotas.znode_created(path)
             if path.endswith(_STATS_END):
-                self._count_anew(path)
+                self._recount_quota(path)
         if self.quotas.limited:
-            self._count(path, 1, _size_of(data))
+            self._update_quota(path, 1, _size_of(data))
 
     def _delete(self, revision: int, change: ZnodeDeleted) -> None:
         path = change.path
@@ -247,7 +247,7 @@ class Replica:
         if self.quotas.limited:
             if path.startswith(QUOTA_PREFIX):
                 self.quotas.znode_deleted(path)
-            self._count(path, -1, -_size_of(data))
+            self._update_quota(path, -1, -_size_of(data))
 
     def _apply_rare(self, revision: int, change: Change) -> None:
         if isinstance(change, AclSet):
@@ -286,7 +286,8 @@ class Replica:
             if znode.owner != 0:
                 self.index_owner(path, znode.owner)
         if change.czxid != znode.czxid:
-            # A children key older than the znode does not count, and one of no children has none.
+            # A children key that is older than the znode is ignored, and a znode that never had children has no such
+            # key.
             if znode.pzxid < change.czxid or (znode.created_count == 0 and znode.pzxid == znode.czxid):
                 znode.created_count = 0
                 znode.pzxid = change.czxid
@@ -304,8 +305,8 @@ class Replica:
 
     # Quotas
 
-    def _count(self, path: str, added: int, added_bytes: int) -> None:
-        """A change at this path, for the stats of the quota over it. Source: ZooKeeper DataTree.updateQuotaStat."""
+    def _update_quota(self, path: str, added: int, added_bytes: int) -> None:
+        """Adds a change at `path` to the stats of the quota that covers it. Source: DataTree.updateQuotaStat."""
         over = self.quotas.path_over(path)
         if over == "":
             return
@@ -315,14 +316,14 @@ class Replica:
             return
         figures = parse_figures(znode.data)
         if figures is None:
-            self._count_anew(stats_path)
+            self._recount_quota(stats_path)
             return
         figures[COUNT] = figures.get(COUNT, NO_LIMIT) + added
         figures[BYTES] = figures.get(BYTES, NO_LIMIT) + added_bytes
         self.set_data(stats_path, znode, encode_figures(figures))
 
-    def _count_anew(self, stats_path: str) -> None:
-        """Makes the figures of stats that are new, just loaded, or none. Source: ZooKeeper DataTree.getCounts."""
+    def _recount_quota(self, stats_path: str) -> None:
+        """Recomputes a quota's stats znode that is new, just loaded or unparsable. Source: DataTree.getCounts."""
         path = stats_path[len(QUOTA_PATH) : -len(_STATS_END)] or "/"
         count, size = self.subtrees.below(path)
         znode = self.znodes.get(path)
@@ -332,7 +333,7 @@ class Replica:
         self.set_data(stats_path, self.znodes[stats_path], encode_figures({COUNT: count, BYTES: size}))
 
     def count_quotas(self) -> None:
-        """The tree is loaded: finds the quotas and makes their figures. Source: ZooKeeper DataTree.setupQuota."""
+        """Finds all quotas after loading and computes their stats. Source: ZooKeeper DataTree.setupQuota."""
         paths = [QUOTA_PATH]
         stats: list[str] = []
         while paths:
@@ -343,10 +344,10 @@ class Replica:
             self.quotas.znode_created(path)
             if path.endswith(_STATS_END):
                 stats.append(path)
-        # In order of depth, or a quota over quotas would count figures that are not made yet.
+        # Deepest first: a quota that covers other quotas counts the bytes of their stats, which must be final by then.
         stats.sort(key=len, reverse=True)
         for path in stats:
-            self._count_anew(path)
+            self._recount_quota(path)
 
     # Indexes
 
@@ -357,7 +358,7 @@ class Replica:
         self.subtrees.add(parent_path, sign, sign * size)
 
     def index_owner(self, path: str, owner: int) -> None:
-        """Enters a znode with an owner where the reaper and session closing look for it."""
+        """Adds a znode to the index of ephemerals, containers or TTL znodes, depending on its owner."""
         if is_session_owner(owner):
             paths = self.ephemerals.get(owner)
             if paths is None:
@@ -382,7 +383,7 @@ class Replica:
             self.ttl_znodes.remove(path)
 
     def znode_count(self) -> int:
-        """Number of znodes, the four system ones included. ZooKeeper's "Node count" shows one more (root twice)."""
+        """Returns the number of znodes, including system znodes. ZooKeeper's "Node count" counts the root twice."""
         return len(self.znodes)
 
     # Self-check

@@ -15,7 +15,7 @@ from zkbridge.tree.paths import parent_of
 
 @final
 class _Totals:
-    """The totals of one parent's descendants. `above` holds those of its own parent."""
+    """The descendant count and data size of one znode. `above` links to the totals of its parent."""
 
     __slots__ = ("above", "data_bytes", "znode_count")
 
@@ -27,7 +27,7 @@ class _Totals:
 
 @final
 class Subtrees:
-    """The totals of all parents. The replica owns it."""
+    """Keeps the descendant count and data size of every znode that has children. The replica owns it."""
 
     __slots__ = ("_totals",)
 
@@ -49,7 +49,7 @@ class Subtrees:
             ancestor = ancestor.above
 
     def below(self, path: str) -> tuple[int, int]:
-        """The number of descendants of `path`, and the bytes of their data."""
+        """Returns the number of descendants of `path` and the total bytes of their data."""
         totals = self._totals.get(path)
         return (0, 0) if totals is None else (totals.znode_count, totals.data_bytes)
 

@@ -1,11 +1,11 @@
-"""Names of certificates' subjects as Java prints and reads them: they are the ids of the scheme x509.
+r"""Formats and validates X.500 distinguished names as Java does. They are the ids of the ACL scheme `x509`.
 
     SEQUENCE [ SET [ SEQUENCE [ 2.5.4.6 "DE" ] ], SET [ SEQUENCE [ 2.5.4.3 "a, b" ] ] ]   ->   CN=a\\, b,C=DE
 
-The last part comes first, a part without a keyword in RFC 2253 shows its value's bytes, and text of any of the older
-types is taken for UTF-8.
+Components are printed in reverse order. An attribute without an RFC 2253 keyword is printed in hexadecimal. The older
+ASN.1 string types are decoded as UTF-8.
 
-Source: javax.security.auth.x500.X500Principal.getName, X500Principal(String), as OpenJDK 17 answers.
+Source: javax.security.auth.x500.X500Principal.getName, X500Principal(String), as observed on OpenJDK 17.
 """
 
 import re
@@ -53,7 +53,7 @@ _KNOWN_KEYWORDS: Final = frozenset(
         *("INITIALS", "GENERATION", "EMAIL", "EMAILADDRESS", "UID", "SERIALNUMBER"),
     )
 )
-"""What Java's parser takes, which is more than what it prints."""
+"""The attribute keywords that Java's parser accepts. It prints only those in `_KEYWORDS`."""
 _OID_TEXT: Final = re.compile(r"(?:[01]\.[1-3]?[0-9]|2\.(?:0|[1-9][0-9]*))(?:\.(?:0|[1-9][0-9]*))*")
 _QUOTED: Final = re.compile(r'"(?:[^"\\]|\\[0-9A-Fa-f]{2}|\\[,=+<>#;"\\\n])*"[ \n]*')
 _HEXADECIMAL: Final = re.compile(r"#(?:[0-9A-Fa-f]{2})+")
@@ -61,18 +61,18 @@ _PLAIN: Final = re.compile(r'(?:[^,+<>;"\\]|\\[0-9A-Fa-f]{2}|\\[,=+<>#;"\\ \n])*
 
 
 class X500Error(ValueError):
-    """Bytes that are no name."""
+    """The bytes are not a DER-encoded X.500 name."""
 
 
 def name_of_subject(encoded: bytes) -> str:
-    """The name in DER as `X500Principal.getName` has it. Raises X500Error."""
+    """Formats a DER-encoded certificate subject like `X500Principal.getName`. Raises X500Error."""
     parts: list[str] = []
     for group in _items(_content(encoded, _SEQUENCE)):
         pairs: list[str] = []
         for pair in _items(group[1]):
             items = _items(pair[1])
             if len(items) != 2 or items[0][0] != _OID or not items[0][1]:
-                raise X500Error("a part of the name is no pair of a type and a value")
+                raise X500Error("a component of the name is not a pair of type and value")
             pairs.append(_printed(_dotted(items[0][1]), items[1]))
         parts.append("+".join(pairs))
     parts.reverse()
@@ -88,10 +88,10 @@ def _printed(oid: str, value: tuple[int, bytes, bytes]) -> str:
     first = len(text) - len(text.lstrip(_BLANKS))
     last = len(text.rstrip(_BLANKS))
     letters: list[str] = []
-    for place, letter in enumerate(text):
+    for index, letter in enumerate(text):
         if letter == "\0":
             letters.append("\\00")
-        elif letter in _ESCAPED or place < first or place >= last:
+        elif letter in _ESCAPED or index < first or index >= last:
             letters.append("\\" + letter)
         else:
             letters.append(letter)
@@ -101,18 +101,18 @@ def _printed(oid: str, value: tuple[int, bytes, bytes]) -> str:
 def _content(encoded: bytes, tag: int) -> bytes:
     items = _items(encoded)
     if len(items) != 1 or items[0][0] != tag:
-        raise X500Error("the name is no sequence")
+        raise X500Error("the name is not a DER sequence")
     return items[0][1]
 
 
 def _items(encoded: bytes) -> list[tuple[int, bytes, bytes]]:
-    """(tag, content, both with the length between them) of each item of DER."""
+    """Splits DER bytes into items and returns (tag, content, complete encoding) for each."""
     items: list[tuple[int, bytes, bytes]] = []
     position = 0
     while position < len(encoded):
         start = position
         if position + 2 > len(encoded):
-            raise X500Error("an item ends within its head")
+            raise X500Error("a DER item has a truncated header")
         tag = encoded[position]
         length = encoded[position + 1]
         position += 2
@@ -121,7 +121,7 @@ def _items(encoded: bytes) -> list[tuple[int, bytes, bytes]]:
             length = int.from_bytes(encoded[position : position + count], "big")
             position += count
         if position + length > len(encoded):
-            raise X500Error("an item is longer than what holds it")
+            raise X500Error("a DER item is longer than its container")
         items.append((tag, encoded[position : position + length], encoded[start : position + length]))
         position += length
     return items
@@ -136,13 +136,13 @@ def _dotted(encoded: bytes) -> str:
             numbers.append(number)
             number = 0
     if not numbers:
-        raise X500Error("a type without an end")
+        raise X500Error("an object identifier is truncated")
     first = min(numbers[0] // 40, 2)
     return ".".join([str(part) for part in (first, numbers[0] - 40 * first, *numbers[1:])])
 
 
 def is_x500_name(text: str) -> bool:
-    """Whether Java takes the text for a name; an ACL's id of the scheme x509 must be one. The empty name is."""
+    """Returns True if Java parses the text as an X.500 name, as an `x509` ACL id requires. The empty name is valid."""
     if not text:
         return True
     for part in _split(text, ",;"):
@@ -166,12 +166,12 @@ def _is_value(text: str) -> bool:
 
 
 def _split(text: str, separators: str) -> list[str]:
-    """At each separator that is neither escaped nor within quotes."""
+    """Splits the text at each separator that is neither escaped nor quoted."""
     parts: list[str] = []
     start = 0
     is_quoted = False
     is_escaped = False
-    for place, letter in enumerate(text):
+    for index, letter in enumerate(text):
         if is_escaped:
             is_escaped = False
         elif letter == "\\":
@@ -179,7 +179,7 @@ def _split(text: str, separators: str) -> list[str]:
         elif letter == '"':
             is_quoted = not is_quoted
         elif letter in separators and not is_quoted:
-            parts.append(text[start:place])
-            start = place + 1
+            parts.append(text[start:index])
+            start = index + 1
     parts.append(text[start:])
     return parts

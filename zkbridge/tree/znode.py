@@ -1,9 +1,9 @@
-"""One znode as the replica holds it, and what its stored owner number means.
+"""The in-memory znode, and the encoding of its owner field (session, container or TTL).
 
 Invariants:
-1. `created_count` counts the children ever created here (ZooKeeper's internal cversion); it never goes down.
-2. `children` is None or a set that is not empty.
-3. `stat_cache` is None or the packed fields; whoever changes a field clears it.
+1. `created_count` counts the children ever created (ZooKeeper's internal cversion). A delete does not lower it.
+2. `children` is None or a non-empty set.
+3. `stat_cache` is None or the encoded fields. Code that changes a field must clear it.
 """
 
 from typing import Final, final
@@ -22,31 +22,34 @@ TTL_OWNER: Final = -(2**56)
 """Stored owner of a TTL node: 0xff00000000000000 plus the TTL in milliseconds, as a signed number."""
 
 TTL_MS_MAX: Final = 2**40 - 1
-"""Greatest TTL, milliseconds; bits 40 to 55 of the owner are reserved."""
+"""The largest TTL in milliseconds. Bits 40 to 55 of the owner are reserved."""
 
 STAT: Final = layout("qqqqiiiqiiq")
-"""czxid | mzxid | ctime | mtime | version | cversion | aversion | ephemeralOwner | dataLength | numChildren | pzxid."""
+"""The wire layout of a Stat.
+
+czxid | mzxid | ctime | mtime | version | cversion | aversion | ephemeralOwner | dataLength | numChildren | pzxid
+"""
 
 
 def is_session_owner(owner: int) -> bool:
-    """Whether a stored owner is a session: the znode is an ephemeral that dies with it and may have no children."""
+    """Returns True if a znode's stored owner is a session id, which makes the znode ephemeral."""
     return owner > 0 or (owner < TTL_OWNER and owner != CONTAINER_OWNER)
 
 
 def ttl_of(owner: int) -> int:
-    """The TTL in milliseconds that a stored owner carries, 0 when the znode has none."""
+    """Returns the TTL in milliseconds that is encoded in a stored owner, or 0 if the znode has no TTL."""
     return owner - TTL_OWNER if TTL_OWNER < owner < 0 else 0
 
 
 def wrap_int32(number: int) -> int:
-    """The signed 32-bit number that Java arithmetic would have left."""
+    """Wraps a number to a signed 32-bit integer, like an overflow in Java."""
     return ((number + 0x80000000) & 0xFFFFFFFF) - 0x80000000
 
 
 @final
 @mypyc_attr(acyclic=True)
 class Znode:
-    """A mutable znode; the replica owns it and is the only one to change it."""
+    """One znode in memory. Only the replica and its loader change it."""
 
     __slots__ = (
         "acl",
@@ -85,10 +88,10 @@ class Znode:
         return 0 if children is None else len(children)
 
     def stat(self) -> bytes:
-        """The 68 encoded bytes of the Stat. Source: ZooKeeper DataNode.copyStat.
+        """Returns the znode's Stat in its 68-byte wire encoding. Source: ZooKeeper DataNode.copyStat.
 
-        cversion is 2 × created_count − numChildren: one for each create and one for each delete of a child. Containers
-        and TTL nodes show no owner.
+        cversion is 2 × created_count − numChildren, which counts each create and each delete of a child. Containers and
+        TTL znodes report ephemeralOwner 0.
         """
         cached = self.stat_cache
         if cached is not None:

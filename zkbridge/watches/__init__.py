@@ -1,9 +1,12 @@
-"""Who is told of which change: the watch tables, and their repair after a reconnection.
+"""ZooKeeper watches: registers them, fires their events, and restores them after a client reconnects.
 
-Lives here: the tables (`table`), the bytes of a notification (`events`), setWatches (`resume`).
-May import: tree (znodes, changes, acl), types, errors. No IO, clock, logging or asyncio.
-Invariants: a watch belongs to one connection and goes with it; one fire gives a connection one event at most; a
-one-shot watch is gone once it fired, even if its connection may not see the event.
+Start with `table`. `events` encodes a notification, and `resume` implements setWatches. The package is pure. It may
+import tree, jute, summary, types and errors.
+
+Invariants:
+1. A watch belongs to one connection and is removed when that connection closes.
+2. Each event is sent to a connection at most once.
+3. A one-shot watch is removed when it fires, even if the ACL hides the event from its connection.
 """
 
 from zkbridge.watches.events import (

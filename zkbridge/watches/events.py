@@ -1,8 +1,8 @@
-"""The bytes of a notification.
+"""Encodes watch notifications.
 
 frame: length i32 | xid i32 = -1 | zxid i64 | err i32 = 0 | type i32 | state i32 = 3 | path length i32 | path
 
-Source: ZooKeeper WatcherEvent. The zxid is that of the change (3.9.0 on), -1 for events of setWatches.
+Source: ZooKeeper WatcherEvent. The zxid is that of the change (since 3.9.0), or -1 for events that setWatches causes.
 """
 
 import struct
@@ -20,11 +20,11 @@ NO_ZXID: Final = -1
 _HEADER: Final = struct.Struct(">iiqiiii")
 _NOTIFICATION_XID: Final = -1
 _SYNC_CONNECTED: Final = 3
-_BYTES_BEFORE_PATH: Final = 28  # Of the body, hence without the length itself.
+_BYTES_BEFORE_PATH: Final = 28  # Excludes the length prefix.
 
 
 def encode_event(event_type: int, path: str, zxid: int) -> bytes:
-    """One whole frame, length prefix included."""
+    """Encodes a watch event as a complete frame, including the length prefix."""
     path_bytes = path.encode() if path.isascii() else encode_text(path)
     size = len(path_bytes)
     return (

@@ -1,6 +1,6 @@
-"""setWatches and setWatches2: a client that reconnected registers its watches again and hears what it missed.
+"""Implements setWatches and setWatches2: restores a reconnected client's watches and sends the events that it missed.
 
-It needs no history: the current mzxid and pzxid against the last zxid that the client saw decide.
+No history is needed. Each znode's current mzxid or pzxid is compared with the last zxid that the client saw.
 
 Source: ZooKeeper DataTree.setWatches; docs/zookeeper-protocol.md#resuming-watches.
 """
@@ -21,10 +21,10 @@ from zkbridge.watches.events import (
 from zkbridge.watches.table import Watcher, WatchTable
 
 PathVector = Sequence[str | None] | None
-"""As decoded: the vector itself or a path in it may be null on the wire."""
+"""A decoded list of paths. The list, or any path in it, can be null on the wire."""
 
 ROOT: Final = "/"
-"""What the empty path addresses too."""
+"""The root's path. In a request, the empty path means the root too."""
 
 
 def resume_watches(
@@ -38,11 +38,10 @@ def resume_watches(
     persistent_paths: PathVector = (),
     recursive_paths: PathVector = (),
 ) -> int:
-    """Register or notify each path, in list order, without an ACL check. A path that is notified is not registered.
+    """Restores a client's watches in list order: sends an event if the znode changed, else registers the watch.
 
-    Refuses MARSHALLING_ERROR at the first null list, or null path in the first three lists; what came before it stands,
-    as in ZooKeeper.
-    Raises ProtocolError at the bound of watches a connection.
+    ACLs are not checked. Returns OK, or MARSHALLING_ERROR at the first null list or at a null path in the first three
+    lists. As in ZooKeeper, the watches before it stay registered. Raises ProtocolError at the connection's watch limit.
     """
     if data_paths is None:
         return MARSHALLING_ERROR
@@ -77,17 +76,17 @@ def resume_watches(
             watcher.send(encode_event(NODE_CHILDREN_CHANGED, path, NO_ZXID))
         else:
             table.add_child(path, watcher)
-    code = _register_lasting(table, watcher, persistent_paths, False)
+    code = _register_persistent(table, watcher, persistent_paths, False)
     if code != OK:
         return code
-    return _register_lasting(table, watcher, recursive_paths, True)
+    return _register_persistent(table, watcher, recursive_paths, True)
 
 
-def _register_lasting(table: WatchTable, watcher: Watcher, paths: PathVector, recursive: bool) -> int:
+def _register_persistent(table: WatchTable, watcher: Watcher, paths: PathVector, recursive: bool) -> int:
     if paths is None:
         return MARSHALLING_ERROR
     for path in paths:
-        # ZooKeeper takes a null path here, as it looks nothing up; no event is ever about it.
+        # ZooKeeper accepts a null path here because it does no lookup. Such a watch never fires.
         if path is not None:
             table.add_persistent(path, watcher, recursive)
     return OK

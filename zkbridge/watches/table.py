@@ -1,24 +1,24 @@
-"""The watch tables of one bridge: which connection is told of which change.
+"""The watch table of one server: records which connections watch which paths, and sends them events.
 
-ZooKeeper keeps two tables, data and child, whose cells (connection, path) hold a set of modes. Its rules place the
-modes so that four plain maps say the same:
+ZooKeeper keeps two tables, data and child, whose cells (connection, path) hold a set of modes. Each mode appears in
+fixed tables, so four plain maps are equivalent:
 
-    map          in ZooKeeper's tables                   set by
-    _data        data, STANDARD                          exists, getData
-    _child       child, STANDARD                         getChildren, getChildren2
+    map          in ZooKeeper's tables                    set by
+    _data        data, STANDARD                           exists, getData
+    _child       child, STANDARD                          getChildren, getChildren2
     _persistent  data and child, PERSISTENT (always both) addWatch mode 0
-    _recursive   data, RECURSIVE                         addWatch mode 1
+    _recursive   data, RECURSIVE                          addWatch mode 1
 
 Worked example, connections A and B: A getData(/a), A getChildren(/), B addWatch(/, recursive)
     setData /a    A: 3 /a            B: 3 /a         left: A child /, B recursive /
     delete  /a    A: 4 /             B: 2 /a         left: B recursive /        (never type 4 to B)
 
 Invariants:
-1. `_x[path]` holds a watcher exactly if that watcher's `_Watched.x` holds the path; no empty inner map is kept.
-2. One fire gives a watcher one event at most, however many of its watches it touches.
-3. A fire takes the one-shot watches with it, whether or not the ACL lets the event out.
-4. A dropped watcher leaves the counts and listings of connections at once. Its watches leave the maps in the steps of
-   `sweep`; until then it may be sent events.
+1. `_x[path]` holds a watcher if and only if that watcher's `_Watched.x` holds the path. No empty inner map is kept.
+2. A watcher receives each event at most once, however many of its watches match.
+3. An event removes the one-shot watches that it matches, even if the ACL hides it from their watchers.
+4. A dropped watcher disappears from the connection counts and listings at once. `sweep` removes its watches in slices,
+   and until then it may still be sent events.
 
 Source: ZooKeeper WatchManager.triggerWatch, DataTree (3.9); docs/zookeeper-protocol.md.
 """
@@ -53,34 +53,37 @@ WATCHER_PERSISTENT_RECURSIVE: Final = 5
 LENGTH_BYTES: Final = 4
 
 WATCHES_OF_ONE_KIND_MAX: Final = 1_000_000
-"""One connection may have so many. At some 200 bytes each this caps what one client can pin at under 1 GB; ZooKeeper
-has no bound. The connection is closed at the bound, since a watch that is silently not set would break its client."""
+"""The most watches of one kind on one connection. ZooKeeper has no limit.
+
+At about 200 bytes per watch, one client can pin less than 1 GB. A connection that exceeds the limit is closed, because
+silently not setting a watch would break its client.
+"""
 
 SWEEP_STEP: Final = 1000
-"""Watches that one call of `sweep` removes."""
+"""The number of watches that one call of `sweep` removes."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Watcher(ABC):
-    """A connection as the tables see it. Compared and hashed by identity."""
+    """The base class of a connection that can receive watch events. Watchers are compared and hashed by identity."""
 
     __slots__ = ("credentials",)
 
     def __init__(self, credentials: Credentials) -> None:
-        # Here and in no subclass's slots: compiled code reads it at a fixed place of this class.
+        # Subclasses must not redeclare this slot: compiled code reads it at a fixed offset in this class.
         self.credentials = credentials
 
     @abstractmethod
     def send(self, frame: bytes) -> None:
-        """Queue one encoded event. Must not call back into the table."""
+        """Queues one encoded event for the client. It must not call back into the watch table."""
 
 
 @final
 class _Watched:
-    """The paths that one connection watches, by map: what `sweep` walks.
+    """The paths that one connection watches, by kind of watch.
 
-    `is_listed`: it has had a watch in the data table. ZooKeeper's listings and their count of connections go on with
-    such a one when its last watch has fired.
+    `is_listed` is set once the connection has had a watch in ZooKeeper's data table. ZooKeeper keeps listing and
+    counting such a connection after its last watch has fired.
     """
 
     __slots__ = ("child", "data", "is_listed", "persistent", "recursive")
@@ -93,13 +96,13 @@ class _Watched:
         self.is_listed = False
 
 
-# Ordered by registration, so that the order of events never hangs on addresses in memory. The value saves a look-up.
+# Ordered by registration, so that event order does not depend on memory addresses. The value saves a lookup.
 _Watchers = dict[Watcher, _Watched]
 
 
 @final
 class WatchTable:
-    """All watches of the connections of this bridge. Owned by the bridge's loop."""
+    """Holds the watches of all connections of this server, and fires their events."""
 
     __slots__ = (
         "_child",
@@ -125,34 +128,34 @@ class WatchTable:
         self._persistent: Final[dict[str, _Watchers]] = {}
         self._recursive: Final[dict[str, _Watchers]] = {}
         self._recursive_lengths: Final[set[int]] = set()
-        """Of the paths that have or had a recursive watch."""
+        """The lengths of all paths that have or had a recursive watch."""
         self._watched: Final[dict[Watcher, _Watched]] = {}
         self._dropped: Final[deque[tuple[Watcher, _Watched]]] = deque()
         self._deleted_acls: Final[dict[str, Acl]] = {}
-        """Those of the znodes that the revision in `fire` deletes, once one was asked for."""
-        # How many watches each event that had any told, for mntr.
+        """The last ACLs of the znodes that the revision being fired deletes. It is filled on first use."""
+        # The number of watchers per event, for mntr. Events without watchers are not counted.
         self.created: Final = Summary()
         self.deleted: Final = Summary()
         self.changed: Final = Summary()
         self.children_changed: Final = Summary()
         self.event_bytes = 0
-        """Counts all events so far, without their lengths, as in ZooKeeper."""
+        """The total bytes of all events sent. As in ZooKeeper, length prefixes are not counted."""
 
     # Registration.
 
     def add_data(self, path: str, watcher: Watcher) -> None:
-        """The one-shot watch of exists and getData. Raises ProtocolError at the bound."""
+        """Registers the one-shot watch of exists or getData. Raises ProtocolError at the watch limit."""
         watched = self._watched_of(watcher)
         watched.is_listed = True
         self._register(self._data, watched.data, path, watcher, watched)
 
     def add_child(self, path: str, watcher: Watcher) -> None:
-        """The one-shot watch of getChildren. Raises ProtocolError at the bound."""
+        """Registers the one-shot watch of getChildren. Raises ProtocolError at the watch limit."""
         watched = self._watched_of(watcher)
         self._register(self._child, watched.child, path, watcher, watched)
 
     def add_persistent(self, path: str, watcher: Watcher, recursive: bool) -> None:
-        """The watch of addWatch, modes 0 and 1 (recursive). Raises ProtocolError at the bound."""
+        """Registers a persistent or recursive watch (addWatch). Raises ProtocolError at the watch limit."""
         watched = self._watched_of(watcher)
         watched.is_listed = True
         if recursive:
@@ -162,7 +165,7 @@ class WatchTable:
             self._register(self._persistent, watched.persistent, path, watcher, watched)
 
     def check(self, path: str, watcher_type: int, watcher: Watcher) -> int:
-        """OK if the connection has such a watch. Refuses NO_WATCHER; MARSHALLING_ERROR on an unknown type."""
+        """Answers checkWatches: OK if the watch exists, NO_WATCHER if not, MARSHALLING_ERROR for an unknown type."""
         if watcher_type < WATCHER_CHILDREN or watcher_type > WATCHER_PERSISTENT_RECURSIVE:
             return MARSHALLING_ERROR
         watched = self._watched.get(watcher)
@@ -178,7 +181,7 @@ class WatchTable:
         return OK if found else NO_WATCHER
 
     def remove(self, path: str, watcher_type: int, watcher: Watcher) -> int:
-        """Remove what `check` would find. Same answers."""
+        """Answers removeWatches: removes the matching watches and returns the same codes as `check`."""
         code = self.check(path, watcher_type, watcher)
         if code != OK:
             return code
@@ -195,14 +198,14 @@ class WatchTable:
         return OK
 
     def drop(self, watcher: Watcher) -> None:
-        """Forget a connection that closed; harmless if it never watched anything."""
+        """Forgets a closed connection, and queues its watches, if it has any, for removal by `sweep`."""
         watched = self._watched.pop(watcher, None)
         if watched is not None:
             self._dropped.append((watcher, watched))
 
     @property
     def needs_sweep(self) -> bool:
-        """Whether watches of dropped connections remain in the maps (I4)."""
+        """True while watches of dropped connections remain in the maps (I4)."""
         return len(self._dropped) > 0
 
     def sweep(self) -> None:
@@ -220,7 +223,7 @@ class WatchTable:
     # Firing.
 
     def fire(self, changes: list[Change], replica: Replica, zxid: int) -> None:
-        """Notify of one revision's changes, in their order. `replica` has applied them all."""
+        """Sends the watch events for one revision's changes, in order. `replica` must have applied them all."""
         if not (self._data or self._child or self._persistent or self._recursive):
             return
         for change in changes:
@@ -245,10 +248,10 @@ class WatchTable:
             self._deleted_acls.clear()
 
     def _acl_of(self, path: str, changes: Sequence[Change], replica: Replica) -> Acl:
-        """The ACL for an event about a znode that this change did not create or delete.
+        """Returns the ACL that filters an event about a znode whose data or children changed.
 
-        A later change of the same revision may have deleted it; then its last ACL stands there. Differs in one corner:
-        when a multi changes the ACL after the event's change, ours is the later one.
+        If a later change of the same revision deleted the znode, its last ACL is used. Differs: if one multi changes
+        the ACL after the change that caused the event, the later ACL is used.
         """
         znode = replica.znodes.get(path)
         if znode is not None:
@@ -258,12 +261,12 @@ class WatchTable:
             for change in changes:
                 if isinstance(change, ZnodeDeleted):
                     acls.setdefault(change.path, change.acl)
-        return acls.get(path, OPEN_ACL)  # If this replica has never seen it: ZooKeeper's check passes without an ACL.
+        return acls.get(path, OPEN_ACL)  # The replica never had this znode. Without an ACL, ZooKeeper's check passes.
 
     def _fire_deleted(self, change: ZnodeDeleted, zxid: int) -> None:
         path = change.path
         recipients = self._take_data_watchers(path)
-        # Persistent watches are in both of ZooKeeper's tables, so the data table has told them already.
+        # Persistent watches are in both of ZooKeeper's tables, so `recipients` includes them already.
         children = self._child.pop(path, None)
         if children is not None:
             for watched in children.values():
@@ -291,8 +294,10 @@ class WatchTable:
             self.event_bytes += _notify(recipients, encode_event(NODE_CHILDREN_CHANGED, parent, zxid), acl)
 
     def _take_data_watchers(self, path: str) -> _Watchers | None:
-        """Who hears of a change of `path` itself; the one-shot watches among them are gone from the table. The caller
-        owns the result."""
+        """Returns the watchers of a change to `path` itself, and removes their one-shot data watches.
+
+        The caller may modify the result.
+        """
         recipients = self._data.pop(path, None)
         if recipients is not None:
             for watched in recipients.values():
@@ -311,7 +316,7 @@ class WatchTable:
     # Counts and listings. ZooKeeper's four-letter words show the data table only, mntr counts both.
 
     def watch_count(self) -> int:
-        """Cells in use in both of ZooKeeper's tables (mntr's zk_watch_count)."""
+        """Returns the number of watches as ZooKeeper counts them in its two tables (mntr's zk_watch_count)."""
         count = 0
         for watched in self._watched.values():
             count += _data_count(watched) + len(watched.child)
@@ -321,7 +326,7 @@ class WatchTable:
         return count
 
     def waiting_watchers(self) -> list[Watcher]:
-        """All that have a watch of any kind now."""
+        """Returns the connections that currently have a watch of any kind."""
         return [
             watcher
             for watcher, watched in self._watched.items()
@@ -329,7 +334,7 @@ class WatchTable:
         ]
 
     def data_summary(self) -> tuple[int, int, int]:
-        """(connections, paths, watches) of the data table."""
+        """Returns the numbers of connections, paths and watches in ZooKeeper's data table, for `wchs`."""
         connections = 0
         watches = 0
         for watched in self._watched.values():
@@ -346,22 +351,22 @@ class WatchTable:
         return connections, paths, watches
 
     def listed_watchers(self) -> list[Watcher]:
-        """All that have had a watch in the data table, as of now."""
+        """Returns the open connections that have ever had a data, persistent or recursive watch."""
         return [watcher for watcher, watched in self._watched.items() if watched.is_listed]
 
     def data_path_lists(self, watcher: Watcher) -> list[list[str]]:
-        """What one has in the data table, as of now, by kind; a path may be in several. Empty lists once it is gone."""
+        """Returns copies of one connection's data, persistent and recursive watch paths. The lists may overlap."""
         watched = self._watched.get(watcher)
         if watched is None:
             return [[]]
         return [list(watched.data), list(watched.persistent), list(watched.recursive)]
 
     def all_data_path_lists(self) -> list[list[str]]:
-        """The paths of the data table, as of now, by kind; a path may be in several."""
+        """Returns copies of all paths with data, persistent and recursive watches. The lists may overlap."""
         return [list(self._data), list(self._persistent), list(self._recursive)]
 
     def data_watchers(self, path: str) -> list[Watcher]:
-        """Who watches this path in the data table."""
+        """Returns the open connections that have a data, persistent or recursive watch on exactly this path."""
         found: _Watchers = {}
         for path_map in (self._data, self._persistent, self._recursive):
             found.update(path_map.get(path, {}))
@@ -410,8 +415,10 @@ class WatchTable:
 
 
 def _data_count(watched: _Watched) -> int:
-    """Cells of the data table. Looks only at the kinds that overlap, of which there are few: this is asked for with
-    every scrape, and one connection may have a million one-shot watches."""
+    """Counts the distinct paths on which one connection has a data, persistent or recursive watch.
+
+    It does not iterate over the one-shot watches: there can be a million, and every metrics scrape calls this.
+    """
     data = watched.data
     persistent = watched.persistent
     count = len(data)
@@ -438,7 +445,7 @@ def _remove_cell(path_map: dict[str, _Watchers], path: str, watcher: Watcher) ->
 
 
 def _union(first: _Watchers | None, second: _Watchers) -> _Watchers:
-    """Both in one map that the caller owns; `first` is consumed, `second` is left as it is."""
+    """Merges two maps of watchers into one that the caller may modify. Reuses `first` and leaves `second` unchanged."""
     if first is None:
         return second.copy()
     first.update(second)
@@ -446,13 +453,13 @@ def _union(first: _Watchers | None, second: _Watchers) -> _Watchers:
 
 
 def _notify(recipients: _Watchers, frame: bytes, acl: Acl) -> int:
-    """Returns the bytes queued."""
+    """Sends an event to the recipients that may read the znode. Returns the bytes queued, without length prefixes."""
     if acl is OPEN_ACL:
         for watcher in recipients:
             watcher.send(frame)
         return (len(frame) - LENGTH_BYTES) * len(recipients)
-    told_count = 0
-    # Clients of one host or one user have equal ids, and an address is dear to match.
+    notified_count = 0
+    # Clients of one host or user have equal ids and matching an address is slow, so each result is reused.
     verdicts: dict[tuple[tuple[str, str], ...], bool] = {}
     for watcher in recipients:
         credentials = watcher.credentials
@@ -462,6 +469,6 @@ def _notify(recipients: _Watchers, frame: bytes, acl: Acl) -> int:
                 verdict = verdicts[credentials.ids] = check_acl(acl, READ, credentials)
             if not verdict:
                 continue
-        told_count += 1
+        notified_count += 1
         watcher.send(frame)
-    return (len(frame) - LENGTH_BYTES) * told_count
+    return (len(frame) - LENGTH_BYTES) * notified_count

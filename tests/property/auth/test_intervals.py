@@ -14,7 +14,7 @@ ends = st.sampled_from([b"", b"\0", *(key for key in KEYS if len(key) < 3)])
 
 
 def _held(key: bytes, end: bytes) -> set[bytes]:
-    """The keys of an interval among all there are; long ones stand for what lies between the short ones."""
+    """Returns the model's keys in an interval. The long keys represent the gaps between the short ones."""
     if not end:
         return {key}
     if end == b"\0":
@@ -34,8 +34,8 @@ def test_an_interval_is_covered_exactly_when_every_key_of_it_is(
     if union.covers(key, end):
         assert asked <= allowed
     elif asked and (end != b"\0" or any(held_end == b"\0" for _, held_end in given)):
-        # An open end is more than all the keys of the model, unless an open interval is among those given. And between
-        # two neighbours of the model there are more keys: what is refused must lack one, or end in such a gap.
+        # An open end exceeds the model's keys, so it is checked only if a given interval is open too. Real keys also
+        # exist between two adjacent model keys. A rejected interval must lack a model key or a key in such a gap.
         longer = {held + b"\xff\xff" for held in asked} if end else set()
         missing = {held for held in asked | longer if not any(_is_in(held, interval) for interval in given)}
         missing = {held for held in missing if _is_in(held, (key, end))}
@@ -50,11 +50,9 @@ def _is_in(key: bytes, interval: tuple[bytes, bytes]) -> bool:
 
 
 @given(st.lists(st.tuples(keys, ends).filter(lambda interval: is_valid_range(*interval)), max_size=6), st.randoms())
-def test_the_order_in_which_intervals_are_given_means_nothing(
-    given: list[tuple[bytes, bytes]], random: st.DataObject
-) -> None:
+def test_the_order_in_which_intervals_are_given_means_nothing(given: list[tuple[bytes, bytes]], random) -> None:
     shuffled = list(given)
-    random.shuffle(shuffled)  # type: ignore[attr-defined]  # hypothesis' own Random
+    random.shuffle(shuffled)
     one, other = Intervals(given), Intervals(shuffled)
     for key in KEYS:
         assert one.covers(key, b"") == other.covers(key, b"")

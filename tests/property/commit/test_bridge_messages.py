@@ -1,4 +1,4 @@
-"""What bridges send each other, there and back, and bytes that are none of it."""
+"""Tests that messages between servers round-trip, and that other bytes raise only MessageFormatError."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Whatever a server sends: the client's end raises nothing, and it means the same however it was cut."""
+"""Tests that no bytes from a server make the HTTP/2 client raise, and that fragmentation changes nothing."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -12,11 +12,13 @@ from tests.unit.etcdcore.http2.test_client_connection import REQUEST, Listener
 
 
 @settings(max_examples=scaled(300), deadline=None)
-@given(conversation=conversations, cut=st.integers(1, 64), has_settings=st.booleans())
-def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cut: int, has_settings: bool) -> None:
+@given(conversation=conversations, piece_size=st.integers(1, 64), has_settings=st.booleans())
+def test_no_bytes_raise_and_fragmenting_them_changes_nothing(
+    conversation: bytes, piece_size: int, has_settings: bool
+) -> None:
     data = (encode_settings([]) if has_settings else b"") + conversation
     outcomes = []
-    for size in (len(data), cut):
+    for size in (len(data), piece_size):
         listener = Listener()
         listener.connection = client = ClientConnection(listener)
         client.take_bytes()

@@ -1,4 +1,4 @@
-"""Whatever bytes come: a connection raises nothing, keeps its windows, and means the same however they were cut."""
+"""Tests that an HTTP/2 server connection survives any bytes, respects its windows, and ignores fragmentation."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -26,11 +26,13 @@ HTTP2 = PREFACE + encode_settings([])
 
 
 @settings(max_examples=scaled(300), deadline=None)
-@given(conversation=conversations, cut=st.integers(1, 64), answers=st.booleans())
-def test_no_bytes_raise_and_cutting_them_changes_nothing(conversation: bytes, cut: int, answers: bool) -> None:
+@given(conversation=conversations, piece_size=st.integers(1, 64), answers=st.booleans())
+def test_no_bytes_raise_and_fragmenting_them_changes_nothing(
+    conversation: bytes, piece_size: int, answers: bool
+) -> None:
     data = HTTP2 + conversation
     outcomes = []
-    for size in (len(data), cut):
+    for size in (len(data), piece_size):
         listener = RecordingListener()
         server = Connection(listener, 50)
         sent = b""

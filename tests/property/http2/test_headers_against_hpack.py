@@ -1,4 +1,4 @@
-"""Our header blocks beside those of the hpack package, over whole connections."""
+"""Compares our HPACK encoder and decoder with the hpack package over sequences of header blocks."""
 
 from hpack import Decoder, Encoder
 from hypothesis import given, settings
@@ -29,8 +29,8 @@ def test_what_hpack_encodes_is_read(blocks: list[tuple[list[tuple[bytes, bytes]]
 
 @settings(max_examples=scaled(200), deadline=None)
 @given(blocks=st.lists(pairs, max_size=12), repeats=st.integers(1, 3))
-def test_a_cached_head_is_what_reading_it_anew_gives(blocks: list[list[tuple[bytes, bytes]]], repeats: int) -> None:
-    """Go's encoder indexes all it sends: the same block comes again, and the table changes in between."""
+def test_a_cached_head_equals_a_freshly_decoded_one(blocks: list[list[tuple[bytes, bytes]]], repeats: int) -> None:
+    """Go's encoder indexes every field, so the same block can recur after the table has changed."""
     encoder, decoder = Encoder(), HeaderDecoder()
     start = [(b":method", b"GET"), (b":scheme", b"http"), (b":path", b"/")]
     for fields in blocks * 2:
@@ -58,11 +58,11 @@ def test_what_we_encode_is_read_by_hpack(
 ) -> None:
     encoder, decoder = HeaderEncoder(), Decoder()
     made = [ResponseFields(fields, is_common) for fields, is_common in responses]
-    for turn, response in enumerate(made * 2):
-        if turn == shrinks_at:
+    for index, response in enumerate(made * 2):
+        if index == shrinks_at:
             encoder.set_table_bytes_max(0)
             decoder.max_allowed_table_size = 0
         block = encoder.encode(response)
-        if turn == shrinks_at and not block:
+        if index == shrinks_at and not block:
             continue
         assert [(bytes(name), bytes(value)) for name, value in decoder.decode(block, raw=True)] == response.fields

@@ -1,4 +1,7 @@
-"""No data passes a window as the client counts it: SETTINGS from our acknowledgement on, updates at once."""
+"""Tests that the server never exceeds a flow-control window as the client counts it.
+
+The client counts SETTINGS from the server's acknowledgement on, and window updates at once.
+"""
 
 from typing import Final
 
@@ -21,19 +24,19 @@ steps = st.one_of(
     st.tuples(st.just("settings"), st.lists(windows, min_size=1, max_size=2)),
     st.tuples(st.just("widen"), st.tuples(stream_ids | st.just(0), st.integers(1, 40_000))),
     st.tuples(st.just("send"), st.tuples(stream_ids, st.integers(0, 100_000))),
-    st.tuples(st.just("look"), st.none()),
+    st.tuples(st.just("receive"), st.none()),
 )
 
 
 class Windows:
-    """What the client lets the server send."""
+    """The client's view of the flow-control windows."""
 
     def __init__(self) -> None:
         self.connection = WINDOW_DEFAULT
         self.initial = WINDOW_DEFAULT
         self.asked: Final[list[int]] = []
         self.streams: Final = dict.fromkeys(STREAM_IDS, 0)
-        """On top of the initial one."""
+        """Each stream's window, relative to the initial window."""
         self.received: Final = dict.fromkeys(STREAM_IDS, 0)
         self.ended: Final[set[int]] = set()
 

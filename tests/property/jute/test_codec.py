@@ -1,4 +1,4 @@
-"""The jute codec for all inputs: what was written is read back, and bytes of any kind give a record or a JuteError."""
+"""Tests that every jute record round-trips, and that arbitrary bytes give a record or a JuteError."""
 
 from collections.abc import Callable
 from typing import Final
@@ -46,13 +46,13 @@ def records_of(name: str) -> st.SearchStrategy[object]:
 
 
 def decoder_of(name: str) -> Callable[[bytes], object]:
-    """The decode of a record or multi; reached by name, hence the one untyped step."""
+    """Returns the `decode` function of the named record or multi class."""
     decode: Callable[[bytes], object] = getattr(multi if name in MULTIS else records, name).decode
     return decode
 
 
 def encoded(record: object) -> bytes:
-    raw = record.encode()  # type: ignore[attr-defined]  # every record has it; the classes share no base on purpose
+    raw = record.encode()
     assert isinstance(raw, bytes)
     return raw
 
@@ -95,7 +95,7 @@ def anything_of(name: str) -> st.SearchStrategy[object]:
 
 
 @pytest.mark.parametrize("name", [*NAMES, *MULTIS])
-def test_what_was_encoded_is_decoded_back(name: str) -> None:
+def test_every_record_round_trips(name: str) -> None:
     decode = decoder_of(name)
 
     @settings(max_examples=scaled(60), deadline=None, database=None)
@@ -130,18 +130,18 @@ def test_decode_from_agrees_with_decode_and_ends_where_the_record_ends(name: str
 
 
 @pytest.mark.parametrize("name", [*NAMES, *MULTIS])
-def test_a_record_cut_short_is_refused(name: str) -> None:
+def test_a_record_that_is_truncated_is_refused(name: str) -> None:
     decode = decoder_of(name)
 
     @settings(max_examples=scaled(30), deadline=None, database=None)
     @given(anything_of(name), st.data())
     def check(record: object, data: st.DataObject) -> None:
         raw = encoded(record)
-        cut = data.draw(st.integers(0, max(0, len(raw) - 1)))
-        if SCHEMA_HAS_OPTIONAL.get(name, False) and cut == len(raw) - 1:
+        size = data.draw(st.integers(0, max(0, len(raw) - 1)))
+        if SCHEMA_HAS_OPTIONAL.get(name, False) and size == len(raw) - 1:
             return  # without its optional last byte the record is complete
         with pytest.raises(JuteError):
-            decode(raw[:cut])
+            decode(raw[:size])
 
     check()
 
@@ -164,7 +164,7 @@ def test_garbage_gives_a_record_or_a_jute_error(name: str) -> None:
             return
         again = decode(encoded(record))
         assert decode(encoded(again)) == again
-        # As Java writes characters beyond the first plane they do not read back; all else does at once.
+        # Characters above U+FFFF do not round-trip in Java's encoding. Everything else does.
         assert again == record or "\\U" in ascii(record)
 
     check()
@@ -172,7 +172,7 @@ def test_garbage_gives_a_record_or_a_jute_error(name: str) -> None:
 
 @settings(max_examples=scaled(150), deadline=None, database=None)
 @given(st.lists(st.binary(max_size=40), max_size=8), st.lists(st.integers(1, 30), max_size=60))
-def test_a_stream_gives_the_same_frames_however_it_is_cut(bodies: list[bytes], sizes: list[int]) -> None:
+def test_a_stream_gives_the_same_frames_however_it_is_fragmented(bodies: list[bytes], sizes: list[int]) -> None:
     stream = b"".join(encode_frame(body) for body in bodies)
     splitter = FrameSplitter()
     found: list[bytes] = []

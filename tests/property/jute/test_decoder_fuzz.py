@@ -66,21 +66,21 @@ def mutated(body: bytes, other: bytes, source: random.Random) -> bytes:
     raw = bytearray(body)
     for _ in range(source.randint(1, 4)):
         kind = source.randrange(7)
-        place = source.randint(0, len(raw))
+        offset = source.randint(0, len(raw))
         if kind == 0 and raw:
-            raw[place % len(raw)] ^= 1 << source.randrange(8)
+            raw[offset % len(raw)] ^= 1 << source.randrange(8)
         elif kind == 1:
-            raw[place : place + 4] = source.choice(INTERESTING)
+            raw[offset : offset + 4] = source.choice(INTERESTING)
         elif kind == 2:
-            del raw[place:]
+            del raw[offset:]
         elif kind == 3:
-            del raw[place : place + source.randint(1, 8)]
+            del raw[offset : offset + source.randint(1, 8)]
         elif kind == 4:
-            raw[place:place] = source.randbytes(source.randint(1, 8))
+            raw[offset:offset] = source.randbytes(source.randint(1, 8))
         elif kind == 5:
-            raw[place:] = other[source.randint(0, len(other)) :]
+            raw[offset:] = other[source.randint(0, len(other)) :]
         else:
-            raw[place:place] = raw[max(0, place - 40) : place]
+            raw[offset:offset] = raw[max(0, offset - 40) : offset]
     return bytes(raw)
 
 
@@ -149,7 +149,7 @@ def test_a_huge_declared_count_allocates_nothing_beyond_the_frame() -> None:
 
 
 def test_a_frame_full_of_the_smallest_elements_costs_a_bounded_multiple_of_itself() -> None:
-    """Elements are objects, so the bound is a factor: 17 for the dearest, strings of one bad byte each."""
+    """Elements are objects, so the bound is a factor. The worst case, strings of one invalid byte, reaches 17."""
     count = 50_000
     strings = count.to_bytes(4, "big") + bytes(4 * count)
     bad_strings = count.to_bytes(4, "big") + b"\x00\x00\x00\x01\xff" * count

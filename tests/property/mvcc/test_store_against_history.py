@@ -33,7 +33,7 @@ State = dict[bytes, KeyValue]
 
 
 class Model:
-    """What etcd promises, written without any thought of speed."""
+    """A naive model of etcd's key-value and lease semantics."""
 
     def __init__(self) -> None:
         self.states: dict[int, State] = {1: {}}
@@ -47,7 +47,7 @@ class Model:
         return sorted(found for found in state if found >= key and (end == b"\0" or found < end))
 
     def apply(self, command: Command) -> list[tuple[int, bytes]] | None:
-        """The kinds and keys of the events; None when refused."""
+        """Applies a command and returns the kinds and keys of its events, or None if it is rejected."""
         if isinstance(command, LeaseGrant):
             if command.lease_id in self.leases:
                 return None
@@ -118,7 +118,7 @@ compares = st.builds(Compare, st.just(TARGET_VERSION), st.just(EQUAL), keys, st.
 
 
 def branches(inner: st.SearchStrategy[Op]) -> st.SearchStrategy[list[Op]]:
-    """At most one delete or put of each key: what the static checks let pass."""
+    """Generates transaction branches that write each key at most once, as request validation requires."""
     return st.lists(inner, max_size=3, unique_by=lambda op: op.key if isinstance(op, Put | DeleteRange) else id(op))
 
 
@@ -154,10 +154,10 @@ def check_same(applier: Applier, model: Model) -> None:
         assert result.kvs == [state[key] for key in sorted(state)]
         assert result.count == len(state)
         for limit in (1, 2, 3):
-            cut = applier.apply(Range(b"a\0", b"\0", limit, revision))
+            limited = applier.apply(Range(b"a\0", b"\0", limit, revision))
             after_a = [state[key] for key in sorted(state) if key > b"a"]
-            assert isinstance(cut, RangeResult)
-            assert (cut.kvs, cut.count, cut.more) == (after_a[:limit], len(after_a), len(after_a) > limit)
+            assert isinstance(limited, RangeResult)
+            assert (limited.kvs, limited.count, limited.more) == (after_a[:limit], len(after_a), len(after_a) > limit)
             assert store.page(b"a\0", b"\0", revision, limit) == after_a[:limit]
     applier.check_invariants()
 

@@ -1,4 +1,4 @@
-"""The watch hub against a table of everything that happened, with slow clients, late starts and compaction."""
+"""Compares the watch hub with a list of all events, under slow clients, late starts and compaction."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -28,7 +28,7 @@ other = st.tuples(st.sampled_from(["round", "drain", "compact", "burst"]), st.in
 
 @settings(max_examples=scaled(120), deadline=None)
 @given(st.lists(write | watch | other, max_size=40))
-def test_every_watcher_hears_what_it_asked_for_once_in_order_or_is_canceled(
+def test_every_watcher_receives_its_events_once_in_order_or_is_canceled(
     script: list[tuple[str, list[bytes], bool] | tuple[str, bytes, bytes, int] | tuple[str, int]],
 ) -> None:
     store = Store(MemoryEngine())
@@ -36,7 +36,7 @@ def test_every_watcher_hears_what_it_asked_for_once_in_order_or_is_canceled(
     stream = hub.open_stream(Silent())
     everything: list[KeyEvent] = []
     watchers: dict[int, tuple[Watcher, int]] = {}
-    heard: dict[int, list[KeyEvent]] = {}
+    received: dict[int, list[KeyEvent]] = {}
     canceled: set[int] = set()
 
     def write_keys(keys: list[bytes], deletes: bool) -> None:
@@ -54,12 +54,12 @@ def test_every_watcher_hears_what_it_asked_for_once_in_order_or_is_canceled(
             if response.canceled:
                 canceled.add(response.watch_id)
                 assert response.compact_revision == store.compacted_revision or response.compact_revision > 0
-            last = heard[response.watch_id][-1].kv.mod_revision if heard[response.watch_id] else 0
+            last = received[response.watch_id][-1].kv.mod_revision if received[response.watch_id] else 0
             for event in response.events:
                 assert last <= event.kv.mod_revision <= response.revision
             if response.events:
                 assert last < response.events[0].kv.mod_revision, "a revision was split"
-            heard[response.watch_id] += response.events
+            received[response.watch_id] += response.events
 
     for step in script:
         if step[0] == "write" and len(step) == 3:
@@ -68,9 +68,9 @@ def test_every_watcher_hears_what_it_asked_for_once_in_order_or_is_canceled(
             watcher = hub.create(stream, step[1], step[2], step[3])
             if watcher is not None:
                 watchers[watcher.watch_id] = (watcher, step[3] or store.current_revision + 1)
-                heard[watcher.watch_id] = []
+                received[watcher.watch_id] = []
             else:
-                heard.setdefault(-1, [])
+                received.setdefault(-1, [])
         elif step[0] == "round":
             hub.catch_up()
         elif step[0] == "drain":
@@ -89,7 +89,7 @@ def test_every_watcher_hears_what_it_asked_for_once_in_order_or_is_canceled(
     for watch_id, (watcher, start) in watchers.items():
         wanted = [event for event in everything if watcher.covers(event.kv.key) and event.kv.mod_revision >= start]
         if watch_id in canceled:
-            assert heard[watch_id] == wanted[: len(heard[watch_id])]
+            assert received[watch_id] == wanted[: len(received[watch_id])]
         else:
-            assert heard[watch_id] == wanted
+            assert received[watch_id] == wanted
             assert watcher.is_synced

@@ -1,4 +1,4 @@
-"""Whatever an etcd client does to the keys of a tree: the replica becomes what a restart would have loaded."""
+"""Tests that after any writes by an etcd client the replica equals the one that a restart would load."""
 
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
@@ -74,7 +74,7 @@ def _world() -> Writer:
 
 
 def _events(writer: Writer, transaction: list[tuple[bytes, bytes | None]]) -> list[StoreEvent]:
-    """What the next revision would be."""
+    """Returns the events that the transaction would produce as the next revision."""
     records = writer.store.records
     revision = writer.store.revision + 1
     events: list[StoreEvent] = []
@@ -89,7 +89,7 @@ def _events(writer: Writer, transaction: list[tuple[bytes, bytes | None]]) -> li
 
 
 def _take(writer: Writer, events: list[StoreEvent]) -> None:
-    """The store and the replica take the revision, and what has to be settled is."""
+    """Applies the events to the store and the replica, then repairs any stale children keys."""
     store = writer.store
     store.revision += 1
     for event in events:
@@ -122,12 +122,12 @@ _CONFIG_WITHOUT_DATA = (
 def test_foreign_writes_leave_the_replica_that_a_restart_would_load(
     transactions: list[list[tuple[bytes, bytes | None]]],
 ) -> None:
-    """What no tree can have is passed over and told; the store is then another than the tree, so it is left out."""
+    """Transactions that would make the tree invalid are skipped, because store and replica then differ by design."""
     writer = _world()
     for transaction in transactions:
         events = _events(writer, transaction)
-        strange: list[str] = []
-        changes_from_events(events, writer.replica, KEYSPACE, strange)
-        if events and not strange:
+        problems: list[str] = []
+        changes_from_events(events, writer.replica, KEYSPACE, problems)
+        if events and not problems:
             _take(writer, events)
             assert image(writer.replica) == image(writer.store.load())

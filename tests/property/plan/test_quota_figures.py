@@ -1,4 +1,4 @@
-"""Stats of quotas, kept as the tree changes, are what counting gives; a fresh load makes the same."""
+"""Tests that incrementally updated quota stats equal a full count and the stats after a reload."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -35,7 +35,7 @@ _sessions = st.sampled_from((0x100000000000001, 0x100000000000002))
 
 
 def _quota_creates() -> list[tuple[int, tuple[str, object], int]]:
-    """As setquota makes them, limits before stats."""
+    """Returns the creates that zkCli's setquota would send, limits before stats."""
     paths: dict[str, bytes | None] = {}
     for quota in QUOTAS:
         at = "/zookeeper/quota"
@@ -48,7 +48,7 @@ def _quota_creates() -> list[tuple[int, tuple[str, object], int]]:
 
 
 def _counted(writer: Writer, quota: str) -> bytes:
-    """The figures of a path and all below it, by looking at each."""
+    """Computes a quota's stats by visiting every znode in its subtree."""
     inside = [
         (path, znode) for path, znode in writer.replica.znodes.items() if path == quota or path.startswith(f"{quota}/")
     ]

@@ -1,4 +1,4 @@
-"""Long seeded walks over few paths, which meet the odd cases (reborn znodes, ephemerals that change hands) often."""
+"""Runs long seeded request sequences on few paths, which often recreate znodes and change their owners."""
 
 import random
 
@@ -107,7 +107,7 @@ def test_long_walks_keep_every_view_of_the_tree_equal(seed: int) -> None:
         assert outcomes_in_flight == outcomes_one_by_one, f"seed {walk}"
         expected = image(in_flight.replica)
         assert image(in_flight.foreign) == expected, f"seed {walk}"
-        assert image(in_flight.told) == expected, f"seed {walk}"
+        assert image(in_flight.follower) == expected, f"seed {walk}"
         assert image(in_flight.store.load()) == expected, f"seed {walk}"
         assert image(one_by_one.replica) == expected, f"seed {walk}"
         assert in_flight.overlay.pending_count() == 0, f"seed {walk}"

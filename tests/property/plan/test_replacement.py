@@ -1,4 +1,4 @@
-"""History that is gone: the replica becomes what the store is, in one revision."""
+"""Tests that a full reload brings a stale replica up to the store's state in one revision."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -12,16 +12,16 @@ from zkbridge.keyspace.replacement import Replacement
 
 @settings(max_examples=scaled(200), deadline=None)
 @given(scripts, st.integers(0, 40))
-def test_reading_the_store_anew_leaves_the_replica_that_a_restart_would_load(
+def test_reloading_the_store_leaves_the_replica_that_a_restart_would_load(
     script: list[tuple[int, tuple[str, object], int]], known_count: int
 ) -> None:
-    """The replica stands still after the first steps of the script, the store goes on."""
+    """The replica stops after the first steps of the script while the store continues."""
     replica = run_script(script[:known_count], False)[0].store.load()
     store = run_script(script, False)[0].store
     replacement = Replacement(replica, KEYSPACE)
     replacement.add(list(store.records.values()))
-    strange: list[str] = []
-    changes = changes_from_events(replacement.finish(store.revision), replica, KEYSPACE, strange)
-    assert not strange
+    problems: list[str] = []
+    changes = changes_from_events(replacement.finish(store.revision), replica, KEYSPACE, problems)
+    assert not problems
     replica.apply(store.revision, changes)
     assert image(replica) == image(store.load())

@@ -1,4 +1,4 @@
-"""Random writes, any number in flight: every way to learn of them leads to the same tree."""
+"""Tests that plans, store events and a reload give the same tree for random writes with any number in flight."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""A store in a dictionary and the replicas fed from it: what the property tests of planning run on."""
+"""The fixture of the planning property tests: an in-memory store and the replicas that follow it."""
 
 from zkbridge.backend.interface import StoreEvent
 from zkbridge.commit.decisions import Origin, decode_decision, encode_plan_note, note_prefix_of
@@ -47,20 +47,22 @@ class Store:
 
 
 class Writer:
-    """A replica with plans in flight over it, a second one fed by events only, a third one of another bridge that
-    reads the writer's notes, and their store."""
+    """A store, an overlay and three replicas that must stay equal.
+
+    `replica` applies the plans, `foreign` the store's events, and `follower` the writer's notes.
+    """
 
     def __init__(self) -> None:
         self.store = Store()
         self.replica = Replica()
         self.foreign = Replica()
-        self.told = Replica()
+        self.follower = Replica()
         self.overlay = Overlay(self.replica)
         self.in_flight: list[tuple[Plan, int, list[StoreEvent]]] = []
         self.sequence = 0
 
     def submit(self, plan: Plan) -> None:
-        """The store takes it at once; the replicas hear of it with `apply`."""
+        """Commits the plan to the store at once. The replicas receive it later, in `apply`."""
         if not plan.puts and not plan.deletes:
             assert not plan.changes
             return
@@ -71,30 +73,30 @@ class Writer:
         self.in_flight.append((plan, self.store.revision, events))
 
     def apply(self, count: int) -> None:
-        """The oldest plans in flight reach the replicas."""
+        """Applies the oldest `count` plans in flight to the replicas."""
         for _ in range(min(count, len(self.in_flight))):
             plan, revision, events = self.in_flight.pop(0)
             self.replica.apply(revision, plan.changes)
             self.overlay.settle(plan)
             self.foreign.apply(revision, changes_from_events(events, self.foreign, KEYSPACE))
-            self._tell(plan, revision, events)
+            self._apply_note(plan, revision, events)
 
-    def _tell(self, plan: Plan, revision: int, events: list[StoreEvent]) -> None:
+    def _apply_note(self, plan: Plan, revision: int, events: list[StoreEvent]) -> None:
         origin = Origin(1, 2**64 - 1, revision)
         decision = decode_decision(encode_plan_note(origin, plan), events, KEYSPACE, note_prefix_of(1))
         assert repr(decision.origin) == repr(origin)
         outcome = decision.outcome
         assert isinstance(outcome, Plan)
-        self.told.apply(revision, outcome.changes)
+        self.follower.apply(revision, outcome.changes)
         if plan.opcode > 0:
-            assert encode_answer(outcome) == encode_answer(plan), "the other bridge answers otherwise"
+            assert encode_answer(outcome) == encode_answer(plan), "the follower's reply differs"
 
     def apply_all(self) -> None:
         self.apply(len(self.in_flight))
 
 
 def image(replica: Replica) -> dict[str, object]:
-    """Everything of a replica that a client can come to see, and its indexes."""
+    """Returns a comparable snapshot of the replica's client-visible state and its indexes."""
     replica.check_invariants()
     return {
         "zxid": replica.zxid,

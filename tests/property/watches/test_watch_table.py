@@ -22,7 +22,7 @@ Event = tuple[int, str]
 
 
 class RecordingWatcher(Watcher):
-    """Keeps type and path of what it is told."""
+    """Records the type and path of each event."""
 
     def __init__(self, may_read_joes: bool) -> None:
         self.credentials = Credentials((JOE,)) if may_read_joes else Credentials()
@@ -35,7 +35,7 @@ class RecordingWatcher(Watcher):
 
 @dataclass
 class NaiveTable:
-    """WatchManager as docs/zookeeper-protocol.md#watches tells it, without a thought of speed."""
+    """A naive model of ZooKeeper's WatchManager, following docs/zookeeper-protocol.md#watches."""
 
     cells: dict[tuple[str, RecordingWatcher, str], set[str]] = field(default_factory=dict)
     events: dict[RecordingWatcher, list[Event]] = field(default_factory=dict)
@@ -61,20 +61,20 @@ class NaiveTable:
     def fire(
         self, table: str, path: str, event_type: int, acl: Acl, suppressed: set[RecordingWatcher]
     ) -> set[RecordingWatcher]:
-        told: set[RecordingWatcher] = set()
+        notified: set[RecordingWatcher] = set()
         for (cell_table, watcher, cell_path), modes in list(self.cells.items()):
             if cell_table != table:
                 continue
             is_above = cell_path == "/" or path.startswith(cell_path + "/")
             if cell_path == path:
-                told.add(watcher)
+                notified.add(watcher)
                 self.discard(table, watcher, path, {STANDARD})
             elif is_above and RECURSIVE in modes:
-                told.add(watcher)
-        for watcher in told - suppressed:
+                notified.add(watcher)
+        for watcher in notified - suppressed:
             if acl is OPEN_ACL or watcher.may_read_joes:
                 self.events.setdefault(watcher, []).append((event_type, path))
-        return told
+        return notified
 
     def apply(self, change: Change, acls: dict[str, Acl]) -> None:
         if isinstance(change, DataSet):
@@ -85,8 +85,8 @@ class NaiveTable:
             self.fire(CHILD, change.parent, 4, acls[change.parent], set())
         elif isinstance(change, ZnodeDeleted):
             acl = acls.pop(change.path)
-            told = self.fire(DATA, change.path, 2, acl, set())
-            self.fire(CHILD, change.path, 2, acl, told)
+            notified = self.fire(DATA, change.path, 2, acl, set())
+            self.fire(CHILD, change.path, 2, acl, notified)
             self.fire(CHILD, change.parent, 4, acls[change.parent], set())
 
 
@@ -102,26 +102,26 @@ REMOVALS = {
 registrations = st.tuples(
     st.sampled_from(("data", "child", "persistent", "recursive")), st.integers(0, 2), st.sampled_from(PATHS)
 )
-wishes = st.tuples(st.sampled_from(("toggle", "set")), st.sampled_from(PATHS), st.booleans())
+actions = st.tuples(st.sampled_from(("toggle", "set")), st.sampled_from(PATHS), st.booleans())
 steps = st.lists(
     st.one_of(
         # Many at once, so that watches meet on a path before a write takes them away.
         st.tuples(st.just("register"), st.lists(registrations, min_size=1, max_size=10)),
         st.tuples(st.just("drop"), st.integers(0, 2)),
         st.tuples(st.just("remove"), st.integers(0, 2), st.integers(1, 5), st.sampled_from(PATHS)),
-        st.tuples(st.just("write"), st.lists(wishes, min_size=1, max_size=4)),
-        st.tuples(st.just("write"), st.lists(wishes, min_size=1, max_size=1)),
+        st.tuples(st.just("write"), st.lists(actions, min_size=1, max_size=4)),
+        st.tuples(st.just("write"), st.lists(actions, min_size=1, max_size=1)),
     ),
     max_size=30,
 )
 
 
-def _changes(wishes: list[tuple[str, str, bool]], existing: set[str]) -> list[Change]:
-    """The wishes that can be done, as one revision; `existing` follows along."""
+def _changes(actions: list[tuple[str, str, bool]], existing: set[str]) -> list[Change]:
+    """Converts the possible actions into the changes of one revision, and updates `existing`."""
     changes: list[Change] = []
-    for wish, path, is_joes in wishes:
+    for action, path, is_joes in actions:
         parent = path[: path.rfind("/")] or "/"
-        if wish == "set":
+        if action == "set":
             if path in existing:
                 changes.append(DataSet(path, b"x", 1, 0))
         elif path == "/" or parent not in existing:
@@ -137,7 +137,9 @@ def _changes(wishes: list[tuple[str, str, bool]], existing: set[str]) -> list[Ch
 
 @settings(max_examples=scaled(1500), deadline=None)
 @given(st.booleans(), steps)
-def test_the_tables_tell_what_zookeepers_rules_say(starts_full: bool, script: list[tuple[object, ...]]) -> None:
+def test_the_table_sends_the_same_events_as_the_naive_model(
+    starts_full: bool, script: list[tuple[object, ...]]
+) -> None:
     replica, table, naive = Replica(), WatchTable(), NaiveTable()
     watchers = [RecordingWatcher(False), RecordingWatcher(True), RecordingWatcher(False)]
     existing = {"/"}
@@ -147,7 +149,7 @@ def test_the_tables_tell_what_zookeepers_rules_say(starts_full: bool, script: li
     for step in script:
         if step[0] == "write":
             assert isinstance(step[1], list)
-            # The ACL of a znode that one revision deletes and makes anew is the one corner where ours looks ahead.
+            # Recreating a znode in one revision is the one case in which our table uses a later ACL than ZooKeeper.
             changes = _without_rebirth(_changes(step[1], set(existing)))
             existing = _existing_after(existing, changes)
             revision = replica.zxid + 1
@@ -172,7 +174,7 @@ def test_the_tables_tell_what_zookeepers_rules_say(starts_full: bool, script: li
 
 
 def _without_rebirth(changes: list[Change]) -> list[Change]:
-    """Up to the first path that was deleted or created before in the same revision with another ACL."""
+    """Truncates the changes before the first create of a path that the revision has already created or deleted."""
     seen: set[str] = set()
     for index, change in enumerate(changes):
         if isinstance(change, ZnodeCreated):

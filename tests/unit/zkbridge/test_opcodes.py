@@ -1,4 +1,4 @@
-"""The numbers of opcodes, against the tables that answer them."""
+"""Checks the list of opcodes against the handler tables."""
 
 from zkbridge import opcodes
 from zkbridge.server.frontend.read_requests import ReadRequests
@@ -14,12 +14,12 @@ NEVER_FROM_A_CLIENT = {opcodes.CREATE_SESSION, opcodes.DELETE_CONTAINER}
 ONLY_IN_A_MULTI = {opcodes.CHECK}
 
 
-def test_every_opcode_is_answered_in_exactly_one_place() -> None:
+def test_every_opcode_has_exactly_one_handler() -> None:
     reads = set(ReadRequests(Replica(), WatchTable(), Namespaces()).handlers)
-    places = [reads, set(PLANNERS), IN_THE_DISPATCHER, NEVER_FROM_A_CLIENT, ONLY_IN_A_MULTI]
+    tables = [reads, set(PLANNERS), IN_THE_DISPATCHER, NEVER_FROM_A_CLIENT, ONLY_IN_A_MULTI]
     for name, opcode in ALL.items():
-        assert sum(opcode in place for place in places) == 1, name
-    assert set().union(*places) == set(ALL.values())
+        assert sum(opcode in table for table in tables) == 1, name
+    assert set().union(*tables) == set(ALL.values())
 
 
 def test_no_two_names_have_one_number() -> None:

@@ -1,4 +1,4 @@
-"""zkbridge.jute.frames: a stream cut into frames, whatever the pieces."""
+"""Tests splitting a byte stream into frames, for any fragmentation of the stream."""
 
 import pytest
 

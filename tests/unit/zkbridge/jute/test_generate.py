@@ -1,4 +1,4 @@
-"""zkbridge.jute.generate: the checked-in records are what the schema says."""
+"""Tests that the checked-in records match the schema."""
 
 from pathlib import Path
 

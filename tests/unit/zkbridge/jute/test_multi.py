@@ -1,4 +1,4 @@
-"""zkbridge.jute.multi: which lists are read, which are refused as a whole, and the bytes of the answers."""
+"""Tests the encoding of multi requests and replies, and which requests are rejected as a whole."""
 
 import pytest
 
@@ -35,7 +35,7 @@ def listed(*operations: tuple[int, bytes]) -> bytes:
     return body + bytes.fromhex(END)
 
 
-def test_a_multi_of_every_operation_goes_there_and_back() -> None:
+def test_a_multi_of_every_operation_round_trips() -> None:
     request = MultiRequest(
         [
             (1, CreateRequest("/a", None, OPEN, 3)),
@@ -83,7 +83,7 @@ def test_ttl_and_unknown_flags_in_a_create_make_the_multi_undecodable(type: int,
 
 
 @pytest.mark.parametrize("flags", [-1, 7])
-def test_unknown_flags_in_a_create_ttl_are_the_planners(flags: int) -> None:
+def test_unknown_flags_in_a_create_ttl_are_left_to_the_planner(flags: int) -> None:
     operation = CreateTTLRequest("/a", None, OPEN, flags, 1)
     assert MultiRequest.decode(listed((21, operation.encode()))).operations == [(21, operation)]
 
@@ -93,7 +93,7 @@ def test_other_flags_and_ttl_values_in_a_create_ttl_are_left_to_the_planner() ->
     assert MultiRequest.decode(listed((21, operation.encode()))).operations == [(21, operation)]
 
 
-def test_a_multi_cut_anywhere_is_undecodable() -> None:
+def test_a_multi_truncated_anywhere_is_undecodable() -> None:
     whole = listed((1, CreateRequest("/a", b"d", OPEN, 0).encode()), (2, DeleteRequest("/a", 0).encode()))
     MultiRequest.decode(whole)
     for size in range(len(whole)):

@@ -68,7 +68,7 @@ def test_an_expired_connect_response_is_41_bytes_with_its_length() -> None:
     assert len(body) == 0x25
 
 
-def test_a_create_request_reads_behind_its_header() -> None:
+def test_a_create_request_is_decoded_after_its_header() -> None:
     body = frame(
         "00000001 00000001 00000002 2f61 ffffffff 00000001 0000001f 00000005 776f726c64 00000006 616e796f6e65 00000000"
     )
@@ -96,7 +96,7 @@ def test_an_auth_packet_has_the_bytes_of_a_real_client() -> None:
     assert AuthPacket.decode(body, 8) == AuthPacket(0, "digest", b"u:p")
 
 
-def test_a_stat_is_68_bytes_in_schema_order_wherever_it_stands() -> None:
+def test_a_stat_is_68_bytes_in_schema_order_in_every_record() -> None:
     assert STAT.encode() == frame(STAT_HEX)
     assert len(STAT.encode()) == 68
     assert GetDataResponse(b"d", STAT).encode() == frame("00000001 64" + STAT_HEX)
@@ -128,7 +128,7 @@ def test_a_negative_count_other_than_minus_one_is_an_empty_vector() -> None:
     assert GetACLResponse.decode(frame("80000000" + STAT_HEX)).acl == []
 
 
-def test_bytes_behind_a_record_are_ignored_and_decode_from_tells_where_they_begin() -> None:
+def test_bytes_after_a_record_are_ignored_and_decode_from_returns_their_offset() -> None:
     body = frame("00000001 2f 00000007 aabbcc")
     assert DeleteRequest.decode(body) == DeleteRequest("/", 7)
     assert DeleteRequest.decode_from(b"x" + body, 1) == (DeleteRequest("/", 7), 10)

@@ -1,4 +1,4 @@
-"""zkbridge.jute.schema: what a schema may say."""
+"""Tests the parser of jute schemas."""
 
 import pytest
 

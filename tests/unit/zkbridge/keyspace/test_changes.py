@@ -1,4 +1,4 @@
-"""Loading, and revisions that were not planned here. Source: docs/design.md#the-replica."""
+"""Tests loading the replica and applying foreign revisions."""
 
 import pytest
 
@@ -26,7 +26,7 @@ from zkbridge.tree.replica import Replica
 
 
 def lease_ended(world: World) -> tuple[list[Change], list[str]]:
-    """The store drops a session's keys by itself, and the replica hears of it: what it changes, what is to settle."""
+    """Expires the session's lease in the store and applies the events. Returns the changes and the stale parents."""
     store = world.store
     store.revision += 1
     keys = [key for key, record in store.records.items() if record.lease == SESSION]
@@ -103,7 +103,7 @@ def test_foreign_deletes_go_children_first_and_creates_parents_first() -> None:
     ]
 
 
-def test_keys_of_others_are_left_alone() -> None:
+def test_keys_outside_the_tree_are_ignored() -> None:
     foreign = [StoreEvent(True, key, b"\xff", 1, 1, 0) for key in (b"/zk/w", b"/zk/b1", b"/zk", b"/other/n/a")]
     assert changes_from_events(foreign, Replica(), KEYSPACE) == []
 
@@ -111,16 +111,16 @@ def test_keys_of_others_are_left_alone() -> None:
 @pytest.mark.parametrize("name", [b"new/n/a", b"config", b"staging/format", b"seed", b"n", b"n\xff", b"other"])
 @pytest.mark.parametrize("value", [b"", b"hello"])
 def test_a_key_that_only_begins_like_one_of_the_trees_is_left_alone(name: bytes, value: bytes) -> None:
-    """Also by whoever starts later, or reads the tree anew: another tree may lie below /zk/new/ or /zk/staging/."""
+    """The loader and a reload must skip it too, since another tree may be stored below /zk/new/ or /zk/staging/."""
     event = StoreEvent(True, b"/zk/" + name, value, 5, 5, 0)
     assert changes_from_events([event], Replica(), KEYSPACE) == []
     loader = ReplicaLoader(Replica(), KEYSPACE)
     loader.add([event])
     loader.finish(5)
     assert (loader.foreign_count, loader.foreign_key) == (1, event.key)
-    anew = Replacement(Replica(), KEYSPACE)
-    anew.add([event, StoreEvent(True, b"/zk/", value, 5, 5, 0)])
-    assert anew.finish(5) == []
+    replacement = Replacement(Replica(), KEYSPACE)
+    replacement.add([event, StoreEvent(True, b"/zk/", value, 5, 5, 0)])
+    assert replacement.finish(5) == []
 
 
 def test_an_older_childrens_key_does_not_count_for_a_newer_znode() -> None:
@@ -145,17 +145,17 @@ def test_a_store_that_cannot_be_understood_is_refused() -> None:
         loader.add([StoreEvent(True, b"/zk/n/a", b"\x09\x00", 5, 5, 0)])
 
 
-# What a foreign put changes beside the data
+# Foreign puts that change metadata
 
 
 def foreign_put(world: World, path: str, value: bytes) -> tuple[list[Change], list[str]]:
-    """One put of a znode's key by an etcd client; what was passed over."""
+    """Simulates an etcd client's put of a znode's key. Returns the changes and the reported problems."""
     old = world.store.records.get(KEYSPACE.znode_key(path))
     revision = world.store.revision + 1
     created = revision if old is None else old.create_revision
-    strange: list[str] = []
+    problems: list[str] = []
     event = StoreEvent(True, KEYSPACE.znode_key(path), value, created, revision, 0)
-    return changes_from_events([event], world.replica, KEYSPACE, strange), strange
+    return changes_from_events([event], world.replica, KEYSPACE, problems), problems
 
 
 def test_a_foreign_acl_is_taken_at_once_and_fires_no_data_watch_if_it_leaves_mzxid_alone() -> None:
@@ -176,20 +176,20 @@ def test_a_foreign_owner_makes_an_ephemeral_of_an_open_session_only() -> None:
     world = World()
     world.create("/a")
     world.create("/a/b")
-    changes, strange = foreign_put(world, "/a/b", encode_znode(1, 1, 0, None, owner=SESSION))
-    assert strange == []
+    changes, problems = foreign_put(world, "/a/b", encode_znode(1, 1, 0, None, owner=SESSION))
+    assert problems == []
     world.replica.apply(world.store.revision + 1, changes)
     assert world.replica.ephemerals[SESSION].ordered() == ["/a/b"]
     for path, owner, reason in (
-        ("/a", SESSION, "cannot have its children"),
-        ("/c", 77, "no session that is open"),
+        ("/a", SESSION, "cannot become an ephemeral"),
+        ("/c", 77, "not an open session"),
         ("/a/b/c", 0, "its parent is an ephemeral"),
     ):
-        changes, strange = foreign_put(world, path, encode_znode(1, 1, 0, None, owner=owner))
-        assert changes == [] and reason in strange[0]
+        changes, problems = foreign_put(world, path, encode_znode(1, 1, 0, None, owner=owner))
+        assert changes == [] and reason in problems[0]
 
 
-def test_the_key_of_a_system_znode_deleted_makes_it_as_on_a_fresh_server() -> None:
+def test_deleting_the_key_of_a_system_znode_resets_it() -> None:
     world = World()
     world.set_data("/zookeeper/config", b"ours")
     events = [StoreEvent(False, KEYSPACE.znode_key("/zookeeper/config"), b"", 0, world.store.revision + 1, 0)]
@@ -209,9 +209,9 @@ def test_the_key_of_a_system_znode_deleted_makes_it_as_on_a_fresh_server() -> No
         b"\x49" + (-1).to_bytes(8, "little", signed=True),  # czxid
     ],
 )
-def test_numbers_that_no_stat_can_hold_are_passed_over(value: bytes) -> None:
-    changes, strange = foreign_put(World(), "/a", value)
-    assert changes == [] and len(strange) == 1
+def test_numbers_that_do_not_fit_a_stat_are_ignored_and_reported(value: bytes) -> None:
+    changes, problems = foreign_put(World(), "/a", value)
+    assert changes == [] and len(problems) == 1
 
 
 def test_a_tree_with_children_under_an_ephemeral_is_refused_at_load() -> None:

@@ -1,4 +1,4 @@
-"""Numbers of a fixed size, of values and notes that are written by hand."""
+"""Tests the readers of fixed-size little-endian integers."""
 
 import pytest
 

@@ -103,7 +103,7 @@ def test_a_reborn_znode_keeps_its_czxid_through_later_writes() -> None:
     assert world.store.load().znodes["/a"].czxid == czxid
 
 
-def test_what_needs_a_revision_in_flight_stalls_and_goes_through_afterwards() -> None:
+def test_a_write_that_needs_a_revision_in_flight_stalls_until_it_is_applied() -> None:
     world = World()
     world.create("/a")
     world.hold = True
@@ -166,7 +166,7 @@ def test_a_failed_multi_names_the_first_error_and_changes_nothing() -> None:
 
 
 def test_the_bytes_of_a_failed_multi_are_zookeepers() -> None:
-    """Byte example of docs/zookeeper-protocol.md#frames, without its header."""
+    """The expected bytes are the reply body without its header."""
     expected = "ffffffff00ffffff9bffffff9bffffffff00fffffffefffffffeffffffff01ffffffff"
     assert FailedMulti(0, -101, 2).encode().hex() == expected
 

@@ -1,4 +1,4 @@
-"""Which members a reconfig asks for, and what /zookeeper/config shows of them on every replica."""
+"""Tests the member list that a reconfig requests, and how /zookeeper/config shows it on every replica."""
 
 import pytest
 
@@ -26,15 +26,17 @@ def replica_of_three(version: int = 5) -> Replica:
     return replica
 
 
-def judge(request: ReconfigRequest, credentials: Credentials = SUPER) -> list[int]:
+def validate(request: ReconfigRequest, credentials: Credentials = SUPER) -> list[int]:
     config = replica_of_three().znodes[CONFIG_PATH]
     return [line.server_id for line in judge_reconfig(request, config, credentials, 2)]
 
 
-def test_servers_join_and_leave_or_are_all_named_anew() -> None:
-    assert judge(ReconfigRequest("server.4=h4:1:2:observer;3", "1", None, 5)) == [2, 3, 4]
-    assert judge(ReconfigRequest("server.3=h3:2888:3888;9", None, None, -1)) == [1, 2, 3], "another line for server 3"
-    assert judge(ReconfigRequest(None, None, "server.7=a:1:2;3,server.8=b:1:2;3", -1)) == [7, 8]
+def test_servers_join_and_leave_or_are_replaced_by_a_full_list() -> None:
+    assert validate(ReconfigRequest("server.4=h4:1:2:observer;3", "1", None, 5)) == [2, 3, 4]
+    assert validate(ReconfigRequest("server.3=h3:2888:3888;9", None, None, -1)) == [1, 2, 3], (
+        "another line for server 3"
+    )
+    assert validate(ReconfigRequest(None, None, "server.7=a:1:2;3,server.8=b:1:2;3", -1)) == [7, 8]
 
 
 @pytest.mark.parametrize(
@@ -51,7 +53,7 @@ def test_servers_join_and_leave_or_are_all_named_anew() -> None:
 )
 def test_refusals_come_in_zookeeper_s_order(request_: ReconfigRequest, credentials: Credentials, code: int) -> None:
     with pytest.raises(ConfigRefused) as caught:
-        judge(request_, credentials)
+        validate(request_, credentials)
     assert caught.value.code == code
 
 

@@ -1,4 +1,4 @@
-"""The life of a session as plans. Source: docs/zookeeper-protocol.md#sessions."""
+"""Tests the plans that open, update and close a session. Source: docs/zookeeper-protocol.md#sessions."""
 
 from tests.property.plan.world import KEYSPACE
 from tests.unit.zkbridge.plan.worlds import SESSION, World, create
@@ -9,7 +9,7 @@ from zkbridge.plan.session import plan_change_session, plan_close_session
 from zkbridge.tree.changes import SessionClosed, ZnodeDeleted
 
 
-def test_a_session_and_its_ephemerals_hang_on_the_lease_of_its_number() -> None:
+def test_a_session_and_its_ephemerals_use_the_lease_with_the_session_id() -> None:
     world = World()
     world.create("/e", flags=1)
     world.create("/p")

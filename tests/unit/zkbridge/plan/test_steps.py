@@ -1,4 +1,4 @@
-"""Which error comes first, and what a create may be called. Source: docs/zookeeper-protocol.md."""
+"""Tests the order of error checks and the naming of created znodes. Source: docs/zookeeper-protocol.md."""
 
 import pytest
 
@@ -126,7 +126,7 @@ def test_the_suffix_counts_every_create_and_no_delete() -> None:
     assert path_of(world.create("/q/z", flags=3)) == "/q/z0000000002"
 
 
-def test_the_suffix_starts_anew_with_the_parent() -> None:
+def test_the_suffix_restarts_when_the_parent_is_recreated() -> None:
     world = World()
     world.create("/q")
     world.create("/q/x")
@@ -214,7 +214,7 @@ def test_a_refusal_leaves_no_trace_on_the_overlay() -> None:
     assert world.overlay.pending_count() == 0
 
 
-def test_plans_in_flight_are_seen_by_those_behind_them() -> None:
+def test_plans_in_flight_are_visible_to_later_plans() -> None:
     world = World()
     world.hold = True
     assert isinstance(world.create("/a"), Plan)

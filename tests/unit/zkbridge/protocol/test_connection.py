@@ -9,7 +9,7 @@ FRAME = b"\x00\x00\x00\x03abc"
 
 
 def word_of(stream: ClientStream) -> str | None:
-    """Read anew each time, which a type checker that narrows attributes would not believe."""
+    """Returns the word through a call, so that a type checker does not narrow it."""
     return stream.four_letter_word
 
 
@@ -42,7 +42,7 @@ def test_stmk_has_its_mask_when_that_has_come() -> None:
     assert (word_of(stream), stream.mask) == ("stmk", b"\x00\x00\x00\x00\x00\x00\x01\x32")
 
 
-def test_an_unknown_word_is_a_length_that_cannot_be() -> None:
+def test_an_unknown_word_is_an_invalid_length() -> None:
     with pytest.raises(ProtocolError, match="frame length"):
         ClientStream(0xFFFFF).receive_bytes(b"RUOK")
 

@@ -1,4 +1,4 @@
-"""zkbridge.protocol.replies. Source: the bytes of docs/zookeeper-protocol.md#frames, observed on ZooKeeper 3.9.4."""
+"""zkbridge.protocol.replies. The expected bytes were observed on ZooKeeper 3.9.4."""
 
 from zkbridge.protocol.replies import (
     ReplyEncoder,
@@ -18,14 +18,14 @@ def test_a_reply_is_its_header_and_body() -> None:
     assert encode_reply(1, 12, body).hex() == "0000001600000001000000000000000c00000000000000022f61"
 
 
-def test_a_read_is_answered_with_the_xid_of_its_request_and_the_zxid_of_now() -> None:
+def test_a_read_is_answered_with_the_xid_of_its_request_and_the_current_zxid() -> None:
     encoder = ReplyEncoder()
     for xid, zxid, size in ((1, 0, 0), (-7, 12, 6), (2**31 - 1, 12, 5000), (3, 2**40, 2031), (4, 13, 2032)):
         request = xid.to_bytes(4, "big", signed=True) + bytes(20)
         assert encoder.encode(request, zxid, bytes(size)) == encode_reply(xid, zxid, bytes(size))
 
 
-def test_an_expired_session_is_told_with_sixteen_zero_bytes() -> None:
+def test_an_expired_session_is_reported_with_a_zero_password() -> None:
     expected = "0000002500000000000000000000000000000000000000100000000000000000000000000000000000"
     assert encode_session_expired(True).hex() == expected
     assert len(encode_session_expired(False)) == 40

@@ -41,11 +41,11 @@ def test_digest_always_succeeds_and_keeps_the_hash_only() -> None:
 
 
 @pytest.mark.parametrize("auth", [b"", b"nocolon", b":", b"a:b:c", b"\xff\xfe:x"])
-def test_any_payload_of_digest_is_taken(auth: bytes) -> None:
+def test_any_digest_payload_is_accepted(auth: bytes) -> None:
     assert proven("digest", auth, AuthRules()) is not None
 
 
-def test_what_stands_before_the_first_colon_is_the_user() -> None:
+def test_the_text_before_the_first_colon_is_the_user() -> None:
     assert digest_id("a:b:c").startswith("a:")
     assert digest_id("nocolon").startswith("nocolon:")
 
@@ -61,7 +61,7 @@ def test_several_users_may_be_held_and_repeats_are_harmless() -> None:
     assert sorted(credentials.ids) == sorted(credentials.added)
 
 
-def test_ids_stand_in_the_order_of_zookeepers_hash_map() -> None:
+def test_ids_are_in_the_order_of_zookeepers_hash_map() -> None:
     """Observed on ZooKeeper 3.9.4: what `auth` expands to after these, in this order."""
     credentials: Credentials | None = initial_credentials(HOST, AuthRules())
     for user in (b"eve:eve", b"u1:u1", b"carol:carol", b"u3:u3", b"alice:alice"):
@@ -81,7 +81,7 @@ def test_the_super_digest_makes_a_super_user() -> None:
     assert other is not None and not other.is_super
 
 
-def test_no_configured_super_digest_makes_nobody_super() -> None:
+def test_no_configured_super_digest_gives_no_super_user() -> None:
     credentials = proven("digest", b"super:admin", AuthRules())
     assert credentials is not None and not credentials.is_super
 
@@ -140,22 +140,22 @@ def test_who_am_i_names_users_without_their_hashes() -> None:
     assert sorted(client_infos(credentials)) == [("digest", "super"), ("ip", HOST), ("super", "")]
 
 
-def test_a_user_of_sasl_has_his_name_for_an_id_and_may_be_a_super_user() -> None:
+def test_a_sasl_user_gets_its_name_as_an_id_and_may_be_a_super_user() -> None:
     rules = AuthRules(sasl_super_users=frozenset({"root"}), any_sasl_user="guests")
-    nobody = initial_credentials(HOST, rules)
-    bob, root = sasl_credentials(nobody, "bob", rules), sasl_credentials(nobody, "root", rules)
+    anonymous = initial_credentials(HOST, rules)
+    bob, root = sasl_credentials(anonymous, "bob", rules), sasl_credentials(anonymous, "root", rules)
     assert (bob.added, bob.is_super, bob.any_sasl_user) == ((("ip", HOST), ("sasl", "bob")), False, "guests")
     assert (root.added[1:], root.is_super) == ((("sasl", "root"), ("super", "")), True)
 
 
-def test_only_who_has_an_identity_of_an_enforced_scheme_is_let_in() -> None:
+def test_a_client_needs_an_identity_in_an_enforced_scheme() -> None:
     """Source: ZooKeeper AuthenticationHelper."""
-    nobody = initial_credentials(HOST, AuthRules())
-    user = nobody.with_id("digest", "u:h")
-    assert is_let_in(nobody, AuthRules())
-    assert is_let_in(nobody, AuthRules(enforced_schemes=frozenset({"ip", "digest"})))
+    anonymous = initial_credentials(HOST, AuthRules())
+    user = anonymous.with_id("digest", "u:h")
+    assert is_let_in(anonymous, AuthRules())
+    assert is_let_in(anonymous, AuthRules(enforced_schemes=frozenset({"ip", "digest"})))
     rules = AuthRules(enforced_schemes=frozenset({"digest"}))
-    assert not is_let_in(nobody, rules)
+    assert not is_let_in(anonymous, rules)
     assert is_let_in(user, rules)
 
 
@@ -170,7 +170,7 @@ def test_only_who_has_an_identity_of_an_enforced_scheme_is_let_in() -> None:
         (None, b"b", False),
     ],
 )
-def test_another_ensembles_name_is_told_apart(names: frozenset[str] | None, auth: bytes | None, expected: bool) -> None:
+def test_another_ensembles_name_is_detected(names: frozenset[str] | None, auth: bytes | None, expected: bool) -> None:
     """Source: ZooKeeper EnsembleAuthenticationProvider."""
     rules = AuthRules(ensemble_names=names)
     assert is_of_other_ensemble("ensemble", auth, rules) == expected

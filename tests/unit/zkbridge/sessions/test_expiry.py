@@ -13,7 +13,7 @@ def session(timeout_ms: int = 5000, session_id: int = 1) -> Session:
 
 
 def polled(queue: ExpiryQueue, start_ms: int, end_ms: int) -> list[tuple[int, Session]]:
-    """Poll every quarter of a tick; what expired, and when."""
+    """Polls every quarter of a tick and returns each expired session with its time."""
     found: list[tuple[int, Session]] = []
     for now_ms in range(start_ms, end_ms + 1, TICK_MS // 4):
         found += [(now_ms, one) for one in queue.expired(now_ms)]
@@ -59,7 +59,7 @@ def test_a_new_timeout_counts_at_once_in_both_directions() -> None:
     queue.check_invariants()
 
 
-def test_a_pause_of_the_process_expires_nobody_before_clients_could_be_heard() -> None:
+def test_a_pause_of_the_process_delays_expiry_so_that_clients_can_be_read() -> None:
     queue, silent, alive = ExpiryQueue(TICK_MS, 0), session(4000, 1), session(4000, 2)
     queue.touch(silent, 0)
     queue.touch(alive, 0)
@@ -74,7 +74,7 @@ def test_a_pause_of_the_process_expires_nobody_before_clients_could_be_heard() -
     st.integers(1, 60_000),
     st.lists(st.integers(0, 20_000), max_size=20),
 )
-def test_silence_ends_a_session_between_its_timeout_and_one_tick_more(
+def test_an_idle_session_expires_between_its_timeout_and_one_tick_more(
     tick_ms: int, timeout_ms: int, pauses: list[int]
 ) -> None:
     queue, one = ExpiryQueue(tick_ms, 0), session(timeout_ms)
@@ -88,8 +88,8 @@ def test_silence_ends_a_session_between_its_timeout_and_one_tick_more(
     assert one.deadline_ms % tick_ms == 0
 
 
-def test_who_asks_again_after_years_need_not_wait_for_each_tick_of_them() -> None:
-    """As a server that followed for long and leads now. Tick by tick this test would take hours."""
+def test_a_poll_after_years_does_not_iterate_over_every_tick() -> None:
+    """This happens when a long-time follower becomes the leader. Iterating tick by tick would take hours."""
     queue, one = ExpiryQueue(1, 0), session(4000)
     queue.touch(one, 0)
     years_ms = 10**12

@@ -1,4 +1,4 @@
-"""Who ends a session when several bridges live."""
+"""Tests which server expires a session when several servers are running."""
 
 from zkbridge.sessions.owners import SessionOwners
 
@@ -10,17 +10,17 @@ def owners(own: str, *live: str) -> SessionOwners:
     return found
 
 
-def test_a_bridge_without_a_name_ends_every_session_without_one() -> None:
+def test_an_unnamed_server_expires_sessions_that_name_no_server() -> None:
     assert SessionOwners().ends("")
 
 
-def test_a_living_bridge_ends_its_own_and_one_heir_those_of_the_dead() -> None:
+def test_a_server_expires_its_own_sessions_and_the_lowest_one_those_of_dead_servers() -> None:
     bridges = [owners(own, "3", "7") for own in ("3", "7")]
     assert [bridge.ends("7") for bridge in bridges] == [False, True]
     assert [bridge.ends("5") for bridge in bridges] == [True, False]
 
 
-def test_see_tells_who_is_gone_since_the_last_time() -> None:
+def test_updating_the_live_servers_returns_those_that_disappeared() -> None:
     bridge = owners("3", "3", "7")
     assert bridge.see(frozenset({"3", "8"})) == {"7"}
     assert bridge.see(frozenset({"3", "8"})) == set()

@@ -12,13 +12,13 @@ TICK_MS = 2000
 
 
 class Connection(Watcher, SessionHolder):
-    """Stands for a client's connection, which is both (a compiled trait can't be a Python class's only base)."""
+    """A fake client connection. It needs both bases: a compiled trait cannot be a Python class's only base."""
 
     def __init__(self) -> None:
         super().__init__(Credentials())
 
     def send(self, frame: bytes) -> None:
-        raise AssertionError("sessions tell nobody of znodes")
+        raise AssertionError("the session table sends no watch events")
 
 
 @pytest.fixture
@@ -27,12 +27,12 @@ def table() -> SessionTable:
 
 
 def holder_of(session: Session) -> SessionHolder | None:
-    """Behind a call, so that the type checker forgets what it saw before."""
+    """Returns the holder through a call, so that a type checker does not narrow it."""
     return session.holder
 
 
 def expired_by(table: SessionTable, end_ms: int) -> list[int]:
-    """Ids that expire in polls up to a time."""
+    """Polls until `end_ms` and returns the ids of the expired sessions."""
     ids: list[int] = []
     for now_ms in range(0, end_ms + 1, TICK_MS // 2):
         ids += [session.session_id for session in table.expired(now_ms)]
@@ -117,7 +117,7 @@ def test_a_silent_session_expires_after_its_timeout_held_or_not(table: SessionTa
     assert not session.has_expired
 
 
-def test_attaching_counts_as_a_sign_of_life(table: SessionTable) -> None:
+def test_attaching_touches_the_session(table: SessionTable) -> None:
     table.opened(7, 6000, PASSWORD, 0)
     table.attach(7, PASSWORD, 6000, Connection(), 5000)
     assert expired_by(table, 11_000) == []

@@ -1,4 +1,4 @@
-"""Who passes an ACL, what may be stored, what readers see. Source: docs/zookeeper-protocol.md."""
+"""Tests ACL checks, ACL validation and what getACL reveals. Source: docs/zookeeper-protocol.md."""
 
 import pytest
 
@@ -20,25 +20,25 @@ from zkbridge.tree.acl import (
     readable_acl,
 )
 
-NOBODY = Credentials()
+ANONYMOUS = Credentials()
 USER = Credentials((("ip", "127.0.0.1"), ("digest", "u:h"), ("digest", "v:k")))
 
 
 def test_some_entry_must_grant_a_wanted_bit_to_one_of_the_ids() -> None:
     acl = (AclEntry(READ, "world", "anyone"), AclEntry(WRITE, "digest", "u:h"), AclEntry(CREATE, "ip", "127.0.0.0/8"))
-    assert check_acl(acl, READ, NOBODY)
-    assert not check_acl(acl, WRITE, NOBODY)
+    assert check_acl(acl, READ, ANONYMOUS)
+    assert not check_acl(acl, WRITE, ANONYMOUS)
     assert check_acl(acl, WRITE, USER)
     assert check_acl(acl, CREATE, USER)
     assert not check_acl(acl, ADMIN, USER)
     assert check_acl(acl, ADMIN, USER.with_id("super", ""))
-    assert check_acl((), ADMIN, NOBODY)
+    assert check_acl((), ADMIN, ANONYMOUS)
 
 
-def test_the_open_acl_is_one_object_however_it_is_asked_for() -> None:
-    assert fixup_acl([ACL(31, Id("world", "anyone"))], NOBODY) is OPEN_ACL
+def test_the_open_acl_is_one_object_however_it_is_requested() -> None:
+    assert fixup_acl([ACL(31, Id("world", "anyone"))], ANONYMOUS) is OPEN_ACL
     twice = [ACL(31, Id("world", "anyone")), ACL(31, Id("world", "anyone"))]
-    assert fixup_acl(twice, NOBODY) is OPEN_ACL
+    assert fixup_acl(twice, ANONYMOUS) is OPEN_ACL
     assert intern_acl((AclEntry(ALL, "world", "anyone"),)) is OPEN_ACL
 
 
@@ -61,19 +61,19 @@ def test_the_open_acl_is_one_object_however_it_is_asked_for() -> None:
         ("super", "x", INVALID_ACL),
         ("sasl", "x", INVALID_ACL),
         ("auth", "", INVALID_ACL),
-        ("nobody-knows", None, INVALID_ACL),
+        ("unknown-scheme", None, INVALID_ACL),
     ],
 )
-def test_an_entry_that_no_provider_takes_is_refused(scheme: str | None, id: str | None, code: int) -> None:
-    assert fixup_acl([ACL(31, Id(scheme, id))], NOBODY) == code
+def test_an_entry_that_no_provider_accepts_is_refused(scheme: str | None, id: str | None, code: int) -> None:
+    assert fixup_acl([ACL(31, Id(scheme, id))], ANONYMOUS) == code
 
 
 @pytest.mark.parametrize("id", [":b", "a:b", "a:b::"])
 def test_a_digest_id_has_two_parts_as_java_splits_it(id: str) -> None:
-    assert fixup_acl([ACL(1, Id("digest", id))], NOBODY) == (AclEntry(1, "digest", id),)
+    assert fixup_acl([ACL(1, Id("digest", id))], ANONYMOUS) == (AclEntry(1, "digest", id),)
 
 
-def test_auth_becomes_an_entry_for_each_digest_id_after_duplicates_went() -> None:
+def test_auth_becomes_an_entry_for_each_digest_id_after_duplicates_are_removed() -> None:
     requested = [ACL(1, Id("auth", "a")), ACL(1, Id("auth", "b")), ACL(1, Id("auth", "a"))]
     # In the order of the ids, which is that of a hash map.
     expanded = (AclEntry(1, "digest", "v:k"), AclEntry(1, "digest", "u:h"))
@@ -81,40 +81,40 @@ def test_auth_becomes_an_entry_for_each_digest_id_after_duplicates_went() -> Non
 
 
 def test_auth_entries_may_not_grow_without_bound() -> None:
-    wordy = NOBODY.with_id("digest", "u" * 100_000 + ":h")
+    wordy = ANONYMOUS.with_id("digest", "u" * 100_000 + ":h")
     requested = [ACL(perms, Id("auth", "")) for perms in range(11)]
     assert fixup_acl(requested[:10], wordy) != INVALID_ACL
     assert fixup_acl(requested, wordy) == INVALID_ACL
 
 
-def test_what_an_acl_lets_a_sasl_user_do_he_may_do_and_super_and_all_if_it_is_that_users_name() -> None:
+def test_a_sasl_entry_matches_its_user_and_super_and_every_sasl_user_if_it_names_the_wildcard() -> None:
     """Source: ZooKeeper SASLAuthenticationProvider.matches."""
     acl = (AclEntry(READ, "sasl", "bob"), AclEntry(WRITE, "sasl", "guests"), AclEntry(CREATE, "sasl", ""))
     bob, joe, root = (Credentials((("sasl", user),)) for user in ("bob", "joe", "super"))
-    assert [check_acl(acl, READ, one) for one in (bob, joe, root, NOBODY)] == [True, False, True, False]
+    assert [check_acl(acl, READ, one) for one in (bob, joe, root, ANONYMOUS)] == [True, False, True, False]
     assert not check_acl(acl, READ, Credentials((("digest", "bob"),)))
     assert not check_acl(acl, WRITE | CREATE, joe)
     assert check_acl(acl, WRITE, Credentials((), False, "guests").with_id("sasl", "joe"))
     assert not check_acl(acl, WRITE, Credentials((), False, "guests"))
 
 
-def test_a_sasl_id_is_a_name_as_kerberos_has_them_where_there_is_sasl() -> None:
+def test_a_sasl_id_must_be_a_valid_kerberos_name() -> None:
     schemes = frozenset(("sasl",))
     for id in ("x", "", "a/b/c", "a/b@C", "@"):
-        assert fixup_acl([ACL(1, Id("sasl", id))], NOBODY, schemes) == (AclEntry(1, "sasl", id),)
+        assert fixup_acl([ACL(1, Id("sasl", id))], ANONYMOUS, schemes) == (AclEntry(1, "sasl", id),)
     for id in ("a@b@c", "a/b/c@d"):
-        assert fixup_acl([ACL(1, Id("sasl", id))], NOBODY, schemes) == INVALID_ACL
+        assert fixup_acl([ACL(1, Id("sasl", id))], ANONYMOUS, schemes) == INVALID_ACL
 
 
 def test_hashes_are_shown_to_admins_only() -> None:
     acl = (AclEntry(READ, "world", "anyone"), AclEntry(ADMIN, "digest", "u:h"), AclEntry(1, "ip", "1.2.3.4"))
-    shown = readable_acl(acl, NOBODY)
+    shown = readable_acl(acl, ANONYMOUS)
     assert shown is not None
     assert [entry.id.id for entry in shown] == ["anyone", "u:x", "1.2.3.4"]
     shown = readable_acl(acl, USER)
     assert shown is not None
     assert [entry.id.id for entry in shown] == ["anyone", "u:h", "1.2.3.4"]
-    assert readable_acl((AclEntry(WRITE, "world", "anyone"),), NOBODY) is None
+    assert readable_acl((AclEntry(WRITE, "world", "anyone"),), ANONYMOUS) is None
 
 
 @pytest.mark.parametrize(
@@ -136,11 +136,11 @@ def test_an_address_is_in_a_net_or_not(address: str, expression: str, matches: b
     assert is_ip_match(address, expression) is matches
 
 
-def test_without_digest_authentication_no_acl_speaks_of_digests() -> None:
+def test_without_digest_authentication_a_digest_entry_is_invalid() -> None:
     """Source: ZooKeeper PrepRequestProcessor.fixupACL, which asks the scheme's provider."""
     requested = [ACL(31, Id("world", "anyone")), ACL(1, Id("digest", "user:hash"))]
-    assert fixup_acl(requested, NOBODY, frozenset({"ip"})) == INVALID_ACL
-    assert isinstance(fixup_acl(requested, NOBODY), tuple)
+    assert fixup_acl(requested, ANONYMOUS, frozenset({"ip"})) == INVALID_ACL
+    assert isinstance(fixup_acl(requested, ANONYMOUS), tuple)
 
 
 def test_a_long_acl_is_walked_once_for_each_permission_and_connection() -> None:
@@ -158,7 +158,7 @@ def test_a_long_acl_is_walked_once_for_each_permission_and_connection() -> None:
     acl = (AclEntry(ALL, "digest", Counted("first:h")), *others, AclEntry(READ, "digest", "u:h"))
     counts = []
     for _ in range(3):
-        verdicts = [check_acl(acl, READ, USER), check_acl(acl, WRITE, USER), check_acl(acl, READ, NOBODY)]
+        verdicts = [check_acl(acl, READ, USER), check_acl(acl, WRITE, USER), check_acl(acl, READ, ANONYMOUS)]
         assert verdicts == [True, False, False]
         counts.append(len(compared))
     assert counts[0] == counts[2] > 0

@@ -1,4 +1,4 @@
-"""Orders of Java's hash tables. What a real Java says over random histories is in integration/conformance."""
+"""Tests the iteration order of Java's hash tables. integration/conformance compares it with a real JVM."""
 
 import pytest
 
@@ -24,7 +24,7 @@ def test_items_come_bin_by_bin_and_the_older_first_within_one() -> None:
     assert items.ordered() == ["q", "a", "b"]
 
 
-def test_a_table_keeps_its_size_and_a_clone_takes_the_least() -> None:
+def test_a_table_keeps_its_size_and_a_clone_gets_the_smallest_size() -> None:
     items = JavaHashSet()
     for number in range(13):
         items.add(chr(97 + number))
@@ -45,7 +45,7 @@ def test_an_empty_set_and_its_clone_begin_with_the_default_table() -> None:
     assert items.ordered() == ["q", "b"]  # bins 1 and 2 of 16
 
 
-def test_a_concurrent_table_turns_bins_round_when_it_doubles() -> None:
+def test_a_concurrent_table_reverses_part_of_a_bin_when_it_doubles() -> None:
     codes = [0, 32, 16, 64, *range(1, 8)]
     assert concurrent_order(codes)[:4] == [0, 1, 2, 3]
     assert concurrent_order([*codes, 8])[:3] == [1, 0, 3]

@@ -1,4 +1,4 @@
-"""Which paths name a znode. Source: docs/zookeeper-protocol.md#paths."""
+"""Tests the validation of znode paths. Source: docs/zookeeper-protocol.md#paths."""
 
 import pytest
 
@@ -20,7 +20,7 @@ from zkbridge.tree.paths import is_valid_path
         "/a-_:@=+,.~!$%&*()[]",
     ],
 )
-def test_paths_that_zookeeper_takes(path: str) -> None:
+def test_paths_that_zookeeper_accepts(path: str) -> None:
     assert is_valid_path(path)
 
 

@@ -1,4 +1,4 @@
-"""Quotas: their text, which one is over a path, what passes. Source: ZooKeeper StatsTrack, PathTrie, checkQuota."""
+"""Tests the text format, lookup and enforcement of quotas. Source: ZooKeeper StatsTrack, PathTrie, checkQuota."""
 
 import pytest
 
@@ -37,13 +37,13 @@ def test_text_is_read_as_java_splits_it(text: str, figures: dict[str, int] | Non
     assert parse_figures(text.encode()) == figures
 
 
-def test_count_and_bytes_come_first_and_all_else_sorted_behind_a_second_equals_sign() -> None:
+def test_count_and_bytes_come_first_and_all_else_sorted_after_a_second_equals_sign() -> None:
     assert encode_figures({}) == b"count=-1,bytes=-1"
     assert encode_figures({"z": 3, "bytes": 2, "a": 1}) == b"count=-1,bytes=2=;a=1;z=3"
     assert parse_figures(None) is None
 
 
-def test_the_deepest_path_with_limits_is_over_a_path() -> None:
+def test_the_deepest_path_with_limits_covers_a_path() -> None:
     quotas = Quotas()
     for path in ("/a", "/a/b/c", ""):
         quotas.znode_created(f"/zookeeper/quota{path}/zookeeper_limits")
@@ -54,7 +54,7 @@ def test_the_deepest_path_with_limits_is_over_a_path() -> None:
     assert quotas.path_over("/a/b") == ""
 
 
-def test_what_the_log_and_the_metrics_hear_is_bounded() -> None:
+def test_pending_warnings_and_violation_counters_are_bounded() -> None:
     quotas = Quotas()
     for number in range(NAMESPACES_MAX + 5):
         code = quotas.check(f"/n{number}", f"n{number}", b"countHardLimit=0", b"count=0,bytes=0", True, 1, 0)
@@ -70,8 +70,8 @@ def test_what_the_log_and_the_metrics_hear_is_bounded() -> None:
 def test_a_soft_limit_warns_and_passes() -> None:
     quotas = Quotas()
     assert quotas.check("/a", "a", b"count=1,bytes=3", b"count=1,bytes=3", True, 1, 1) == OK
-    told = [(warning.figure, warning.value, warning.is_hard) for warning in quotas.take_warnings()]
-    assert told == [("count", 2, False), ("bytes", 4, False)]
+    logged = [(warning.figure, warning.value, warning.is_hard) for warning in quotas.take_warnings()]
+    assert logged == [("count", 2, False), ("bytes", 4, False)]
     assert quotas.exceeded == {}
     assert quotas.check("/a", "a", b"count", b"", True, 1, 1) == MARSHALLING_ERROR
     assert quotas.check("/a", "a", b"count=0", None, False, 1, 1) == OK
@@ -96,5 +96,5 @@ def test_plans_are_refused_only_where_quotas_are_enforced() -> None:
     assert world.replica.quotas.exceeded == {"q": 3}
 
 
-def test_names_of_metrics_are_the_first_of_a_path() -> None:
+def test_the_namespace_is_the_first_component_of_a_path() -> None:
     assert [namespace_of(path) for path in ("/a", "/a/b", "/")] == ["a", "a", ""]

@@ -40,7 +40,7 @@ def children_of(body: bytes | int) -> list[str]:
     return sorted(str(child) for child in children)
 
 
-def test_each_read_gives_what_the_records_say() -> None:
+def test_each_read_matches_the_encoding_of_its_jute_record() -> None:
     replica = world_of_znodes().replica
     stat = Stat.decode(replica.znodes["/p"].stat())
     assert reads.read_data(replica, "/p", STRANGER) == GetDataResponse(b"data", stat).encode()

@@ -1,4 +1,4 @@
-"""What a Stat says, and what a fresh server holds. Source: docs/zookeeper-protocol.md#stat."""
+"""Tests the fields of a Stat and the znodes of a fresh server. Source: docs/zookeeper-protocol.md#stat."""
 
 from tests.unit.zkbridge.plan.worlds import World
 from zkbridge.jute.records import ACL, Id, Stat
@@ -21,7 +21,7 @@ def test_a_fresh_tree_has_zookeepers_four_znodes() -> None:
     assert replica.znode_count() == 4
 
 
-def test_a_stat_tells_the_znodes_history() -> None:
+def test_a_stat_reflects_the_znodes_history() -> None:
     world = World()
     world.create("/p")
     born = world.store.revision

@@ -1,4 +1,4 @@
-"""Subjects as Java prints them; integration/conformance/test_x500_names.py asks Java itself."""
+"""Tests X.500 names in Java's format. integration/conformance/test_x500_names.py compares with a real JVM."""
 
 import pytest
 from cryptography import x509
@@ -20,7 +20,7 @@ def test_the_last_part_comes_first() -> None:
     ("value", "printed"),
     [(" a ", "\\ a\\ "), ("#a=b", "\\#a\\=b"), ('<"+;>', '\\<\\"\\+\\;\\>'), ("a\x00b", "a\\00b"), ("é 😀", "é 😀")],
 )
-def test_what_means_something_is_escaped(value: str, printed: str) -> None:
+def test_special_characters_are_escaped(value: str, printed: str) -> None:
     assert name_of_subject(subject((NameOID.COMMON_NAME, value))) == f"CN={printed}"
 
 
@@ -29,22 +29,22 @@ def test_a_part_without_a_keyword_shows_its_bytes() -> None:
     assert name_of_subject(subject()) == ""
 
 
-def test_parts_that_belong_together_stay_so() -> None:
+def test_a_multi_valued_component_is_joined_with_plus() -> None:
     pair = [x509.NameAttribute(NameOID.COMMON_NAME, "a"), x509.NameAttribute(NameOID.USER_ID, "b")]
     assert name_of_subject(x509.Name([x509.RelativeDistinguishedName(pair)]).public_bytes()) == "CN=a+UID=b"
 
 
 @pytest.mark.parametrize("encoded", [b"", b"0", b"0\x05\x31", b"1\x00", b"0\x04\x31\x02\x30\x00", b"0\x00\x00"])
-def test_other_bytes_are_no_name(encoded: bytes) -> None:
+def test_malformed_der_is_rejected(encoded: bytes) -> None:
     with pytest.raises(X500Error):
         name_of_subject(encoded)
 
 
 @pytest.mark.parametrize("text", ["", "CN=a", "cn = a;O=b+OU=c", "OID.1.2.3=#0c0161", 'CN="a,b" ', "CN=a\\,b", "CN="])
-def test_names_may_stand_in_an_acl(text: str) -> None:
+def test_valid_names_are_accepted_as_acl_ids(text: str) -> None:
     assert is_x500_name(text)
 
 
 @pytest.mark.parametrize("text", ["anyone", "user:hash", "CN=a,", "foo=a", "CN=a<b", 'CN="a', "CN=#0", "CN=a\\", " "])
-def test_other_text_may_not(text: str) -> None:
+def test_invalid_names_are_rejected_as_acl_ids(text: str) -> None:
     assert not is_x500_name(text)

@@ -1,10 +1,10 @@
-"""Bytes of a notification."""
+"""Tests the encoding of watch notifications."""
 
 from zkbridge.watches.events import NODE_DATA_CHANGED, encode_event
 
 
 def test_a_notification_has_the_bytes_of_the_reference() -> None:
-    """docs/zookeeper-protocol.md#frames: notification zxid 98, DataChanged /m/k."""
+    """The example is a DataChanged event for /m/k at zxid 98."""
     expected = "00000020ffffffff0000000000000062000000000000000300000003000000042f6d2f6b"
     assert encode_event(NODE_DATA_CHANGED, "/m/k", 98).hex() == expected
 

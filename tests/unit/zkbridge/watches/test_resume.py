@@ -1,4 +1,4 @@
-"""What a client hears that was away, and what is registered. Source: docs/zookeeper-protocol.md#resuming-watches."""
+"""Tests the events and watches that setWatches produces. Source: docs/zookeeper-protocol.md#resuming-watches."""
 
 import struct
 
@@ -21,7 +21,7 @@ from zkbridge.watches.table import (
 
 
 class RecordingWatcher(Watcher):
-    """Keeps (zxid, type, path) of what it is told."""
+    """Records the zxid, type and path of each event."""
 
     def __init__(self) -> None:
         self.credentials = Credentials()
@@ -42,7 +42,7 @@ def replica() -> Replica:
     return replica
 
 
-def test_data_watches_tell_deleted_or_changed_and_else_register(replica: Replica) -> None:
+def test_data_watches_fire_deleted_or_changed_and_else_register(replica: Replica) -> None:
     table, watcher = WatchTable(), RecordingWatcher()
     assert resume_watches(table, replica, watcher, 5, ["/gone", "/changed", "/old"], [], []) == OK
     assert watcher.events == [(-1, 2, "/gone"), (-1, 3, "/changed")]
@@ -51,13 +51,13 @@ def test_data_watches_tell_deleted_or_changed_and_else_register(replica: Replica
     assert table.check("/changed", WATCHER_ANY, watcher) == NO_WATCHER
 
 
-def test_a_change_at_the_last_seen_zxid_is_not_told_again(replica: Replica) -> None:
+def test_a_change_at_the_last_seen_zxid_is_not_sent_again(replica: Replica) -> None:
     table, watcher = WatchTable(), RecordingWatcher()
     assert resume_watches(table, replica, watcher, 6, ["/changed"], [], []) == OK
     assert watcher.events == []
 
 
-def test_exist_watches_tell_created_even_if_nothing_changed_and_else_register(replica: Replica) -> None:
+def test_exist_watches_fire_created_even_if_nothing_changed_and_else_register(replica: Replica) -> None:
     table, watcher = WatchTable(), RecordingWatcher()
     assert resume_watches(table, replica, watcher, 100, [], ["/old", "/missing"], []) == OK
     assert watcher.events == [(-1, 1, "/old")]
@@ -104,7 +104,7 @@ def test_a_null_vector_or_path_is_a_marshalling_error(replica: Replica, position
         assert resume_watches(WatchTable(), replica, RecordingWatcher(), 0, *vectors) == MARSHALLING_ERROR
 
 
-def test_a_null_path_among_the_lasting_watches_is_passed_over(replica: Replica) -> None:
+def test_a_null_path_among_the_persistent_watches_is_skipped(replica: Replica) -> None:
     table, watcher = WatchTable(), RecordingWatcher()
     assert resume_watches(table, replica, watcher, 0, [], [], [], [None, "/old"], [None, "/new"]) == OK
     assert table.check("/old", WATCHER_PERSISTENT, watcher) == OK

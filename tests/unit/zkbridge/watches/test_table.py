@@ -1,4 +1,4 @@
-"""Watch tables: ZooKeeper 3.9's rules of who is told of what (docs/zookeeper-protocol.md)."""
+"""Tests which watchers receive which events, by the rules of ZooKeeper 3.9 (docs/zookeeper-protocol.md#watches)."""
 
 import struct
 from collections.abc import Iterator, Sequence
@@ -25,7 +25,7 @@ JOES_ACL: Acl = (AclEntry(ALL, *JOE),)
 
 
 class RecordingWatcher(Watcher):
-    """Keeps (type, path, zxid) of what it is told."""
+    """Records the type, path and zxid of each event."""
 
     def __init__(self, credentials: Credentials | None = None) -> None:
         self.credentials = Credentials() if credentials is None else credentials
@@ -37,7 +37,7 @@ class RecordingWatcher(Watcher):
         self.events.append((event_type, frame[32:].decode(), zxid))
 
     def take(self) -> list[tuple[int, str]]:
-        """Type and path of what came since the last time."""
+        """Returns the type and path of each event since the last call."""
         taken = [(event_type, path) for event_type, path, _ in self.events]
         self.events.clear()
         return taken
@@ -51,7 +51,7 @@ class Bench:
         self.table = WatchTable()
 
     def run(self, *changes: Change) -> None:
-        """One revision."""
+        """Applies the changes as one revision and fires their watches."""
         revision = self.replica.zxid + 1
         self.replica.apply(revision, list(changes))
         self.table.fire(list(changes), self.replica, revision)
@@ -121,7 +121,7 @@ def test_a_child_watch_of_the_root_fires_for_a_top_level_znode(bench: Bench) -> 
     assert watcher.take() == [(NODE_CHILDREN_CHANGED, "/")]
 
 
-def test_a_delete_tells_a_connection_with_both_watches_once_and_consumes_both(bench: Bench) -> None:
+def test_a_delete_notifies_a_connection_with_both_watches_once_and_consumes_both(bench: Bench) -> None:
     bench.tree("/a")
     both, child_only = RecordingWatcher(), RecordingWatcher()
     bench.table.add_child("/a", child_only)
@@ -193,7 +193,7 @@ def test_persistent_and_recursive_on_a_parent_give_two_packets_for_a_created_chi
     assert watcher.take() == [(NODE_CREATED, "/a/b"), (NODE_CHILDREN_CHANGED, "/a")]
 
 
-def test_any_number_of_watches_on_path_and_ancestors_give_one_packet_a_fire(bench: Bench) -> None:
+def test_any_number_of_watches_on_path_and_ancestors_give_one_packet_per_event(bench: Bench) -> None:
     bench.tree("/a", "/a/b")
     watcher = RecordingWatcher()
     bench.table.add_data("/a/b", watcher)
@@ -217,38 +217,38 @@ def test_a_one_shot_watch_beside_a_persistent_one_is_consumed_alone(bench: Bench
     assert bench.table.check("/a", WATCHER_PERSISTENT, watcher) == OK
 
 
-def test_one_connections_lasting_watch_does_not_hide_anothers_one_shot(bench: Bench) -> None:
+def test_one_connections_persistent_watch_does_not_hide_anothers_one_shot(bench: Bench) -> None:
     bench.tree("/a")
-    lasting, once = RecordingWatcher(), RecordingWatcher()
-    bench.table.add_persistent("/a", lasting, False)
+    persistent, once = RecordingWatcher(), RecordingWatcher()
+    bench.table.add_persistent("/a", persistent, False)
     bench.table.add_data("/a", once)
     bench.table.add_child("/a", once)
     bench.run(data_set("/a"), created("/a/b"))
     both = [(NODE_DATA_CHANGED, "/a"), (NODE_CHILDREN_CHANGED, "/a")]
-    assert (lasting.take(), once.take()) == (both, both)
+    assert (persistent.take(), once.take()) == (both, both)
 
 
 def test_delete_and_create_in_one_revision_fire_in_that_order(bench: Bench) -> None:
     bench.tree("/a")
-    lasting, once = RecordingWatcher(), RecordingWatcher()
-    bench.table.add_persistent("/a", lasting, False)
+    persistent, once = RecordingWatcher(), RecordingWatcher()
+    bench.table.add_persistent("/a", persistent, False)
     bench.table.add_data("/a", once)
     bench.run(ZnodeDeleted("/a"), created("/a"))
-    assert lasting.take() == [(NODE_DELETED, "/a"), (NODE_CREATED, "/a")]
+    assert persistent.take() == [(NODE_DELETED, "/a"), (NODE_CREATED, "/a")]
     assert once.take() == [(NODE_DELETED, "/a")]
 
 
-def test_a_closed_session_tells_a_persistent_child_watch_once_for_each_ephemeral(bench: Bench) -> None:
+def test_a_closed_session_notifies_a_persistent_child_watch_once_for_each_ephemeral(bench: Bench) -> None:
     bench.tree("/a", "/a/x", "/a/y")
-    once, lasting = RecordingWatcher(), RecordingWatcher()
+    once, persistent = RecordingWatcher(), RecordingWatcher()
     bench.table.add_child("/a", once)
-    bench.table.add_persistent("/a", lasting, False)
+    bench.table.add_persistent("/a", persistent, False)
     bench.run(ZnodeDeleted("/a/x"), ZnodeDeleted("/a/y"))
     assert once.take() == [(NODE_CHILDREN_CHANGED, "/a")]
-    assert lasting.take() == [(NODE_CHILDREN_CHANGED, "/a")] * 2
+    assert persistent.take() == [(NODE_CHILDREN_CHANGED, "/a")] * 2
 
 
-def test_who_may_not_read_is_not_told_but_loses_the_watch(bench: Bench) -> None:
+def test_a_watcher_without_read_permission_gets_no_event_but_loses_the_watch(bench: Bench) -> None:
     bench.run(created("/a", JOES_ACL))
     stranger, joe, admin = RecordingWatcher(), RecordingWatcher(Credentials((JOE,))), RecordingWatcher()
     admin.credentials = Credentials((("super", ""),), True)
@@ -317,7 +317,7 @@ def test_an_unknown_watcher_type_is_a_marshalling_error(bench: Bench) -> None:
     assert bench.table.remove("/a", 6, watcher) == MARSHALLING_ERROR
 
 
-def test_a_dropped_connection_hears_nothing_and_leaves_nothing(bench: Bench) -> None:
+def test_a_dropped_connection_receives_nothing_and_leaves_nothing(bench: Bench) -> None:
     bench.tree("/a")
     gone, stays = RecordingWatcher(), RecordingWatcher()
     for kind in ("child", "data", "persistent", "recursive"):
@@ -334,7 +334,7 @@ def test_a_dropped_connection_hears_nothing_and_leaves_nothing(bench: Bench) -> 
 
 
 def test_counts_are_of_cells_in_zookeepers_two_tables(bench: Bench) -> None:
-    """A persistent watch stands in both tables, several modes of one connection on a path are one cell."""
+    """A persistent watch counts in both tables. Several modes of one connection on one path count once per table."""
     first, second = RecordingWatcher(), RecordingWatcher()
     bench.table.add_data("/a", first)
     bench.table.add_persistent("/a", first, False)
@@ -346,7 +346,7 @@ def test_counts_are_of_cells_in_zookeepers_two_tables(bench: Bench) -> None:
     assert bench.table.data_path_lists(first) == [["/a"], ["/a"], ["/b"]]
 
 
-def test_a_connection_past_its_bound_of_watches_is_in_violation() -> None:
+def test_a_connection_past_its_watch_limit_raises_a_protocol_error() -> None:
     table = WatchTable(watches_max=2)
     watcher = RecordingWatcher()
     table.add_data("/a", watcher)
@@ -358,7 +358,7 @@ def test_a_connection_past_its_bound_of_watches_is_in_violation() -> None:
 
 
 def register(table: WatchTable, kind: str, path: str, watcher: Watcher) -> None:
-    """One watch of a kind by its name."""
+    """Registers a watch of the named kind."""
     if kind == "child":
         table.add_child(path, watcher)
     elif kind == "data":
@@ -367,7 +367,7 @@ def register(table: WatchTable, kind: str, path: str, watcher: Watcher) -> None:
         table.add_persistent(path, watcher, kind == "recursive")
 
 
-def test_watchers_are_told_in_the_order_in_which_they_registered(bench: Bench) -> None:
+def test_watchers_are_notified_in_the_order_in_which_they_registered(bench: Bench) -> None:
     bench.tree("/a")
     order: list[int] = []
 
@@ -387,7 +387,7 @@ def test_watchers_are_told_in_the_order_in_which_they_registered(bench: Bench) -
 
 
 def test_the_acl_of_a_deleted_parent_is_not_searched_for_each_of_its_children(bench: Bench) -> None:
-    """A multi that deleted 20,000 children and their watched parent cost a server 20 s."""
+    """A search per child would make deleting many children and their watched parent in one multi quadratic."""
 
     class CountedChanges(list[Change]):
         passes = 0
