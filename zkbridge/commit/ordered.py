@@ -33,7 +33,7 @@ from typing import Final, final
 from zkbridge.backend.interface import REFUSED_FENCE, REFUSED_SESSION, Fence, FencedBackend, WriteToken
 from zkbridge.commit.committer import Committer
 from zkbridge.commit.decisions import NO_ORIGIN, encode_plan_note
-from zkbridge.plan.plan import NOBODY, PendingWrite, Plan, empty_plan
+from zkbridge.plan.plan import IGNORE_OUTCOME, PendingWrite, Plan, empty_plan
 from zkbridge.tree.overlay import Overlay
 
 
@@ -143,7 +143,7 @@ class OrderedCommitter(Committer):
             self._is_unplanned_last = False
             self._is_tainted = True
             self._behind_unplanned = empty_plan()
-            self._send(self._fence, self._behind_unplanned, NOBODY)
+            self._send(self._fence, self._behind_unplanned, IGNORE_OUTCOME)
 
     def _send(self, fence: Fence, plan: Plan, write: PendingWrite) -> None:
         self.last_sequence += 1
@@ -170,7 +170,7 @@ class OrderedCommitter(Committer):
         if not self._in_flight:
             if not self._backend.has_other_members():
                 return True
-            self.submit(empty_plan(), NOBODY)
+            self.submit(empty_plan(), IGNORE_OUTCOME)
         self.follow(write)
         return False
 

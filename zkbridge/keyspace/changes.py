@@ -361,7 +361,7 @@ def changes_from_events(
     return changes
 
 
-def unsettled_parents(changes: Sequence[Change], replica: Replica, is_read_anew: bool = False) -> list[str]:
+def unsettled_parents(changes: Sequence[Change], replica: Replica, is_reloaded: bool = False) -> list[str]:
     """Returns the znodes whose children key is out of date after `changes`. Call it before applying them.
 
     1. A parent gained or lost a child without a put of its children key, because a lease expired or an etcd client
@@ -381,7 +381,7 @@ def unsettled_parents(changes: Sequence[Change], replica: Replica, is_read_anew:
         elif isinstance(change, ZnodeCreated):
             paths[change.parent] = None
             deleted.discard(change.path)
-        elif isinstance(change, RecordSet) and not is_read_anew:
+        elif isinstance(change, RecordSet) and not is_reloaded:
             znode = replica.znodes.get(change.path)
             if znode is None or znode.czxid != change.czxid:
                 paths[change.path] = None

@@ -120,7 +120,7 @@ class PendingWrite(ABC):
 
 
 @final
-class _Nobody(PendingWrite):
+class _IgnoreOutcome(PendingWrite):
     """Ignores a plan's outcome. For writes that the next scan or the next start repeats if they are lost."""
 
     __slots__ = ()
@@ -138,7 +138,7 @@ class _Nobody(PendingWrite):
         pass
 
 
-NOBODY: Final[PendingWrite] = _Nobody()
+IGNORE_OUTCOME: Final[PendingWrite] = _IgnoreOutcome()
 _NO_GUARDS: Final[list[tuple[bytes, int]]] = []
 NO_DELETES: Final[list[bytes]] = []
 """The empty list of deletes that all put-only plans share. It must never be modified."""
@@ -189,13 +189,13 @@ class Plan(TouchingWrite):
         self.touched_session = None
         self.results: list[tuple[int, ZnodeChange | None]] | None = None
         self.seq = 0
-        self.write: PendingWrite = NOBODY
+        self.write: PendingWrite = IGNORE_OUTCOME
         self.followers: list[PendingWrite] | None = None
         self.guards: list[tuple[bytes, int]] = _NO_GUARDS
         self.view = 0
         self.note = b""
 
-    def tell(self, note: bytes) -> None:
+    def attach_note(self, note: bytes) -> None:
         """Attaches the note from which another server builds the reply. This server then skips computing the Stats."""
         self.note = note
         for change in self.changes:

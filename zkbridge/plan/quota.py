@@ -11,7 +11,7 @@ def check_quota(replica: Replica, path: str, added: int, new_data: bytes | None,
     Only the applied tree counts. As in ZooKeeper, writes in flight and the operations of one multi can exceed a limit.
     """
     quotas = replica.quotas
-    over = quotas.path_over(path)
+    over = quotas.covering_path(path)
     if over == "":
         return OK
     limits = replica.znodes[f"{QUOTA_PATH}{over}/{LIMITS_NAME}"]

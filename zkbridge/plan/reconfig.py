@@ -67,7 +67,7 @@ def requested_lines(request: ReconfigRequest, shown: Sequence[ServerLine]) -> tu
         raise ConfigRefused(MARSHALLING_ERROR, str(error)) from error
 
 
-def named_to_leave(request: ReconfigRequest, config: Znode) -> list[ServerLine] | None:
+def leaving_lines(request: ReconfigRequest, config: Znode) -> list[ServerLine] | None:
     """Returns the members that a validated incremental reconfig removes, or None if the request gives a full list."""
     if request.new_members is not None:
         return None
@@ -75,7 +75,7 @@ def named_to_leave(request: ReconfigRequest, config: Znode) -> list[ServerLine] 
     return [line for line in read_config(config.data).lines if line.server_id in numbers]
 
 
-def judge_reconfig(
+def validate_reconfig(
     request: ReconfigRequest, config: Znode, credentials: Credentials, voters_min: int
 ) -> tuple[ServerLine, ...]:
     """Checks a reconfig's version, member list and permission, and returns the new members. Raises ConfigRefused."""

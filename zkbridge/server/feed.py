@@ -101,15 +101,15 @@ class RevisionFeed(RevisionSink):
         elif events:
             if events[0].key == self._keyspace.fence_key:
                 self._fence_seen(events[0].value)
-            self._apply_events(revision, events, is_read_anew=False)
+            self._apply_events(revision, events, is_reloaded=False)
         else:
             self._replica.apply(revision, [])
 
-    def _apply_events(self, revision: int, events: list[StoreEvent], is_read_anew: bool) -> None:
+    def _apply_events(self, revision: int, events: list[StoreEvent], is_reloaded: bool) -> None:
         strange: list[str] = []
         foreign_keys: list[bytes] = []
         changes = changes_from_events(events, self._replica, self._keyspace, strange, foreign_keys)
-        if not is_read_anew and not self._accept_events(revision, events, strange):
+        if not is_reloaded and not self._accept_events(revision, events, strange):
             return
         if foreign_keys and not self._has_told_foreign:
             # Only the first key is logged, since the etcd client may have written very many.
@@ -117,7 +117,7 @@ class RevisionFeed(RevisionSink):
             _log.warning("foreign_key_left_alone", key=repr(foreign_keys[0]), revision=revision)
         for reason in strange:
             _log.error("foreign_write_ignored", reason=reason, revision=revision, cure=CURE_FOREIGN_WRITE)
-        unsettled = unsettled_parents(changes, self._replica, is_read_anew)
+        unsettled = unsettled_parents(changes, self._replica, is_reloaded)
         self._apply(revision, changes)
         self._keeper.changes_applied(changes)
         self._parents.add(unsettled)
@@ -155,7 +155,7 @@ class RevisionFeed(RevisionSink):
         assert replacement is not None, "a tree without any key has no format"
         events = replacement.finish(revision)
         _log.warning("tree_read_anew", keys_changed=len(events), revision=revision, zxid=hex(self._replica.zxid))
-        self._apply_events(revision, events, is_read_anew=True)
+        self._apply_events(revision, events, is_reloaded=True)
         self._tree_replaced(replacement.fence_value)
 
     def _apply(self, revision: int, changes: list[Change]) -> None:

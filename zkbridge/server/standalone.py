@@ -62,5 +62,5 @@ class StandaloneMode(Mode):
         return self._store.subscribe(self.feed, self.store_listener, self.state.keyspace.prefix)
 
     def begin(self) -> None:
-        self.state.owners.be(bridge_name(self._store.member_id))
+        self.state.owners.set_own_name(bridge_name(self._store.member_id))
         self._store.watch_leadership(RoleSwitch(self._store, self.role))

@@ -21,8 +21,8 @@ __all__ = [
     "certified_credentials",
     "client_infos",
     "initial_credentials",
-    "is_let_in",
     "is_of_other_ensemble",
+    "meets_enforced_schemes",
     "sasl_credentials",
 ]
 
@@ -143,7 +143,7 @@ def is_of_other_ensemble(scheme: str | None, auth: bytes | None, rules: AuthRule
     return auth.decode("utf-8", "replace") not in names
 
 
-def is_let_in(credentials: Credentials, rules: AuthRules) -> bool:
+def meets_enforced_schemes(credentials: Credentials, rules: AuthRules) -> bool:
     """Returns True if no auth scheme is enforced or the client has an identity in one. Source: AuthenticationHelper."""
     schemes = rules.enforced_schemes
     return not schemes or not schemes.isdisjoint([scheme for scheme, _ in credentials.ids])

@@ -69,7 +69,7 @@ class Session:
         """Makes every touch a no-op, for a session that is in no expiry queue and ends with its connection."""
         self.fresh_until_ms = _NEVER_MS
 
-    def let_go(self) -> "SessionHolder | None":
+    def take_holder(self) -> "SessionHolder | None":
         """Detaches the session's connection and returns it, or None if it had none."""
         holder = self.holder
         self.holder = None

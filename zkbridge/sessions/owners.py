@@ -30,16 +30,16 @@ class SessionOwners:
         self.own = ""
         self._live: frozenset[str] = frozenset()
 
-    def be(self, own: str) -> None:
+    def set_own_name(self, own: str) -> None:
         """Sets the name by which session records refer to this server."""
         self.own = own
 
-    def see(self, live: frozenset[str]) -> frozenset[str]:
+    def update_live(self, live: frozenset[str]) -> frozenset[str]:
         """Replaces the set of live servers, and returns those that have disappeared since the last call."""
         gone = self._live - live
         self._live = live
         return gone
 
-    def ends(self, bridge: str) -> bool:
+    def is_responsible_for(self, bridge: str) -> bool:
         """Returns True if this server must expire the sessions whose record names the server `bridge`."""
         return bridge == self.own or (bridge not in self._live and self.own == min(self._live, default=self.own))

@@ -137,7 +137,7 @@ class SessionTable:
             return
         self._queue.touch(session, now_ms)
 
-    def heard_elsewhere(self, session_id: int, now_ms: int) -> None:
+    def touch_by_id(self, session_id: int, now_ms: int) -> None:
         """Touches a session whose client was active on another server.
 
         Callers also use it as soon as a session asks to move, because the write of the move may be delayed.
@@ -146,7 +146,7 @@ class SessionTable:
         if session is not None:
             self.touch(session, now_ms)
 
-    def listen_anew(self, session_ids: Iterable[int]) -> None:
+    def reset_touch_filter(self, session_ids: Iterable[int]) -> None:
         """Makes the next request of each session call `touch`, even if its deadline here would not change.
 
         The leader tracks these sessions too, with different tick boundaries, and must be notified of new activity.
@@ -186,7 +186,7 @@ class SessionTable:
             session.has_expired = True
         return sessions
 
-    # Look-ups.
+    # Queries.
 
     def get(self, session_id: int) -> Session | None:
         """Returns the session, even if it is closing, or None if it is unknown."""

@@ -137,7 +137,7 @@ class Quotas:
         if path.endswith("/" + LIMITS_NAME):
             self.limited.discard(path[len(QUOTA_PATH) : -len(LIMITS_NAME) - 1])
 
-    def path_over(self, path: str) -> str:
+    def covering_path(self, path: str) -> str:
         """Returns the deepest path with limits at or above `path`, or "". Source: DataTree.getMaxPrefixWithQuota."""
         for ancestor in ancestors_of_lengths(path, self._lengths):
             if ancestor in self.limited:

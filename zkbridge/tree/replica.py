@@ -307,7 +307,7 @@ class Replica:
 
     def _update_quota(self, path: str, added: int, added_bytes: int) -> None:
         """Adds a change at `path` to the stats of the quota that covers it. Source: DataTree.updateQuotaStat."""
-        over = self.quotas.path_over(path)
+        over = self.quotas.covering_path(path)
         if over == "":
             return
         stats_path = QUOTA_PATH + over + _STATS_END

@@ -21,7 +21,7 @@ class EmbeddedTouchReporter(TouchReporter, WriterTask):
 
     def _take_touched(self) -> dict[int, None]:
         touched = super()._take_touched()
-        self._table.listen_anew(touched)
+        self._table.reset_touch_filter(touched)
         return touched
 
     def writer_began(self) -> None:

@@ -12,7 +12,7 @@ from typing import Final, final
 from zkbridge.backend.interface import Ensemble
 from zkbridge.commit.committer import Committer
 from zkbridge.keyspace.keys import Keyspace
-from zkbridge.plan.plan import NOBODY, server_context
+from zkbridge.plan.plan import IGNORE_OUTCOME, server_context
 from zkbridge.plan.reconfig import encode_lines, plan_config, read_config
 from zkbridge.protocol.server_lines import ServerLine
 from zkbridge.server.clock import wall_ms
@@ -81,4 +81,6 @@ class MembershipRecord:
         self._wrong_looks += 1
         if self._wrong_looks >= LOOKS or not is_made:
             self._wrong_looks = 0
-            self._committer.submit(plan_config(lines, self._overlay, server_context(self._keyspace, wall_ms())), NOBODY)
+            self._committer.submit(
+                plan_config(lines, self._overlay, server_context(self._keyspace, wall_ms())), IGNORE_OUTCOME
+            )

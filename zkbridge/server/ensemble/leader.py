@@ -187,18 +187,18 @@ class ForwardedWrites(WriterTask):
                 message.session_id, message.password, message.timeout_ms, self._overlay, context, bridge.name
             )
             if isinstance(outcome, Plan):
-                self._table.heard_elsewhere(message.session_id, monotonic_ms())
+                self._table.touch_by_id(message.session_id, monotonic_ms())
         origin = Origin(bridge.member_id, message.nonce, message.number)
         if isinstance(outcome, Plan):
             plan = outcome
-            plan.tell(encode_plan_note(origin, plan))
+            plan.attach_note(encode_plan_note(origin, plan))
         elif outcome == STALL:
             self.wait(request.session_id)
             return False
         else:
             answer = outcome if isinstance(outcome, Answer) else Answer(outcome, b"")
             plan = empty_plan()
-            plan.tell(encode_answer_note(origin, answer))
+            plan.attach_note(encode_answer_note(origin, answer))
         committer.submit(plan, request)
         return True
 

@@ -157,7 +157,7 @@ class EnsembleMode(Mode):
 
     def begin(self) -> None:
         member_id = self._store.member_id
-        self.state.owners.be(bridge_name(member_id))
+        self.state.owners.set_own_name(bridge_name(member_id))
         self.feed.begin(member_id)
         self.ensemble.join(self._messages)
         self._store.watch_leadership(RoleSwitch(self._store, self.role, (self._view, self._monitor)))

@@ -27,7 +27,7 @@ from zkbridge.config.quorum import peer_url
 from zkbridge.errors import BAD_ARGUMENTS, MARSHALLING_ERROR, NEW_CONFIG_NO_QUORUM, RECONFIG_IN_PROGRESS
 from zkbridge.jute.records import ReconfigRequest
 from zkbridge.jute.wire import JuteError
-from zkbridge.plan.reconfig import ConfigRefused, judge_reconfig, named_to_leave, read_config
+from zkbridge.plan.reconfig import ConfigRefused, leaving_lines, read_config, validate_reconfig
 from zkbridge.protocol.server_lines import ServerLine
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.connection import Connection
@@ -105,8 +105,8 @@ class Reconfiguration(Reconfigurer):
             asked = ReconfigRequest.decode(pending.frame, _BODY)
             await self._wait_for_true_record()
             config = self._replica.znodes[CONFIG_PATH]
-            wanted = judge_reconfig(asked, config, pending.credentials, self._voters_min)
-            named = named_to_leave(asked, config)
+            wanted = validate_reconfig(asked, config, pending.credentials, self._voters_min)
+            named = leaving_lines(asked, config)
             shown = read_config(config.data).lines
             is_leaving = await _patiently(lambda: self._change_members(wanted, named))
         except JuteError as error:

@@ -69,6 +69,6 @@ class EnsembleTouchReporter(EmbeddedTouchReporter):
             return
         now_ms = monotonic_ms()
         for session_id in report.session_ids:
-            self._table.heard_elsewhere(session_id, now_ms)
+            self._table.touch_by_id(session_id, now_ms)
         self._backend.renew_leases(report.session_ids)
         self._ensemble.send(member_id, encode_message(TouchesAcknowledged(report.stamp)))

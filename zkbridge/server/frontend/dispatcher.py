@@ -54,7 +54,7 @@ from zkbridge.server.writer.role import WriterTask
 from zkbridge.server.writes.callbacks import ClientBarrier, PipelineOwner, Reconfigurer
 from zkbridge.server.writes.local import WriteHandler
 from zkbridge.server.writes.planners import PLANNERS
-from zkbridge.sessions.credentials import AuthRules, authenticate, is_let_in, is_of_other_ensemble
+from zkbridge.sessions.credentials import AuthRules, authenticate, is_of_other_ensemble, meets_enforced_schemes
 from zkbridge.tree.replica import Replica
 
 _log = structlog.get_logger()
@@ -113,7 +113,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         assert session is not None
         if session.is_closing or not self._is_receiving:
             return  # Dropped without a reply, as in ZooKeeper. The connection is about to be closed.
-        if self._is_enforcing and not is_let_in(client.credentials, self._auth_rules):
+        if self._is_enforcing and not meets_enforced_schemes(client.credentials, self._auth_rules):
             self._receive_unknown(client, frames)
             return
         replica = self._replica
@@ -208,7 +208,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                 client.close_refused()
             if client.is_closing:
                 return
-            if is_let_in(client.credentials, self._auth_rules):
+            if meets_enforced_schemes(client.credentials, self._auth_rules):
                 if index + 1 < len(frames):
                     self.receive(client, frames[index + 1 :])
                 return

@@ -103,7 +103,7 @@ class SessionExpirer(WriterTask):
     def _ends(self, session_id: int) -> bool:
         """Returns whether this server is responsible for expiring the session."""
         record = self._overlay.replica.sessions.get(session_id)
-        return record is None or self._owners.ends(record.bridge)
+        return record is None or self._owners.is_responsible_for(record.bridge)
 
     def write_close(self, session_id: int) -> None:
         """Plans and submits the session's close, if it is still due."""
@@ -126,7 +126,7 @@ class SessionExpirer(WriterTask):
 
     def bridges_changed(self, live: frozenset[str]) -> None:
         """Gives each session of a server that has died a full timeout, so that its client can reconnect elsewhere."""
-        gone = self._owners.see(live)
+        gone = self._owners.update_live(live)
         if gone:
             now_ms = monotonic_ms()
             for record in self._overlay.replica.sessions.values():

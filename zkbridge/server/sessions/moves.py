@@ -104,7 +104,7 @@ class SessionMoves:
         context = server_context(self._keyspace, wall_ms())
         plan = plan_change_session(request.session_id, timeout_ms, self._overlay, context, self._owners.own)
         if isinstance(plan, Plan):
-            self._table.heard_elsewhere(request.session_id, monotonic_ms())
+            self._table.touch_by_id(request.session_id, monotonic_ms())
             self._committer.submit(plan, _Move(self, returning))
         else:
             client.abort()  # A plan in flight closes the session. It is decided when the client retries.

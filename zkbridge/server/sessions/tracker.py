@@ -20,7 +20,7 @@ from zkbridge.errors import ClientSentAway, ProtocolError
 from zkbridge.jute.records import ConnectRequest
 from zkbridge.jute.wire import JuteError
 from zkbridge.keyspace.keys import Keyspace
-from zkbridge.plan.plan import NOBODY, PendingWrite, Plan, PlanContext, server_context
+from zkbridge.plan.plan import IGNORE_OUTCOME, PendingWrite, Plan, PlanContext, server_context
 from zkbridge.plan.session import plan_change_session
 from zkbridge.protocol.replies import PASSWORD_BYTES, encode_connect_response, encode_session_expired
 from zkbridge.server.availability import Availability
@@ -151,7 +151,7 @@ class SessionTracker(SessionApplicant):
             own = self._owners.own
             plan = plan_change_session(session.session_id, session.timeout_ms, self._overlay, context, own)
             if isinstance(plan, Plan):
-                self._committer.submit(plan, NOBODY)
+                self._committer.submit(plan, IGNORE_OUTCOME)
         self._heard.hear(session.session_id)
         session.seen_from(client.peer_host, client.peer_port)
         self.log.reattached(session.session_id, session.peer, session.timeout_ms)
@@ -188,7 +188,7 @@ class SessionTracker(SessionApplicant):
 
     def be(self, server_id: int) -> None:
         """Sets the id that this server has claimed on an external etcd. It is the first byte of new session ids."""
-        self._owners.be(str(server_id))
+        self._owners.set_own_name(str(server_id))
         self._ids = SessionIds(server_id, wall_ms())
 
     # Changes in the replica
@@ -237,7 +237,7 @@ class SessionTracker(SessionApplicant):
         """Closes the connection of a session that has moved to another server. Its requests no longer take effect."""
         self._heard.forget(session_id)
         session = self._table.get(session_id)
-        holder = None if session is None else session.let_go()
+        holder = None if session is None else session.take_holder()
         if isinstance(holder, Connection) and not holder.is_leaving:
             self.log.disconnected(session_id, holder.peer)
             holder.abort()
@@ -252,7 +252,7 @@ class SessionTracker(SessionApplicant):
             self.log.expired(session_id, session.peer, session.timeout_ms, _count_deleted(changes))
         elif session.peer and not self.log.only_counts_closed():
             self.log.closed(session_id, session.peer, _count_deleted(changes))
-        holder = session.let_go()
+        holder = session.take_holder()
         # A client that sent closeSession gets its reply first. One whose session expired gets no packet.
         if isinstance(holder, Connection) and not holder.is_leaving:
             holder.abort()

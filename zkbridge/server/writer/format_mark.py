@@ -8,7 +8,7 @@ from zkbridge import opcodes
 from zkbridge.commit.committer import Committer
 from zkbridge.keyspace.keys import FORMAT_VERSION, Keyspace
 from zkbridge.keyspace.records import encode_format
-from zkbridge.plan.plan import NOBODY, Plan
+from zkbridge.plan.plan import IGNORE_OUTCOME, Plan
 from zkbridge.server.writer.role import WriterTask
 
 
@@ -29,7 +29,7 @@ class FormatMark(WriterTask):
         if self._is_missing and self._committer.can_submit:
             self._is_missing = False
             record = (self._keyspace.format_key, encode_format(FORMAT_VERSION), 0)
-            self._committer.submit(Plan(opcodes.SET_DATA, 0, None, [], [record], [], []), NOBODY)
+            self._committer.submit(Plan(opcodes.SET_DATA, 0, None, [], [record], [], []), IGNORE_OUTCOME)
 
     def writer_ended(self) -> None:
         pass

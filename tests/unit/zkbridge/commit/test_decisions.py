@@ -65,7 +65,7 @@ def test_a_step_whose_value_the_store_does_not_have_is_refused() -> None:
 def test_the_writer_makes_no_stat_for_another_bridges_answer() -> None:
     step = DataSet("/a", DATA, 7, 6)
     plan = Plan(opcodes.SET_DATA, -9, None, [step], [], [], [])
-    plan.tell(encode_plan_note(Origin(ASKER, 1, 2), plan))
+    plan.attach_note(encode_plan_note(Origin(ASKER, 1, 2), plan))
     outcome = decode_decision(plan.note, EVENTS, KEYSPACE, note_prefix_of(ASKER)).outcome
     assert isinstance(outcome, Plan) and isinstance(outcome.changes[0], DataSet)
     assert (step.wants_stat, outcome.changes[0].wants_stat) == (False, True)

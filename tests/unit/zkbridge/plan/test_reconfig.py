@@ -9,7 +9,7 @@ from zkbridge.keyspace.changes import changes_from_events
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.replacement import Replacement
 from zkbridge.plan.plan import Plan, PlanContext, encode_answer
-from zkbridge.plan.reconfig import ConfigRefused, judge_reconfig, plan_reconfig, read_config
+from zkbridge.plan.reconfig import ConfigRefused, plan_reconfig, read_config, validate_reconfig
 from zkbridge.protocol.server_lines import Membership
 from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
@@ -28,7 +28,7 @@ def replica_of_three(version: int = 5) -> Replica:
 
 def validate(request: ReconfigRequest, credentials: Credentials = SUPER) -> list[int]:
     config = replica_of_three().znodes[CONFIG_PATH]
-    return [line.server_id for line in judge_reconfig(request, config, credentials, 2)]
+    return [line.server_id for line in validate_reconfig(request, config, credentials, 2)]
 
 
 def test_servers_join_and_leave_or_are_replaced_by_a_full_list() -> None:

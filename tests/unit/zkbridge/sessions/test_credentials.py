@@ -8,8 +8,8 @@ from zkbridge.sessions.credentials import (
     client_infos,
     digest_id,
     initial_credentials,
-    is_let_in,
     is_of_other_ensemble,
+    meets_enforced_schemes,
     sasl_credentials,
 )
 from zkbridge.tree.acl import Credentials
@@ -152,11 +152,11 @@ def test_a_client_needs_an_identity_in_an_enforced_scheme() -> None:
     """Source: ZooKeeper AuthenticationHelper."""
     anonymous = initial_credentials(HOST, AuthRules())
     user = anonymous.with_id("digest", "u:h")
-    assert is_let_in(anonymous, AuthRules())
-    assert is_let_in(anonymous, AuthRules(enforced_schemes=frozenset({"ip", "digest"})))
+    assert meets_enforced_schemes(anonymous, AuthRules())
+    assert meets_enforced_schemes(anonymous, AuthRules(enforced_schemes=frozenset({"ip", "digest"})))
     rules = AuthRules(enforced_schemes=frozenset({"digest"}))
-    assert not is_let_in(anonymous, rules)
-    assert is_let_in(user, rules)
+    assert not meets_enforced_schemes(anonymous, rules)
+    assert meets_enforced_schemes(user, rules)
 
 
 @pytest.mark.parametrize(

@@ -49,9 +49,9 @@ def test_the_deepest_path_with_limits_covers_a_path() -> None:
         quotas.znode_created(f"/zookeeper/quota{path}/zookeeper_limits")
     quotas.znode_created("/zookeeper/quota/x/zookeeper_stats")
     paths = ("/a", "/a/b", "/a/b/c/d", "/ab", "/x", "/")
-    assert [quotas.path_over(path) for path in paths] == ["/a", "/a", "/a/b/c", "", "", ""]
+    assert [quotas.covering_path(path) for path in paths] == ["/a", "/a", "/a/b/c", "", "", ""]
     quotas.znode_deleted("/zookeeper/quota/a/zookeeper_limits")
-    assert quotas.path_over("/a/b") == ""
+    assert quotas.covering_path("/a/b") == ""
 
 
 def test_pending_warnings_and_violation_counters_are_bounded() -> None:

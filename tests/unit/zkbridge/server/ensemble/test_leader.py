@@ -11,7 +11,7 @@ from zkbridge import opcodes
 from zkbridge.commit.bridge_messages import OpenSession, WriteRequest
 from zkbridge.jute.records import RequestHeader, SetDataRequest
 from zkbridge.keyspace.keys import Keyspace
-from zkbridge.plan.plan import NOBODY, Plan
+from zkbridge.plan.plan import IGNORE_OUTCOME, Plan
 from zkbridge.server.ensemble.leader import IN_FLIGHT_MAX, ForwardedWrites
 from zkbridge.server.plan_rules import PlanRules
 from zkbridge.server.sessions.close_policy import ClosePolicy
@@ -72,7 +72,7 @@ def test_requests_wait_while_too_many_plans_are_in_flight(tmp_path: Path) -> Non
     async def script(world: World) -> None:
         writes = forwarded_writes(world)
         for _ in range(IN_FLIGHT_MAX):
-            world.bridge.committer.submit(Plan(opcodes.CHECK, 0, None, [], [], [], []), NOBODY)
+            world.bridge.committer.submit(Plan(opcodes.CHECK, 0, None, [], [], [], []), IGNORE_OUTCOME)
         writes.receive(ASKING, OpenSession(5, 1, 71, 1000, b""), 0)
         assert (world.bridge.committer.in_flight_count, writes.waiting_count) == (IN_FLIGHT_MAX, 1)
         world.backend.apply_all()

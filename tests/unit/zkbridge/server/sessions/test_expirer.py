@@ -6,7 +6,7 @@ from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.backend.interface import REFUSED_FENCE
 from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.keyspace.keys import Keyspace
-from zkbridge.plan.plan import NOBODY, Plan, server_context
+from zkbridge.plan.plan import IGNORE_OUTCOME, Plan, server_context
 from zkbridge.plan.session import plan_close_session
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.sessions.close_policy import ClosePolicy
@@ -51,7 +51,7 @@ def test_a_close_that_a_deposed_writer_did_not_get_through_is_forgotten(is_its_o
     if not is_its_own:
         plan = plan_close_session(SESSION, overlay, server_context(keyspace, 0))
         assert isinstance(plan, Plan)
-        committer.submit(plan, NOBODY)
+        committer.submit(plan, IGNORE_OUTCOME)
     for tick in range(6):
         closer.expire(began_ms + tick * TICK_MS)
     (close,) = backend.tokens
