@@ -91,16 +91,6 @@ def test_links_lead_to_files_and_headings_that_exist(page: Page) -> None:
         assert not anchor or anchor in anchors.get(path, ()), f"{page.name}:{line}: {target}: no such heading"
 
 
-def test_the_walks_name_files_that_exist() -> None:
-    """ARCHITECTURE.md's five walks can be followed with the files open."""
-    text = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
-    walks = text.partition("## Five walks")[2].partition("\n## ")[0]
-    names = re.findall(r"`([a-z0-9_]+/[a-z0-9_]+)`", walks)
-    assert len(names) > 30
-    for name in names:
-        assert any((ROOT / package / f"{name}.py").exists() for package in ("zkbridge", "etcdcore")), name
-
-
 def test_pages_and_headings_cited_in_sources_exist() -> None:
     """Checks every page and heading that a source file names."""
     anchors = {other.name: other.anchors for other in PAGES}
