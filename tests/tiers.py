@@ -49,7 +49,7 @@ TEST = (
             *_in("integration/durability", "test_bridge_kill.py test_kill.py test_bridge_ledger.py test_damage.py"),
             *_in("integration/packaging", "test_compiled_sources.py test_failures.py"),
         ],
-        without=_in("integration/abuse", "test_endings.py test_crowds.py"),
+        without=_in("integration/abuse", "test_endings.py test_many_connections.py"),
         scale=SHORT,
         is_compiled=False,
     ),
@@ -110,7 +110,7 @@ LONG = (
     Part("external", ["integration/external"], peers=["zookeeper", "kafka", "etcd", "etcd-old", "client-suites"]),
     Part(
         "external-differential",
-        ["integration/conformance/test_differential.py"],
+        ["integration/conformance/differential/test_differential.py"],
         peers=["zookeeper", "etcd"],
         # The test compares the order of zxids, and unrelated writes share one when they are merged.
         environment={**EXTERNAL, "ZKBRIDGE_ETCD_MERGE": "false"},

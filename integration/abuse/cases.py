@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from integration.abuse.connection import ANYONE, PING, create, get_data, request, set_data
-from integration.conformance import wire
-from integration.conformance.wire import buffer, flag, frame, i32, i64, multi_header, vector
+from integration.conformance.client import wire
+from integration.conformance.client.wire import buffer, flag, frame, i32, i64, multi_header, vector
 
 FRAME_BYTES_MAX = 0xFFFFF
 HUGE = 60 * 1024 * 1024

@@ -6,8 +6,8 @@ import struct
 from types import TracebackType
 from typing import Self
 
-from integration.conformance import wire
-from integration.conformance.frame_socket import REPLY_TIMEOUT_S, Closed, FrameSocket
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import REPLY_TIMEOUT_S, Closed, FrameSocket
 
 PING = wire.frame(wire.i32(wire.XID_PING) + wire.i32(wire.PING))
 ANYONE = wire.acl_vector([(31, b"world", b"anyone")])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from integration.abuse.cases import Case
 from integration.abuse.connection import RawConnection, request
-from integration.conformance import wire
-from integration.conformance.frame_socket import Closed
-from integration.conformance.wire import Cursor
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import Closed
+from integration.conformance.client.wire import Cursor
 
 BODY_SUMMED_MAX = 60
 KNOCK_XID = 0x5A5A5A5A

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from integration.abuse.connection import ANYONE, RawConnection, create, request
-from integration.conformance import wire
-from integration.conformance.frame_socket import Closed
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import Closed
 from integration.peers.process import ask_four_letters
 
 PARENT = b"/wide"

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from integration.abuse.connection import RawConnection, get_data, set_data
-from integration.conformance.frame_socket import Closed
+from integration.conformance.client.frame_socket import Closed
 from integration.peers.process import ask_four_letters
 from integration.peers.servers import ZooKeeperServer
 from tests.waiting import wait_until

@@ -12,7 +12,7 @@ from integration.abuse.cases import CASES, FAMILIES
 from integration.abuse.connection import RawConnection, request
 from integration.abuse.endings import CLOSE_TIMEOUT_S, KNOCK, differs, play
 from integration.abuse.probe import watch_over
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.peers.servers import RealZooKeeper, ZooKeeperServer
 
 KNOWN_DIFFERENCES = {

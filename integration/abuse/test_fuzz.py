@@ -9,8 +9,8 @@ from integration.abuse.cases import PATH_OPCODES, rest_of
 from integration.abuse.connection import RawConnection, request
 from integration.abuse.memory import PeakMemory
 from integration.abuse.probe import watch_over
-from integration.conformance import wire
-from integration.conformance.frame_socket import Closed
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import Closed
 from integration.peers.servers import Bridge, ZooKeeperServer
 from tests.scale import scaled
 

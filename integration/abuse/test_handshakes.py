@@ -10,7 +10,7 @@ from typing import Final
 import pytest
 
 from integration.abuse.memory import PeakMemory
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client.raw_client import RawClient
 from integration.peers.process import ask_four_letters, free_port
 from integration.peers.servers import Bridge
 from integration.peers.tls import Stores

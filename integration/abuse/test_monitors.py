@@ -10,9 +10,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from integration.conformance import wire
-from integration.conformance.monitored import SESSION_TIMEOUT_MS, Monitored, monitored
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client import wire
+from integration.conformance.client.raw_client import RawClient
+from integration.conformance.monitoring.monitored import SESSION_TIMEOUT_MS, Monitored, monitored
 from integration.peers.servers import Bridge
 
 WATCHES = 60_000

@@ -1,7 +1,7 @@
-"""Unchanged clients on an ensemble of ours: what they have for ensembles only.
+"""Runs unmodified clients against a zkbridge ensemble, for the features that only an ensemble has.
 
-What errors and words say is compared with ZooKeeper by `integration.conformance.test_quorum`; what kazoo's recipes
-promise under many more faults is judged by `integration.faults`.
+`integration.conformance.ensemble` compares errors and four-letter words with ZooKeeper's.
+`integration.faults` checks kazoo's recipes under many more faults.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from kazoo.client import KazooClient
 
 from etcdcore.client import EtcdError, connect
 from etcdcore.client.admin import Members
-from integration.conformance import wire
-from integration.conformance.raw_client import EPHEMERAL, RawClient
+from integration.conformance.client import wire
+from integration.conformance.client.raw_client import EPHEMERAL, RawClient
 from integration.peers.client_suites import kazoo_suite
 from integration.peers.client_suites.suite_servers import is_full_run
 from integration.peers.kazoo_session import connected

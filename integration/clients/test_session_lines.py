@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from integration.conformance import wire
-from integration.conformance.raw_client import EPHEMERAL, NO_PASSWORD, RawClient
-from integration.conformance.wire import connect_request
+from integration.conformance.client import wire
+from integration.conformance.client.raw_client import EPHEMERAL, NO_PASSWORD, RawClient
+from integration.conformance.client.wire import connect_request
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 

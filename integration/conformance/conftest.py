@@ -8,10 +8,10 @@ from contextlib import suppress
 
 import pytest
 
-from integration.conformance import wire
-from integration.conformance.frame_socket import Closed
-from integration.conformance.raw_client import RawClient, Stat
-from integration.conformance.script import SUPER_DIGEST
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import Closed
+from integration.conformance.client.raw_client import RawClient, Stat
+from integration.conformance.differential.script import SUPER_DIGEST
 from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
 
 TICK_MS = 500

@@ -16,7 +16,7 @@ import struct
 from collections.abc import Iterator
 from typing import Final
 
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.durability.bridge_ledger import (
     EPHEMERAL,
     OK,

@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from integration.conformance import wire
+from integration.conformance.client import wire
 
 OK: Final = 0
 NO_NODE: Final = -101

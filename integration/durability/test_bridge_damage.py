@@ -14,7 +14,7 @@ import pytest
 from etcdcore.mvcc.engine import TABLE_NAMES
 from etcdcore.storage.synced_state import SYNCED_FILE_NAME
 from integration.abuse.connection import RawConnection, create, get_data, request
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 

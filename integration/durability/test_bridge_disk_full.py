@@ -11,8 +11,8 @@ from typing import Final
 import pytest
 
 from integration.abuse.connection import PING, RawConnection, create, get_data, set_data
-from integration.conformance import wire
-from integration.conformance.frame_socket import Closed
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import Closed
 from integration.durability.small_disk import fill, mounted
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until

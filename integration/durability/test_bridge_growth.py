@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 from integration.abuse.connection import RawConnection, create, get_data, set_data
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 

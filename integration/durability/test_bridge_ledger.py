@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.durability.bridge_ledger import OK, Ledger, LedgerBroken, Request, Seen, Step
 
 ROOT = "/c"

@@ -11,7 +11,7 @@ from typing import Final
 import pytest
 
 from integration.abuse.connection import PING, RawConnection, create, request
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 

@@ -19,7 +19,7 @@ from etcdcore.storage.wal import Wal
 from etcdcore.storage.write_back import check_write_back
 from etcdcore.types import LogIndex
 from integration.abuse.connection import RawConnection, create, get_data
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.durability.small_disk import ThinDisk, mounted
 from integration.peers.requirements import require_program
 from integration.peers.servers import Bridge

@@ -9,7 +9,7 @@ from typing import Final
 import pytest
 
 from integration.abuse.connection import RawConnection, create, get_data, set_data
-from integration.conformance import wire
+from integration.conformance.client import wire
 from integration.durability.small_disk import mounted
 from integration.etcd.snapshot.tools import etcdcore, restore_flags
 from integration.peers.etcd import Etcdctl, OurEtcd

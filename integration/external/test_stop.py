@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from integration.conformance import wire
-from integration.conformance.frame_socket import Closed
-from integration.conformance.raw_client import RawClient, create_body
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import Closed
+from integration.conformance.client.raw_client import RawClient, create_body
 from integration.external.test_bridges import LIMIT_S, connect
 from integration.peers.etcd import RealEtcd
 from integration.peers.external import ExternalBridge

@@ -19,7 +19,13 @@ ROOT = Path(__file__).parents[2]
 RECIPES = "integration/clients/test_kazoo_recipes.py::test_"
 KAFKA = "integration/kafka/test_kafka.py::test_"
 SUITES = {
-    "differential": ["integration/conformance/test_differential.py", "--operations", "600", "-k", "same_script"],
+    "differential": [
+        "integration/conformance/differential/test_differential.py",
+        "--operations",
+        "600",
+        "-k",
+        "same_script",
+    ],
     "kazoo": [
         f"{RECIPES}a_lock_is_held_across_a_restart_and_then_passes_on",
         f"{RECIPES}queues_keep_their_entries_and_their_order",

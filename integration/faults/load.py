@@ -16,9 +16,9 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
-from integration.conformance import wire
-from integration.conformance.frame_socket import Closed
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client import wire
+from integration.conformance.client.frame_socket import Closed
+from integration.conformance.client.raw_client import RawClient
 from integration.faults.clients import TIMEOUT_MS, Address, Doors, RealClient, RealTime
 from integration.faults.judge import judge_history
 from tests.simulation.harness.zookeeper.checkers import check_final

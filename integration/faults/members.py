@@ -16,8 +16,8 @@ from typing import ClassVar, Final
 
 import psutil
 
-from integration.conformance.frame_socket import Closed
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client.frame_socket import Closed
+from integration.conformance.client.raw_client import RawClient
 from integration.faults.disk import Disk
 from integration.faults.network import Host
 from integration.peers import golang

@@ -3,8 +3,8 @@
 import base64
 import hashlib
 
-from integration.conformance import wire
-from integration.conformance.raw_client import (
+from integration.conformance.client import wire
+from integration.conformance.client.raw_client import (
     CONTAINER,
     EPHEMERAL,
     EPHEMERAL_SEQUENTIAL,

@@ -11,7 +11,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client.raw_client import RawClient
 from integration.peers.build import our_python
 from integration.peers.etcd import RANGE, RANGE_REQUEST
 from integration.peers.process import ask_four_letters, free_port

@@ -12,8 +12,8 @@ from click.testing import CliRunner
 from etcdcore.cli import main as etcd_cli
 from etcdcore.cli.subcommands import commands
 from etcdcore.config.flags import table
-from integration.conformance import wire
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client import wire
+from integration.conformance.client.raw_client import RawClient
 from integration.peers.build import our_python
 from integration.peers.process import ChildProcess, ask_four_letters, free_port
 from integration.peers.tls import Stores

@@ -2,7 +2,7 @@
 
 from contextlib import ExitStack
 
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client.raw_client import RawClient
 from integration.peers.process import free_port
 from integration.peers.quorum import OurMember, server_line
 from tests.waiting import wait_until

@@ -10,7 +10,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import ConnectionLoss, NoNodeError, SessionExpiredError
 
 from etcdcore.client import Client, connect
-from integration.conformance.raw_client import RawClient
+from integration.conformance.client.raw_client import RawClient
 from integration.peers.etcd import Etcdctl, OurEtcd
 from integration.peers.process import free_port
 from tests.waiting import wait_until

@@ -333,7 +333,7 @@ def test_isro_is_answered_in_read_only_mode() -> None:
     assert config_of("clientPort=1\nreadonlymode.enabled=true").whitelist == {"srvr", "isro"}
 
 
-# These cases mirror what integration/conformance/test_config_files.py observes on a real ZooKeeper.
+# These cases mirror what integration/conformance/config/test_config_files.py observes on a real ZooKeeper.
 
 ONE = "server.1=localhost:2888:3888;2181"
 THREE = (

@@ -123,7 +123,7 @@ def test_an_unknown_key_is_a_warning_that_names_it() -> None:
     ],
 )
 def test_a_value_is_refused_where_zookeeper_refuses_it(line: str, refusal: str) -> None:
-    """integration/conformance/test_config_values.py compares values with ZooKeeper's own parser."""
+    """integration/conformance/config/test_config_values.py compares values with ZooKeeper's own parser."""
     refusals = read_zoo_cfg(line).refusals
     assert len(refusals) == (1 if refusal else 0)
     assert not refusal or refusals[0].startswith(refusal)

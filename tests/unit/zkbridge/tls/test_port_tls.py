@@ -1,6 +1,6 @@
 """Tests which clients a TLS port accepts, using in-memory handshakes.
 
-integration/conformance/test_tls.py compares the behaviour with a real ZooKeeper.
+integration/conformance/security/test_tls.py compares the behaviour with a real ZooKeeper.
 """
 
 import os

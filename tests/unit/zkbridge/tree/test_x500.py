@@ -1,4 +1,4 @@
-"""Tests X.500 names in Java's format. integration/conformance/test_x500_names.py compares with a real JVM."""
+"""Tests X.500 names in Java's format. integration/conformance/security/test_x500_names.py compares with a real JVM."""
 
 import pytest
 from cryptography import x509

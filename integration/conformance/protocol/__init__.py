@@ -1,0 +1,1 @@
+"""Runs the edge cases of the client protocol (docs/zookeeper-protocol.md) on zkbridge and on ZooKeeper."""

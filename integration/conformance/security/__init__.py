@@ -1,0 +1,1 @@
+"""Compares TLS and SASL authentication on zkbridge and on ZooKeeper."""
