@@ -154,11 +154,11 @@ def _log_etcd_port(addresses: list[str]) -> None:
     _log.info("etcd_port_opened", etcd_addr=addresses)
 
 
-def _leaves(errors: BaseExceptionGroup[BaseException]) -> list[BaseException]:
+def _flatten(errors: BaseExceptionGroup[BaseException]) -> list[BaseException]:
     """Returns the exceptions in a group, with nested groups flattened."""
     found: list[BaseException] = []
     for error in errors.exceptions:
-        found += _leaves(error) if isinstance(error, BaseExceptionGroup) else [error]
+        found += _flatten(error) if isinstance(error, BaseExceptionGroup) else [error]
     return found
 
 
@@ -171,7 +171,7 @@ def run(config: Config) -> int:
         uvloop.run(_serve(config))
     except* (BackendError, ConfigError, KeyspaceError, OSError) as group:
         status = 1
-        for error in _leaves(group):
+        for error in _flatten(group):
             _log.error(
                 "server_failed", reason=with_own_flags(str(error), has_server_lines=config.quorum_peer is not None)
             )

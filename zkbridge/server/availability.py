@@ -16,19 +16,19 @@ class Availability:
     - `new_connections_reason` refuses connect requests only. Connected clients are still served.
     """
 
-    __slots__ = ("_offers_read_only", "is_read_only", "newcomers_reason", "reason")
+    __slots__ = ("_offers_read_only", "is_read_only", "new_connections_reason", "reason")
 
     def __init__(self, *, offers_read_only: bool = False) -> None:
         self._offers_read_only: Final = offers_read_only
         self.reason = STARTING
         self.is_read_only = False
-        self.newcomers_reason = ""
+        self.new_connections_reason = ""
 
     def change(self, reason: str) -> None:
         """Refuses clients for this reason, or serves them if it is empty."""
         self.reason = reason
         self.is_read_only = reason != "" and self._offers_read_only
 
-    def change_for_newcomers(self, reason: str) -> None:
+    def change_for_new_connections(self, reason: str) -> None:
         """Refuses connect requests for this reason, or accepts them if it is empty."""
-        self.newcomers_reason = reason
+        self.new_connections_reason = reason

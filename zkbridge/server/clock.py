@@ -5,7 +5,7 @@ from typing import Final
 
 # Compiled code reads a module's constant without a dictionary lookup, which was almost a third of each call.
 _monotonic_ns: Final = monotonic_ns
-_wall_ns: Final = time_ns
+_wall_clock_ns: Final = time_ns
 
 
 def monotonic_ms() -> int:
@@ -15,4 +15,4 @@ def monotonic_ms() -> int:
 
 def wall_ms() -> int:
     """Returns the Unix time in milliseconds, for ctime and mtime. No timeout uses it."""
-    return _wall_ns() // 1_000_000
+    return _wall_clock_ns() // 1_000_000

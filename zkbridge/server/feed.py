@@ -36,8 +36,8 @@ from zkbridge.watches.table import WatchTable
 
 _log = structlog.get_logger()
 
-CURE_FOREIGN_WRITE: Final = (
-    "an etcd client wrote below the bridge's prefix: set or delete that znode by a ZooKeeper client, or mend the key"
+REMEDY_FOREIGN_WRITE: Final = (
+    "an etcd client wrote below zkbridge's prefix: set or delete the znode with a ZooKeeper client, or repair the key"
 )
 
 
@@ -53,12 +53,12 @@ class RevisionFeed(RevisionSink):
         self._connections: Final[OpenConnections] = state.connections
         self._statistics: Final[ServerStatistics] = state.statistics
         self._committer: Final = committer
-        self._keeper: Final = tracker
+        self._tracker: Final = tracker
         self._parents: Final = parents
         self.held: list[Callable[[], None]] | None = []
         """The notifications that wait until the replica is loaded, or None once it is."""
         self._replacement: Replacement | None = None
-        self._has_told_foreign = False
+        self._has_logged_foreign = False
         self.is_ending = False
         self._decided: asyncio.Event | None = None
         self._awaited_sequence = 0
@@ -77,8 +77,8 @@ class RevisionFeed(RevisionSink):
         """
         self._fence_seen(fence_value)
         held, self.held = self.held, None
-        for tell in held or []:
-            tell()
+        for notify in held or []:
+            notify()
 
     def writes_applied(self, revision: int, tokens: list[WriteToken]) -> None:
         plans: list[Plan] = []
@@ -87,7 +87,7 @@ class RevisionFeed(RevisionSink):
                 self._apply(revision, token.changes)
                 self._committer.plan_applied(token)
                 if token.opcode <= opcodes.CREATE_SESSION:
-                    self._keeper.changes_applied(token.changes)
+                    self._tracker.changes_applied(token.changes)
                 plans.append(token)
             else:
                 self._replica.apply(revision, [])
@@ -106,23 +106,23 @@ class RevisionFeed(RevisionSink):
             self._replica.apply(revision, [])
 
     def _apply_events(self, revision: int, events: list[StoreEvent], is_reloaded: bool) -> None:
-        strange: list[str] = []
+        anomalies: list[str] = []
         foreign_keys: list[bytes] = []
-        changes = changes_from_events(events, self._replica, self._keyspace, strange, foreign_keys)
-        if not is_reloaded and not self._accept_events(revision, events, strange):
+        changes = changes_from_events(events, self._replica, self._keyspace, anomalies, foreign_keys)
+        if not is_reloaded and not self._accept_events(revision, events, anomalies):
             return
-        if foreign_keys and not self._has_told_foreign:
+        if foreign_keys and not self._has_logged_foreign:
             # Only the first key is logged, since the etcd client may have written very many.
-            self._has_told_foreign = True
+            self._has_logged_foreign = True
             _log.warning("foreign_key_left_alone", key=repr(foreign_keys[0]), revision=revision)
-        for reason in strange:
-            _log.error("foreign_write_ignored", reason=reason, revision=revision, cure=CURE_FOREIGN_WRITE)
+        for reason in anomalies:
+            _log.error("foreign_write_ignored", reason=reason, revision=revision, cure=REMEDY_FOREIGN_WRITE)
         unsettled = unsettled_parents(changes, self._replica, is_reloaded)
         self._apply(revision, changes)
-        self._keeper.changes_applied(changes)
+        self._tracker.changes_applied(changes)
         self._parents.add(unsettled)
 
-    def _accept_events(self, revision: int, events: list[StoreEvent], strange: list[str]) -> bool:
+    def _accept_events(self, revision: int, events: list[StoreEvent], anomalies: list[str]) -> bool:
         """Returns whether the revision may be applied. `anomalies` describes the events that do not fit the tree."""
         return True
 
@@ -152,7 +152,7 @@ class RevisionFeed(RevisionSink):
             self.held.append(partial(self.state_replaced, revision))
             return
         replacement, self._replacement = self._replacement, None
-        assert replacement is not None, "a tree without any key has no format"
+        assert replacement is not None, "state_read comes first, since every tree has a format key"
         events = replacement.finish(revision)
         _log.warning("tree_read_anew", keys_changed=len(events), revision=revision, zxid=hex(self._replica.zxid))
         self._apply_events(revision, events, is_reloaded=True)

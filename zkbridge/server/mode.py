@@ -98,13 +98,13 @@ class Mode(ABC):
         self.expirer: Final = expirer
         self.parents: Final = parents
         self.tracker: Final = SessionTracker(
-            desk=session_opener,
-            heard=touches,
+            opener=session_opener,
+            touches=touches,
             committer=committer,
             overlay=overlay,
             replica=state.replica,
             table=state.sessions,
-            closer=expirer,
+            expirer=expirer,
             owners=state.owners,
             availability=state.availability,
             keyspace=state.keyspace,
@@ -116,8 +116,8 @@ class Mode(ABC):
             backend=backend,
             replica=state.replica,
             reads=ReadRequests(state.replica, state.watches, state.statistics.reads),
-            desk=write_handler,
-            keeper=self.tracker,
+            write_handler=write_handler,
+            tracker=self.tracker,
             auth_rules=state.auth_rules,
             sasl=SaslHandler(config.sasl, state.auth_rules),
             statistics=state.statistics,

@@ -29,9 +29,9 @@ class StoreOutage:
             "store_out_of_reach",
             reason=reason,
             is_read_only=self._availability.is_read_only,
-            cure="clients can go on with other servers; look at those that keep the store",
+            cure="clients can use other servers; check the store's members and the network between them",
         )
-        self._connections.cut()
+        self._connections.disconnect_all()
 
     def end(self) -> None:
         """Accepts clients again. Read-only clients are disconnected: they can write now, or have expired."""
@@ -39,4 +39,4 @@ class StoreOutage:
         self._availability.change("")
         _log.warning("store_back_in_reach")
         if was_read_only:
-            self._connections.cut()
+            self._connections.disconnect_all()

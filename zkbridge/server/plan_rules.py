@@ -19,8 +19,8 @@ class PlanRules:
         self.acl_schemes: Final = acl_schemes
         self.any_sasl_user: Final = any_sasl_user
 
-    def credentials_here(self, told: Credentials) -> Credentials:
+    def credentials_here(self, forwarded: Credentials) -> Credentials:
         """Returns the credentials of a forwarded request with this server's `any_sasl_user` setting applied."""
         if not self.any_sasl_user:
-            return told
-        return Credentials(told.added, told.is_super, self.any_sasl_user)
+            return forwarded
+        return Credentials(forwarded.added, forwarded.is_super, self.any_sasl_user)

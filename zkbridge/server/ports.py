@@ -34,9 +34,9 @@ class ServerPorts:
         self.listener: Final = Listener(
             connections=state.connections,
             dispatcher=mode.dispatcher,
-            keeper=mode.tracker,
+            tracker=mode.tracker,
             watches=state.watches,
-            desk=LiveFourLetterHandler(self.status, config.whitelist),
+            four_letter=LiveFourLetterHandler(self.status, config.whitelist),
             statistics=state.statistics,
             auth_rules=state.auth_rules,
             frame_bytes_max=config.jute_maxbuffer,
@@ -70,16 +70,16 @@ class ServerPorts:
                 else:
                     host, port = await self.listener.listen(*wanted)
             except OSError as error:
-                cure = "--client-addr (in a zoo.cfg clientPort, clientPortAddress, server.N)"
-                raise _unavailable(config.client_host, config.client_port, cure, error) from error
+                remedy = "--client-addr (in a zoo.cfg clientPort, clientPortAddress, server.N)"
+                raise _unavailable(config.client_host, config.client_port, remedy, error) from error
             self._state.connections.opened_at(port)
             addresses.append(f"{host}:{port}")
         if tls_listener is not None and tls is not None and tls.port is not None:
             try:
                 addresses.append(f"{await tls_listener.open(group, self.listener, config.client_backlog)} with TLS")
             except OSError as error:
-                cure = "--secure-client-addr (in a zoo.cfg secureClientPort, secureClientPortAddress)"
-                raise _unavailable(tls.host, tls.port, cure, error) from error
+                remedy = "--secure-client-addr (in a zoo.cfg secureClientPort, secureClientPortAddress)"
+                raise _unavailable(tls.host, tls.port, remedy, error) from error
         return ", ".join(addresses)
 
     def stop_accepting(self) -> None:
@@ -106,9 +106,9 @@ def _new_tls_listener(state: ServerState) -> TlsListener | None:
     return TlsListener(state.config.tls, state.auth_rules, state.statistics)
 
 
-def _unavailable(host: str, port: int, cure: str, error: OSError) -> OSError:
+def _unavailable(host: str, port: int, remedy: str, error: OSError) -> OSError:
     reason = error.strerror or error
-    return OSError(f"clients can't be served at {host or '*'}:{port}: {reason}; give another address by {cure}")
+    return OSError(f"clients can't be served at {host or '*'}:{port}: {reason}; give another address by {remedy}")
 
 
 def _connections_max(configured: int) -> int:

@@ -42,7 +42,7 @@ async def start(mode: Mode, stop: asyncio.Event) -> bool:
     was_read_only = state.availability.is_read_only
     state.availability.change("")
     if was_read_only:
-        state.connections.cut()  # Read-only clients reconnect, and can then write.
+        state.connections.disconnect_all()  # Read-only clients reconnect, and can then write.
     gc.collect()
     gc.freeze()
     return True
@@ -74,7 +74,7 @@ async def _wait_writable(mode: Mode, stop: asyncio.Event) -> bool:
                 getattr(_log, report.level)(
                     report.event,
                     reason=report.reason,
-                    cure=report.cure,
+                    cure=report.remedy,
                     waited_ms=monotonic_ms() - started_ms,
                     free_bytes=_free_bytes(mode.state.config.data_dir),
                 )

@@ -11,7 +11,7 @@ from tests.simulation.ensemble.bridged import BridgedMachine
 from tests.simulation.ensemble.variants.availability import ELECTION_S, Availability
 from tests.simulation.ensemble.variants.stale_reads import PAUSE_S, StaleReads
 from tests.simulation.harness.disk import LATENCY_S
-from zkbridge.server.ensemble.quorum_monitor import PATIENCE_ELECTIONS
+from zkbridge.server.ensemble.quorum_monitor import NO_LEADER_ELECTIONS
 
 BOUND_S = 9 * ELECTION_S
 """The documented bound on the staleness of a read."""
@@ -39,7 +39,7 @@ def test_a_server_whose_disk_is_full_disconnects_its_clients_when_the_others_wri
     scenario = StaleReads(1, fill, LONG_S)
     scenario.run()
     assert scenario.connections == 2, "the reader was disconnected once"
-    assert PATIENCE_ELECTIONS * ELECTION_S - 2 * PAUSE_S < scenario.oldest_read_s() < BOUND_S
+    assert NO_LEADER_ELECTIONS * ELECTION_S - 2 * PAUSE_S < scenario.oldest_read_s() < BOUND_S
 
 
 def test_a_partitioned_server_stops_serving_reads() -> None:
@@ -183,5 +183,5 @@ def test_a_server_with_a_very_slow_disk_disconnects_clients_only_when_their_read
         assert scenario.oldest_read_s() < BOUND_S
         if scenario.connections > 1:
             # The margin allows for the reader and the writer each acting only once in PAUSE_S.
-            assert scenario.oldest_read_s() > PATIENCE_ELECTIONS * ELECTION_S - 2 * PAUSE_S
+            assert scenario.oldest_read_s() > NO_LEADER_ELECTIONS * ELECTION_S - 2 * PAUSE_S
     assert were_disconnected == {False, True}, "the seeds fall on both sides of the limit"

@@ -84,13 +84,13 @@ class Connection(Watcher, SessionHolder):
     """
 
     __slots__ = (
-        "_audience",
         "_backlog",
         "_dirty",
+        "_is_connect_answered",
         "_is_done_reading",
-        "_is_greeted",
+        "_is_slice_over",
         "_is_throttled",
-        "_is_turn_over",
+        "_listener",
         "_response_sizes",
         "_stream",
         "connected_ms",
@@ -116,25 +116,25 @@ class Connection(Watcher, SessionHolder):
 
     def __init__(
         self,
-        audience: ConnectionListener,
+        listener: ConnectionListener,
         dirty: list[Connection],
         frame_bytes_max: int,
         intake: Intake,
         response_sizes: ResponseSizes,
         is_secure: bool = False,
     ) -> None:
-        self._audience: Final = audience
+        self._listener: Final = listener
         self._dirty: Final = dirty
         self._stream: Final = ClientStream(frame_bytes_max)
         self._response_sizes: Final = response_sizes
         self._backlog: deque[bytes] | None = None
         self._is_done_reading = False
-        self._is_greeted = False
+        self._is_connect_answered = False
         self.is_peer_full = False
         self.is_read_only = False
         self.is_secure: Final = is_secure
         self._is_throttled = False
-        self._is_turn_over = False
+        self._is_slice_over = False
         self.transport: asyncio.Transport | None = None
         self.output: list[bytes] = []
         self.pipeline: Final = Pipeline(intake)
@@ -203,7 +203,7 @@ class Connection(Watcher, SessionHolder):
         peer = transport.get_extra_info("peername")
         if isinstance(peer, tuple):
             self.peer_host, self.peer_port = host_of_java(str(peer[0])), int(peer[1])
-        self._audience.client_connected(self)
+        self._listener.client_connected(self)
 
     def data_received(self, data: bytes) -> None:
         if self.is_closing or self._is_done_reading:
@@ -217,7 +217,7 @@ class Connection(Watcher, SessionHolder):
                 # Only the first frame can have begun in an earlier read.
                 self._pass_on(frames, len(frames[0]) + len(data) + REQUEST_COST * len(frames))
             elif stream.four_letter_word is not None:
-                self._audience.four_letter_word_received(self, stream.four_letter_word, stream.mask)
+                self._listener.four_letter_word_received(self, stream.four_letter_word, stream.mask)
         except ProtocolError as error:
             self.end_violated(error)
             return
@@ -231,7 +231,7 @@ class Connection(Watcher, SessionHolder):
             self._backlog = deque(frames)
             self._pass_on_backlog()
         else:
-            self._audience.frames_received(self, frames)
+            self._listener.frames_received(self, frames)
             self._check_next_length()
 
     def _pass_on_backlog(self) -> None:
@@ -247,7 +247,7 @@ class Connection(Watcher, SessionHolder):
             while backlog and cost < STEP_COST:
                 frames.append(backlog.popleft())
                 cost += REQUEST_COST + len(frames[-1])
-            self._audience.frames_received(self, frames)
+            self._listener.frames_received(self, frames)
         self._backlog = None
         self._check_next_length()
 
@@ -267,10 +267,10 @@ class Connection(Watcher, SessionHolder):
 
     def _end_input(self) -> None:
         if self._dirty:
-            self._audience.flush_dirty()
+            self._listener.flush_dirty()
         if self.output:
             self.flush()
-        if self.pipeline.has_to_wait():
+        if self.pipeline.must_pause_reading():
             self.throttle()
 
     def eof_received(self) -> bool:
@@ -281,40 +281,40 @@ class Connection(Watcher, SessionHolder):
         self.is_closing = True
         self.pipeline.clear()
         self.output.clear()
-        self._audience.client_disconnected(self)
+        self._listener.client_disconnected(self)
 
     def pause_writing(self) -> None:
-        self._is_turn_over = False
+        self._is_slice_over = False
         self.is_peer_full = True
         self.throttle()
 
     def resume_writing(self) -> None:
         self.is_peer_full = False
-        self._audience.client_writable(self)
+        self._listener.client_writable(self)
 
-    def end_turn(self) -> None:
+    def end_slice(self) -> None:
         """Sends the queued replies, and pauses the pipeline until the slicer has time for it."""
         self.flush()
         if not self.is_peer_full and not self.is_closing:
             self.is_peer_full = True
-            self._is_turn_over = True
-            current_slicer().defer(self._begin_turn)
+            self._is_slice_over = True
+            current_slicer().defer(self._begin_slice)
 
     def has_time(self) -> bool:
         """Returns whether the slicer has time for a slice of long work. If it has none, calls `end_slice`."""
         if current_slicer().has_time():
             return True
-        self.end_turn()
+        self.end_slice()
         return False
 
-    def _begin_turn(self) -> None:
-        if self._is_turn_over:  # Otherwise the socket has filled up, and the transport calls `resume_writing`.
-            self._is_turn_over = False
+    def _begin_slice(self) -> None:
+        if self._is_slice_over:  # Otherwise the socket has filled up, and the transport calls `resume_writing`.
+            self._is_slice_over = False
             self.resume_writing()
 
     def established(self) -> None:
         """Processes the frames that followed the connect request, now that the session exists."""
-        self._audience.session_established(self)
+        self._listener.session_established(self)
         frames, self.early_frames = self.early_frames, []
         self.resume_if_drained()
         if self._backlog is not None:
@@ -351,11 +351,11 @@ class Connection(Watcher, SessionHolder):
             output.clear()
             return
         self.counts.note_sent(len(output))
-        if self._is_greeted:
+        if self._is_connect_answered:
             self._response_sizes.note_frames(output)
         elif self.session is not None:
             # As in ZooKeeper, the connect response and the replies to four-letter words are not counted.
-            self._is_greeted = True
+            self._is_connect_answered = True
             self._response_sizes.note_frames(output[1:])
         data = output[0] if len(output) == 1 else b"".join(output)
         transport.write(data)
@@ -383,7 +383,7 @@ class Connection(Watcher, SessionHolder):
             and not self.is_peer_full
             and not self._is_done_reading
             and self._backlog is None
-            and self.pipeline.may_go_on()
+            and self.pipeline.may_resume_reading()
             and self.transport is not None
             and not self.transport.is_closing()
         ):

@@ -261,14 +261,14 @@ class Pipeline:
         newest = self.entries[-1]
         return newest.opcode == opcodes.CLOSE_SESSION and newest.kind == UNPLANNED
 
-    def has_to_wait(self) -> bool:
+    def must_pause_reading(self) -> bool:
         """Returns whether the connection or the server is at a limit, so that the socket must not be read."""
         count = len(self.entries)
         if not count:
             return False  # I2
         return count >= PENDING_REQUESTS_MAX or self.held_bytes > HELD_BYTES_MAX or self._intake.is_full
 
-    def may_go_on(self) -> bool:
+    def may_resume_reading(self) -> bool:
         """Returns whether a paused socket may be read again. It uses half the limits, to avoid flapping."""
         count = len(self.entries)
         if not count:

@@ -69,7 +69,7 @@ class OpenConnections:
         for client in list(self.clients):
             client.close()
 
-    def cut(self) -> None:
+    def disconnect_all(self) -> None:
         """Aborts every connection, and discards its queued output."""
         for client in list(self.clients):
             client.abort()

@@ -21,7 +21,7 @@ from zkbridge.types import hex_of
 
 _log = structlog.get_logger()
 
-CURE_NO_SPACE: Final = "free some space there: writes and new sessions are taken again by themselves; reads go on"
+REMEDY_NO_SPACE: Final = "free some space: writes and new sessions then resume automatically; reads still work"
 
 
 class EmbeddedFeed(RevisionFeed):
@@ -51,7 +51,7 @@ class EmbeddedFeed(RevisionFeed):
         if reason == REFUSED_SESSION:
             _log.warning("write_refused", reason=reason, session_id=hex_of(token.session_id), op=token.opcode)
         self._committer.plan_refused(token, reason, revision)
-        self._role.look_at_fence()
+        self._role.check_fence()
         self._connections.flush_dirty()
 
     def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
@@ -105,8 +105,12 @@ class EmbeddedStoreListener(FencedStoreListener):
             _log.warning("writes_resumed")
             self._role.store_writable()
         elif not self._feed.is_ending:
-            cure = CURE_NO_SPACE if reason == REFUSED_NO_SPACE else "the log says why; reads go on until the end"
-            _log.error("writes_refused", reason=reason, cure=cure)
+            remedy = (
+                REMEDY_NO_SPACE
+                if reason == REFUSED_NO_SPACE
+                else "see the log for the cause; reads work until the server stops"
+            )
+            _log.error("writes_refused", reason=reason, cure=remedy)
         self._dispatcher.write_state_changed(reason)
 
     def backend_failed(self, error: BaseException) -> None:

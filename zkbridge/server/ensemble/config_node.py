@@ -21,7 +21,7 @@ from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.paths import CONFIG_PATH
 from zkbridge.tree.replica import Replica
 
-LOOKS: Final = 3
+MISMATCH_CHECKS: Final = 3
 """The number of checks that must find the znode wrong before it is rewritten. A reconfig in flight may yet fix it."""
 
 
@@ -50,19 +50,19 @@ class MembershipRecord:
         self._committer: Final = committer
         self._keyspace: Final = keyspace
         self._is_enabled: Final = is_enabled
-        self._wrong_looks = 0
+        self._mismatch_count = 0
         self._numbers: Final[dict[int, int]] = {}
         """The server id under which each member was last listed, by member id."""
         self._last_lines: Final = {line.server_id: line for line in first_lines}
         """The last line of each server id. A member that is being replaced is missing for a while, and then reuses it.
         """
 
-    def is_true(self) -> bool:
+    def is_current(self) -> bool:
         """Returns whether the znode lists the current members, with their roles and quorum ports."""
         shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
         return lines_of(self._ensemble.members(), shown) == shown
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Rewrites the znode if it differs from the members and this server is the writer. Call it periodically."""
         config = self._replica.znodes[CONFIG_PATH]
         shown = read_config(config.data)
@@ -74,13 +74,13 @@ class MembershipRecord:
             return
         is_made = shown.lines != () and (shown.version != 0 or not self._is_enabled)
         if lines == shown.lines and is_made:
-            self._wrong_looks = 0
+            self._mismatch_count = 0
             return
         if not shown.lines and (config.data or b"").startswith(encode_lines(lines) + b"version="):
             return  # A member's URL does not fit a server.N line, so writing the znode again would not help.
-        self._wrong_looks += 1
-        if self._wrong_looks >= LOOKS or not is_made:
-            self._wrong_looks = 0
+        self._mismatch_count += 1
+        if self._mismatch_count >= MISMATCH_CHECKS or not is_made:
+            self._mismatch_count = 0
             self._committer.submit(
                 plan_config(lines, self._overlay, server_context(self._keyspace, wall_ms())), IGNORE_OUTCOME
             )

@@ -53,7 +53,7 @@ class EnsembleFeed(EmbeddedFeed):
         if isinstance(outcome, Plan):
             self._apply(revision, outcome.changes)
             if outcome.opcode <= opcodes.CREATE_SESSION:
-                self._keeper.changes_applied(outcome.changes)
+                self._tracker.changes_applied(outcome.changes)
                 self._parents.plan_seen(outcome)
         else:
             self._replica.apply(revision, [])

@@ -20,7 +20,7 @@ from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
 from zkbridge.server.ensemble.link import ForwardedRequest, WriterLink
-from zkbridge.server.sessions.moves import ReturningClient
+from zkbridge.server.sessions.moves import ReconnectingClient
 from zkbridge.server.sessions.opener import LocalSessionOpener, SessionApplicant, SessionOpener
 from zkbridge.server.writer.role import WritePermit
 from zkbridge.server.writes.callbacks import ClientWaiter, PipelineOwner, mark_submitted
@@ -37,7 +37,7 @@ _log = structlog.get_logger()
 class EnsembleWriteHandler(WriteHandler):
     """Plans a client's write locally on the leader, and forwards it to the leader on any other server."""
 
-    __slots__ = ("_backend", "_committer", "_link", "_overlay", "_owners", "_permit", "_planning", "_table")
+    __slots__ = ("_backend", "_committer", "_link", "_local", "_overlay", "_owners", "_permit", "_table")
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class EnsembleWriteHandler(WriteHandler):
         backend: FencedBackend,
         committer: OrderedCommitter,
         permit: WritePermit,
-        planning: LocalWriteHandler,
+        local: LocalWriteHandler,
         link: WriterLink,
         overlay: Overlay,
         table: SessionTable,
@@ -54,18 +54,18 @@ class EnsembleWriteHandler(WriteHandler):
         self._backend: Final = backend
         self._committer: Final = committer
         self._permit: Final = permit
-        self._planning: Final = planning
+        self._local: Final = local
         self._link: Final = link
         self._overlay: Final = overlay
         self._table: Final = table
         self._owners: Final = owners
 
-    def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
+    def submit(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
         if self._permit.may_write:
-            if self._backend.has_other_members() and self._has_left(client.session_id):
+            if self._backend.has_other_members() and self._has_moved(client.session_id):
                 client.abort()
                 return True
-            return self._planning.place(owner, client, pending)
+            return self._local.submit(owner, client, pending)
         if self._committer.in_flight_count:
             # Writes planned here as the former leader are still in flight. They may be this client's, so they go first.
             client.pipeline.plan_later(pending)
@@ -73,16 +73,16 @@ class EnsembleWriteHandler(WriteHandler):
                 self._committer.follow(ClientWaiter(owner, client, pending))
             return False
         mark_submitted(pending, client, self._table)
-        self._link.ask(_ForwardedWrite(owner, self._table, client, pending))
+        self._link.send(_ForwardedWrite(owner, self._table, client, pending))
         return True
 
-    def _has_left(self, session_id: int) -> bool:
+    def _has_moved(self, session_id: int) -> bool:
         """Returns whether the overlay shows that the session has moved, or is moving, to another server."""
         holder = self._overlay.session_holder(session_id)
         return holder is not None and holder != self._owners.own
 
     def take_waiting(self) -> list[Connection]:
-        return self._planning.take_waiting()
+        return self._local.take_waiting()
 
 
 @final
@@ -145,19 +145,19 @@ class _ForwardedWrite(ForwardedRequest):
 class EnsembleSessionOpener(SessionOpener):
     """Opens and moves sessions locally on the leader, and through the leader on any other server."""
 
-    __slots__ = ("_link", "_overlay", "_owners", "_permit", "_planning", "_table")
+    __slots__ = ("_link", "_local", "_overlay", "_owners", "_permit", "_table")
 
     def __init__(
         self,
         permit: WritePermit,
-        planning: LocalSessionOpener,
+        local: LocalSessionOpener,
         link: WriterLink,
         overlay: Overlay,
         table: SessionTable,
         owners: SessionOwners,
     ) -> None:
         self._permit: Final = permit
-        self._planning: Final = planning
+        self._local: Final = local
         self._link: Final = link
         self._overlay: Final = overlay
         self._table: Final = table
@@ -166,34 +166,34 @@ class EnsembleSessionOpener(SessionOpener):
     @property
     def can_open(self) -> bool:
         # A forwarded request waits for the next writer if there is none now.
-        return self._planning.can_open if self._permit.may_write else True
+        return self._local.can_open if self._permit.may_write else True
 
     def open(self, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes) -> None:
         if self._permit.may_write:
-            self._planning.open(applicant, session_id, timeout_ms, password)
+            self._local.open(applicant, session_id, timeout_ms, password)
         else:
-            self._link.ask(_ForwardedOpening(self, applicant, session_id, timeout_ms, password))
+            self._link.send(_ForwardedOpening(self, applicant, session_id, timeout_ms, password))
 
-    def fetch(self, returning: ReturningClient) -> None:
-        request = returning.request
+    def fetch(self, reconnecting: ReconnectingClient) -> None:
+        request = reconnecting.request
         record = self._overlay.replica.sessions.get(request.session_id)
         timeout_ms = self._table.negotiate(request.time_out)
         if self._permit.may_write:
-            self._planning.fetch(returning)
+            self._local.fetch(reconnecting)
         elif (
             record is not None
             and record.bridge == self._owners.own
             and record.timeout_ms == timeout_ms
             and not self._link.undecided_count
         ):
-            returning.attach_here()
+            reconnecting.attach_here()
         else:
             # This is ordered behind the forwarded requests, so the client sees the writes of its previous connection.
-            self._link.ask(_ForwardedAttaching(self, returning, timeout_ms))
+            self._link.send(_ForwardedMove(self, reconnecting, timeout_ms))
 
     def forward_close(self, session_id: int) -> None:
         if not self._permit.may_write and self._table.closing(session_id) is not None:
-            self._link.ask(_ForwardedClose(self._table, session_id))
+            self._link.send(_ForwardedClose(self._table, session_id))
 
 
 @final
@@ -232,12 +232,12 @@ class _ForwardedClose(ForwardedRequest):
 class _ForwardedOpening(ForwardedRequest):
     """A forwarded request to open a session. The applicant learns of success when the replica shows the session."""
 
-    __slots__ = ("_applicant", "_desk", "_password", "_session_id", "_timeout_ms")
+    __slots__ = ("_applicant", "_opener", "_password", "_session_id", "_timeout_ms")
 
     def __init__(
-        self, desk: SessionOpener, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes
+        self, opener: SessionOpener, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes
     ) -> None:
-        self._desk: Final = desk
+        self._opener: Final = opener
         self._applicant: Final = applicant
         self._session_id: Final = session_id
         self._timeout_ms: Final = timeout_ms
@@ -258,40 +258,40 @@ class _ForwardedOpening(ForwardedRequest):
         pass
 
     def resubmit(self) -> None:
-        self._desk.open(self._applicant, self._session_id, self._timeout_ms, self._password)
+        self._opener.open(self._applicant, self._session_id, self._timeout_ms, self._password)
 
     def lost(self) -> None:
         self._applicant.opening_failed(self._session_id)
 
 
 @final
-class _ForwardedAttaching(ForwardedRequest):
+class _ForwardedMove(ForwardedRequest):
     """A forwarded request to move a session to this server. Whatever the outcome, the replica then shows the owner."""
 
-    __slots__ = ("_desk", "_returning", "_timeout_ms")
+    __slots__ = ("_opener", "_reconnecting", "_timeout_ms")
 
-    def __init__(self, desk: SessionOpener, returning: ReturningClient, timeout_ms: int) -> None:
-        self._desk: Final = desk
-        self._returning: Final = returning
+    def __init__(self, opener: SessionOpener, reconnecting: ReconnectingClient, timeout_ms: int) -> None:
+        self._opener: Final = opener
+        self._reconnecting: Final = reconnecting
         self._timeout_ms: Final = timeout_ms
 
     @property
     def is_wanted(self) -> bool:
-        return not self._returning.client.is_closing
+        return not self._reconnecting.client.is_closing
 
     def encode(self, nonce: int, number: int) -> bytes:
-        request = self._returning.request
+        request = self._reconnecting.request
         return encode_message(AttachSession(nonce, number, request.session_id, self._timeout_ms, request.passwd or b""))
 
     def decided(self, outcome: Plan | Answer) -> None:
-        self._returning.attach_here()
+        self._reconnecting.attach_here()
 
     def returned(self) -> None:
         pass
 
     def resubmit(self) -> None:
         if self.is_wanted:
-            self._desk.fetch(self._returning)
+            self._opener.fetch(self._reconnecting)
 
     def lost(self) -> None:
-        self._returning.client.abort()
+        self._reconnecting.client.abort()

@@ -54,7 +54,7 @@ SMALL_IN_FLIGHT_MAX: Final = 1024
 
 
 @final
-class _AskingBridge:
+class _ForwardingServer:
     """One run of another server's process, which forwards requests. Its sessions' records contain `name`."""
 
     __slots__ = ("_last_number", "member_id", "name", "nonce")
@@ -97,8 +97,8 @@ class ForwardedWrites(WriterTask):
         self._rules: Final = rules
         self._is_writer = False
         self._early: list[tuple[int, NumberedMessage, int]] = []
-        self._bridges: Final[dict[tuple[int, int], _AskingBridge]] = {}
-        self._asking = _AskingBridge(0, 0)
+        self._servers: Final[dict[tuple[int, int], _ForwardingServer]] = {}
+        self._last_server = _ForwardingServer(0, 0)
         """The server that sent the latest request. The next request mostly comes from the same one."""
         self._contexts: Final[dict[int, PlanContext]] = {}
         self._queues: Final[dict[int, _SessionQueue]] = {}
@@ -118,15 +118,15 @@ class ForwardedWrites(WriterTask):
         """Drops all queued requests. Their servers send them again to the next writer."""
         self._is_writer = False
         self._early.clear()
-        self._bridges.clear()
-        self._asking = _AskingBridge(0, 0)
+        self._servers.clear()
+        self._last_server = _ForwardingServer(0, 0)
         self._contexts.clear()
         self._queues.clear()
 
     def writes_resumed(self) -> None:
         """Plans the requests that waited for disk space."""
         for session_id in list(self._queues):
-            self.place_waiting(session_id)
+            self.submit_waiting(session_id)
 
     def receive(self, member_id: int, message: NumberedMessage, received_ms: int) -> None:
         """Plans or queues a request that the server of `member_id` sent under this writer's fence.
@@ -136,27 +136,27 @@ class ForwardedWrites(WriterTask):
         if not self._is_writer:
             self._early.append((member_id, message, received_ms))
             return
-        bridge = self._asking
+        bridge = self._last_server
         if bridge.nonce != message.nonce or bridge.member_id != member_id:
-            bridge = self._asking = self._bridge_of(member_id, message.nonce)
+            bridge = self._last_server = self._server_of(member_id, message.nonce)
         if not bridge.take(message.number):
             return
         request = _Request(self, bridge, message, received_ms)
         queue = self._queues.get(request.session_id) if self._queues else None
         if queue is not None:
             queue.waiting.append(request)  # I2
-        elif not self._place(request):
+        elif not self._submit(request):
             self._queues[request.session_id] = _SessionQueue(request)
 
-    def _bridge_of(self, member_id: int, nonce: int) -> _AskingBridge:
-        bridge = self._bridges.get((member_id, nonce))
+    def _server_of(self, member_id: int, nonce: int) -> _ForwardingServer:
+        bridge = self._servers.get((member_id, nonce))
         if bridge is None:
-            bridge = self._bridges[member_id, nonce] = _AskingBridge(member_id, nonce)
+            bridge = self._servers[member_id, nonce] = _ForwardingServer(member_id, nonce)
         return bridge
 
     # Planning
 
-    def _place(self, request: _Request) -> bool:
+    def _submit(self, request: _Request) -> bool:
         """Plans and submits a request. Returns False if it has to wait for a later call of `submit_waiting`."""
         committer = self._committer
         if not committer.can_submit or committer.in_flight_count >= IN_FLIGHT_MAX:
@@ -166,7 +166,7 @@ class ForwardedWrites(WriterTask):
         message = request.message
         is_large = isinstance(message, WriteRequest) and len(message.frame) > SMALL_REQUEST_BYTES
         if (is_large or committer.in_flight_count >= SMALL_IN_FLIGHT_MAX) and not current_slicer().has_time():
-            current_slicer().defer(partial(self.place_waiting, request.session_id))
+            current_slicer().defer(partial(self.submit_waiting, request.session_id))
             return False
         outcome: Plan | Answer | int
         if isinstance(message, WriteRequest):
@@ -253,7 +253,7 @@ class ForwardedWrites(WriterTask):
         if self._committer.in_flight_count:
             self._committer.follow(_Waiting(self, session_id))
 
-    def place_waiting(self, session_id: int) -> None:
+    def submit_waiting(self, session_id: int) -> None:
         """Plans the session's queued requests in order, until one has to wait."""
         queue = self._queues.get(session_id)
         if queue is None:
@@ -261,7 +261,7 @@ class ForwardedWrites(WriterTask):
         queue.merge()
         waiting = queue.waiting
         while waiting:
-            if not self._place(waiting[0]):
+            if not self._submit(waiting[0]):
                 return
             waiting.popleft()
             if queue.refused:
@@ -291,7 +291,7 @@ class _Request(PendingWrite):
     __slots__ = ("_writes", "bridge", "message", "received_ms", "session_id")
 
     def __init__(
-        self, writes: ForwardedWrites, bridge: _AskingBridge, message: NumberedMessage, received_ms: int
+        self, writes: ForwardedWrites, bridge: _ForwardingServer, message: NumberedMessage, received_ms: int
     ) -> None:
         self._writes: Final = writes
         self.bridge: Final = bridge
@@ -306,7 +306,7 @@ class _Request(PendingWrite):
         self._writes.refused(self)
 
     def plan_again(self) -> None:
-        self._writes.place_waiting(self.session_id)
+        self._writes.submit_waiting(self.session_id)
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
         """Queues the request again if it certainly took no effect. Otherwise its server asks the next writer.
@@ -329,13 +329,13 @@ class _Waiting(PendingWrite):
         self._session_id: Final = session_id
 
     def applied(self, plan: Plan) -> None:
-        self._writes.place_waiting(self._session_id)
+        self._writes.submit_waiting(self._session_id)
 
     def refused(self, plan: Plan) -> None:
         pass
 
     def plan_again(self) -> None:
-        self._writes.place_waiting(self._session_id)
+        self._writes.submit_waiting(self._session_id)
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        self._writes.place_waiting(self._session_id)
+        self._writes.submit_waiting(self._session_id)

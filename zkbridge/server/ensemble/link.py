@@ -40,11 +40,11 @@ class ForwardedRequest(ABC):
     have received it.
     """
 
-    __slots__ = ("asked_ms", "data", "number", "was_sent")
+    __slots__ = ("data", "number", "queued_ms", "was_sent")
 
     def mark_requested(self, nonce: int, number: int, now_ms: int) -> None:
         """Gives the request its number and encodes it for sending."""
-        self.asked_ms = now_ms
+        self.queued_ms = now_ms
         self.number = number
         self.data = self.encode(nonce, number)
         self.was_sent = False
@@ -92,7 +92,7 @@ class WriterLink(WriterTask):
         self._undecided: Final[dict[int, ForwardedRequest]] = {}
         self._unsent: Final[list[ForwardedRequest]] = []
         self._number = 0
-        self._turn_ms = 0
+        self._batch_ms = 0
         self._fence_value = b""
         self._is_flush_due = False
         self.writer_id = 0
@@ -103,15 +103,15 @@ class WriterLink(WriterTask):
 
     def lag_ms(self) -> int:
         """Returns how long the oldest undecided request has waited."""
-        for asked in self._undecided.values():
-            return monotonic_ms() - asked.asked_ms
+        for request in self._undecided.values():
+            return monotonic_ms() - request.queued_ms
         return 0
 
-    def ask(self, request: ForwardedRequest) -> None:
+    def send(self, request: ForwardedRequest) -> None:
         """Queues a request. It is sent at the end of this event-loop iteration, or as soon as there is a writer."""
         self._flush_later(0.0)
         number = self._number = self._number + 1
-        request.mark_requested(self._nonce, number, self._turn_ms)
+        request.mark_requested(self._nonce, number, self._batch_ms)
         self._undecided[number] = request
         self._unsent.append(request)
 
@@ -122,7 +122,7 @@ class WriterLink(WriterTask):
         if value != self._fence_value:
             self._fence_value = value
             self.writer_id = writer_id
-            self._send_anew()  # I2
+            self._resend_all()  # I2
 
     def decided(self, decision: Decision) -> None:
         """Completes the decided request, if this server forwarded it."""
@@ -156,7 +156,7 @@ class WriterLink(WriterTask):
         for request in taken:
             if request.was_sent:
                 request.lost()
-        self._send_anew()  # This skips the later requests of the clients that were just disconnected.
+        self._resend_all()  # This skips the later requests of the clients that were just disconnected.
 
     def _take_all(self) -> list[ForwardedRequest]:
         taken = list(self._undecided.values())
@@ -169,9 +169,9 @@ class WriterLink(WriterTask):
     def connection_lost(self, member_id: int) -> None:
         """Sends the undecided requests again if the broken connection led to the writer."""
         if member_id == self.writer_id:
-            self._send_anew()  # I3
+            self._resend_all()  # I3
 
-    def _send_anew(self) -> None:
+    def _resend_all(self) -> None:
         self._unsent.clear()
         for number, request in list(self._undecided.items()):
             if request.is_wanted:
@@ -185,7 +185,7 @@ class WriterLink(WriterTask):
     def _flush_later(self, delay_s: float) -> None:
         if not self._is_flush_due:
             self._is_flush_due = True
-            self._turn_ms = monotonic_ms()
+            self._batch_ms = monotonic_ms()
             loop = asyncio.get_running_loop()
             if delay_s:
                 loop.call_later(delay_s, self._flush)

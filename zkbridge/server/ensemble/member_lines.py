@@ -26,14 +26,14 @@ def lines_of(
     `numbers` maps member ids to their previous server ids, for members whose names do not contain one.
     """
     lines: dict[int, ServerLine] = {}
-    strangers: list[EnsembleMember] = []
+    unmatched: list[EnsembleMember] = []
     for member in members:
         line = line_of(member, [one for one in known if one.server_id not in lines])
         if line is None:
-            strangers.append(member)
+            unmatched.append(member)
         else:
             lines[line.server_id] = replace(line, is_observer=member.is_learner)
-    for member in sorted(strangers, key=lambda one: (one.name, one.peer_urls)):
+    for member in sorted(unmatched, key=lambda one: (one.name, one.peer_urls)):
         numbered = re.fullmatch(r"server\.(\d+)", member.name)
         server_id = (numbers or {}).get(member.member_id, int(numbered[1]) if numbered else None)
         if server_id is None or server_id in lines:
@@ -45,11 +45,11 @@ def lines_of(
 
 def line_of(member: EnsembleMember, lines: Sequence[ServerLine]) -> ServerLine | None:
     """Returns the line that has one of the member's peer addresses, or None."""
-    places = {(host.lower(), port) for host, port, _ in _places(member)}
-    return next((line for line in lines if places & quorum_places(line)), None)
+    addresses = {(host.lower(), port) for host, port, _ in _addresses(member)}
+    return next((line for line in lines if addresses & quorum_addresses(line)), None)
 
 
-def quorum_places(line: ServerLine) -> set[tuple[str, int]]:
+def quorum_addresses(line: ServerLine) -> set[tuple[str, int]]:
     """Returns the line's pairs of host, in lower case, and quorum port."""
     return {(host.lower(), port) for host, port, _ in line.addresses}
 
@@ -65,17 +65,17 @@ def _new_line(server_id: int, member: EnsembleMember, before: ServerLine | None)
     A moved member keeps its client address, and its election port unless that is now its quorum port.
     """
     if before is None:
-        return ServerLine(server_id, tuple(_places(member)), member.is_learner, None)
+        return ServerLine(server_id, tuple(_addresses(member)), member.is_learner, None)
     kept = before.addresses[0][2]
-    places = tuple((host, port, election if port == kept else kept) for host, port, election in _places(member))
-    return ServerLine(server_id, places, member.is_learner, before.client)
+    addresses = tuple((host, port, election if port == kept else kept) for host, port, election in _addresses(member))
+    return ServerLine(server_id, addresses, member.is_learner, before.client)
 
 
-def _places(member: EnsembleMember) -> list[tuple[str, int, int]]:
-    places = []
+def _addresses(member: EnsembleMember) -> list[tuple[str, int, int]]:
+    addresses = []
     for url in member.peer_urls:
         parts = urlsplit(url)
         port = parts.port or 0
         election = port + ELECTION_PORT_OFFSET if port + ELECTION_PORT_OFFSET < 65536 else port - ELECTION_PORT_OFFSET
-        places.append((parts.hostname or parts.path, port, election))
-    return places
+        addresses.append((parts.hostname or parts.path, port, election))
+    return addresses

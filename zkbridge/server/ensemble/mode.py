@@ -88,7 +88,7 @@ class EnsembleMode(Mode):
                 backend=backend,
                 committer=committer,
                 permit=permit,
-                planning=LocalWriteHandler(requests, committer, table, expirer),
+                local=LocalWriteHandler(requests, committer, table, expirer),
                 link=self.link,
                 overlay=overlay,
                 table=table,
@@ -127,7 +127,7 @@ class EnsembleMode(Mode):
         self._monitor: Final = QuorumMonitor(
             backend=backend,
             ensemble=ensemble,
-            heard=touches,
+            touches=touches,
             connections=state.connections,
             availability=state.availability,
             election_timeout_ms=settings.election_timeout_ms,
@@ -176,7 +176,7 @@ class EnsembleMode(Mode):
             self._monitor.end()
 
     def quorum_status(self) -> QuorumStatus:
-        return self._view.facts()
+        return self._view.status()
 
     async def drain(self, timeout_s: float) -> None:
         """Gives up early if no quorum is left to decide the writes in flight."""

@@ -29,12 +29,12 @@ class PeerMessages(EnsembleListener):
     """Decodes forwarded requests, session reports and their acknowledgements, and passes each to its handler."""
 
     def __init__(
-        self, role: FencedRole, link: WriterLink, forwarded: ForwardedWrites, heard: EnsembleTouchReporter
+        self, role: FencedRole, link: WriterLink, forwarded: ForwardedWrites, touches: EnsembleTouchReporter
     ) -> None:
         self._role: Final = role
         self._link: Final = link
         self._forwarded: Final = forwarded
-        self._heard: Final = heard
+        self._touches: Final = touches
 
     def data_received(self, member_id: int, data: bytes) -> None:
         try:
@@ -52,9 +52,9 @@ class PeerMessages(EnsembleListener):
                 if is_for_us:
                     self._forwarded.receive(member_id, message, now_ms)
             elif isinstance(message, SessionTouches):
-                self._heard.take(member_id, message)
+                self._touches.take(member_id, message)
             elif isinstance(message, TouchesAcknowledged):
-                self._heard.noted(message)
+                self._touches.acknowledged(message)
 
     def connection_lost(self, member_id: int) -> None:
         self._link.connection_lost(member_id)

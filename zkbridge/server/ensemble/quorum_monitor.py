@@ -45,21 +45,21 @@ from zkbridge.server.sessions.touches import TouchReporter
 
 _log = structlog.get_logger()
 
-PATIENCE_ELECTIONS: Final = 5
+NO_LEADER_ELECTIONS: Final = 5
 """Election timeouts until clients are disconnected without a leader: enough for a split vote and a new election."""
-NEWCOMERS_ELECTIONS: Final = 1
+NEW_CONNECTIONS_ELECTIONS: Final = 1
 """Election timeouts until new connections are refused, and writes too if there is no majority."""
-CUT_OFF_ELECTIONS: Final = 3
+NO_MAJORITY_ELECTIONS: Final = 3
 """Election timeouts until clients are disconnected without a majority.
 
 After a leader's death, one busy peer looks like a partition, and this gives it time to answer.
 """
-CONTACT_LOOKS: Final = 10
+CONTACT_CHECKS: Final = 10
 """How often per election timeout the contact with the majority is checked."""
-ASK_AGAIN_S: Final = 0.1
+BARRIER_RETRY_S: Final = 0.1
 """The pause before a dropped barrier is requested again."""
-NO_LEADER: Final = "no leader is known: this member is cut off from the majority, or there is none"
-CUT_OFF: Final = "no majority of the members answers: this member is cut off from them, or they do not run"
+NO_LEADER: Final = "no leader is known: this member cannot reach a majority, or no leader is elected"
+NO_MAJORITY: Final = "no majority of the members answers: they are down, or this member is partitioned from them"
 BEHIND: Final = "this member can't keep up with its leader: its disk is full or too slow, or the network is too slow"
 
 
@@ -72,7 +72,7 @@ class QuorumMonitor(LeadershipListener):
         *,
         backend: FencedBackend,
         ensemble: Ensemble,
-        heard: TouchReporter,
+        touches: TouchReporter,
         connections: OpenConnections,
         availability: Availability,
         election_timeout_ms: int,
@@ -81,104 +81,108 @@ class QuorumMonitor(LeadershipListener):
         self._backend: Final = backend
         self._ensemble: Final = ensemble
         self._outage: Final = StoreOutage(availability, connections)
-        self._heard: Final = heard
+        self._touches: Final = touches
         self._connections: Final = connections
         self._availability: Final = availability
         self._election_ms: Final = election_timeout_ms
         self._election_s: Final = election_timeout_ms / 1000
         self._pause_s: Final = tick_ms / 2000
-        self._newcomers: asyncio.TimerHandle | None = None
+        self._refusal_timer: asyncio.TimerHandle | None = None
         """The timer after which new connections are refused."""
-        self._patience: asyncio.TimerHandle | None = None
+        self._outage_timer: asyncio.TimerHandle | None = None
         """The timer after which clients are disconnected. It stops only when this member has caught up with a leader.
         """
-        self._committed: Final[deque[int]] = deque(maxlen=PATIENCE_ELECTIONS)
+        self._committed: Final[deque[int]] = deque(maxlen=NO_LEADER_ELECTIONS)
         """The commit index at each of the latest checks, oldest first."""
         self._has_leader = True
-        self._is_away = False
+        self._is_in_outage = False
 
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
         has_leader = leader_id != 0
         if has_leader == self._has_leader:
             return
         self._has_leader = has_leader
-        if self._newcomers is not None:
-            self._newcomers.cancel()
+        if self._refusal_timer is not None:
+            self._refusal_timer.cancel()
         if has_leader:
-            self._availability.change_for_newcomers("")
-            self.ask()
-        elif not self._is_away:
-            delay_s = NEWCOMERS_ELECTIONS * self._election_s
-            self._newcomers = asyncio.get_running_loop().call_later(delay_s, self._send_on, NO_LEADER)
-            if self._patience is None:
-                self._be_patient(PATIENCE_ELECTIONS)
+            self._availability.change_for_new_connections("")
+            self.request_catch_up()
+        elif not self._is_in_outage:
+            delay_s = NEW_CONNECTIONS_ELECTIONS * self._election_s
+            self._refusal_timer = asyncio.get_running_loop().call_later(
+                delay_s, self._refuse_new_connections, NO_LEADER
+            )
+            if self._outage_timer is None:
+                self._count_down(NO_LEADER_ELECTIONS)
 
-    def _be_patient(self, elections: int) -> None:
+    def _count_down(self, elections: int) -> None:
         """Counts down one election timeout at a time, so that a pause of this process uses up only one."""
         if elections:
-            self._patience = asyncio.get_running_loop().call_later(self._election_s, self._be_patient, elections - 1)
+            self._outage_timer = asyncio.get_running_loop().call_later(
+                self._election_s, self._count_down, elections - 1
+            )
         else:
-            self._give_up(BEHIND if self._has_leader else NO_LEADER)
+            self._begin_outage(BEHIND if self._has_leader else NO_LEADER)
 
-    def _send_on(self, reason: str) -> None:
-        self._availability.change_for_newcomers(reason)
+    def _refuse_new_connections(self, reason: str) -> None:
+        self._availability.change_for_new_connections(reason)
         for client in list(self._connections.clients):
             if client.session is None and client.is_connecting:
                 client.abort()
 
-    def _give_up(self, reason: str) -> None:
+    def _begin_outage(self, reason: str) -> None:
         self.end()
-        self._is_away = True
+        self._is_in_outage = True
         self._outage.begin(reason)
 
-    def ask(self) -> None:
+    def request_catch_up(self) -> None:
         """Requests a barrier, to learn when this member has caught up with the leader after an interruption."""
-        if self._has_leader and (self._patience is not None or self._is_away):
-            self._backend.request_barrier(_Return(self))
+        if self._has_leader and (self._outage_timer is not None or self._is_in_outage):
+            self._backend.request_barrier(_CatchUpBarrier(self))
 
-    def reached(self) -> None:
+    def caught_up(self) -> None:
         """Ends the countdown or the outage, since this member has reached the barrier of `request_catch_up`."""
         if not self._has_leader:
             return
         if self._committed and self._ensemble.log_positions()[0] < self._committed[-1]:
-            self.ask()  # The barrier is too old: the member is behind again.
+            self.request_catch_up()  # The barrier is too old: the member is behind again.
             return
         self.end()
-        if self._is_away:
-            self._is_away = False
+        if self._is_in_outage:
+            self._is_in_outage = False
             self._outage.end()
 
     def end(self) -> None:
         """Cancels the timers that run while there is no leader."""
-        for timer in (self._newcomers, self._patience):
+        for timer in (self._refusal_timer, self._outage_timer):
             if timer is not None:
                 timer.cancel()
-        self._newcomers = self._patience = None
+        self._refusal_timer = self._outage_timer = None
 
     async def serve_contact(self) -> None:
         """Checks periodically that a majority is in contact. It acts two checks early, since timers run late."""
-        look_ms = self._election_ms / CONTACT_LOOKS
+        interval_ms = self._election_ms / CONTACT_CHECKS
         while True:
-            await asyncio.sleep(look_ms / 1000)
-            elections = (self._ensemble.cut_off_ms() + 2 * look_ms) / self._election_ms
-            if elections < NEWCOMERS_ELECTIONS:
-                if self._availability.newcomers_reason == CUT_OFF:
-                    self._availability.change_for_newcomers("")
+            await asyncio.sleep(interval_ms / 1000)
+            elections = (self._ensemble.cut_off_ms() + 2 * interval_ms) / self._election_ms
+            if elections < NEW_CONNECTIONS_ELECTIONS:
+                if self._availability.new_connections_reason == NO_MAJORITY:
+                    self._availability.change_for_new_connections("")
                 continue
-            if not self._availability.newcomers_reason:
-                self._send_on(CUT_OFF)
-            if self._is_away:
+            if not self._availability.new_connections_reason:
+                self._refuse_new_connections(NO_MAJORITY)
+            if self._is_in_outage:
                 continue
-            if elections >= CUT_OFF_ELECTIONS:
-                self._give_up(CUT_OFF)
-                self.ask()
+            if elections >= NO_MAJORITY_ELECTIONS:
+                self._begin_outage(NO_MAJORITY)
+                self.request_catch_up()
             elif not self._ensemble.relies_on_survivors():
                 self._refuse_writes()
 
     def _refuse_writes(self) -> None:
         waiting = [client for client in self._connections.clients if client.pipeline.waits_for_store]
         if waiting:
-            _log.warning("waiting_clients_cut", count=len(waiting), reason=CUT_OFF)
+            _log.warning("waiting_clients_cut", count=len(waiting), reason=NO_MAJORITY)
         for client in waiting:
             client.abort()
 
@@ -191,16 +195,16 @@ class QuorumMonitor(LeadershipListener):
                 committed.clear()  # Without other members, no client has seen what is not applied here.
                 continue
             applied, known = self._ensemble.log_positions()
-            if len(committed) == PATIENCE_ELECTIONS and applied < committed[0] and not self._is_away:
-                self._give_up(BEHIND if self._has_leader else NO_LEADER)
-                self.ask()
+            if len(committed) == NO_LEADER_ELECTIONS and applied < committed[0] and not self._is_in_outage:
+                self._begin_outage(BEHIND if self._has_leader else NO_LEADER)
+                self.request_catch_up()
             committed.append(known)
 
     async def serve(self) -> None:
         """Twice a tick, disconnects the clients whose sessions the leader may have expired."""
         while True:
             await asyncio.sleep(self._pause_s)
-            silence_ms = self._heard.silence_ms()
+            silence_ms = self._touches.silence_ms()
             for client in list(self._connections.clients):
                 session = client.session
                 if session is not None and not client.is_read_only and session.timeout_ms <= silence_ms:
@@ -208,16 +212,16 @@ class QuorumMonitor(LeadershipListener):
 
 
 @final
-class _Return(BarrierToken):
+class _CatchUpBarrier(BarrierToken):
     """A barrier that notifies the monitor when this member has caught up with the leader."""
 
-    __slots__ = ("_reach",)
+    __slots__ = ("_monitor",)
 
-    def __init__(self, reach: QuorumMonitor) -> None:
-        self._reach: Final = reach
+    def __init__(self, monitor: QuorumMonitor) -> None:
+        self._monitor: Final = monitor
 
     def barrier_reached(self, revision: int) -> None:
-        self._reach.reached()
+        self._monitor.caught_up()
 
     def barrier_dropped(self, reason: str) -> None:
-        asyncio.get_running_loop().call_later(ASK_AGAIN_S, self._reach.ask)
+        asyncio.get_running_loop().call_later(BARRIER_RETRY_S, self._monitor.request_catch_up)

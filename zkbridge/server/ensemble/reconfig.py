@@ -33,7 +33,7 @@ from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import REFUSED, Pending
 from zkbridge.server.ensemble.config_node import MembershipRecord
-from zkbridge.server.ensemble.member_lines import line_of, member_of, quorum_places
+from zkbridge.server.ensemble.member_lines import line_of, member_of, quorum_addresses
 from zkbridge.server.writes.callbacks import PipelineOwner, Reconfigurer
 from zkbridge.tree.paths import CONFIG_PATH
 from zkbridge.tree.replica import Replica
@@ -42,15 +42,15 @@ _log = structlog.get_logger()
 _Result = TypeVar("_Result")
 
 _BODY: Final = 8
-HEAL_S: Final = 10.0
+RETRY_TIMEOUT_S: Final = 10.0
 """How long a change is retried while members are down or lag.
 
 The store's leader counts a member as healthy only after 5 s of contact.
 """
-HEAL_PAUSE_S: Final = 0.2
-LOOK_S: Final = 1.0
+RETRY_PAUSE_S: Final = 0.2
+CHECK_INTERVAL_S: Final = 1.0
 """The interval between two checks of /zookeeper/config."""
-KNOCK_S: Final = 2.0
+PROBE_TIMEOUT_S: Final = 2.0
 """A joining server counts as running if its quorum port accepts a connection within this time."""
 LEAVE_PAUSE_S: Final = 0.01
 """How often a leaving server checks whether /zookeeper/config has been written."""
@@ -75,40 +75,40 @@ class Reconfiguration(Reconfigurer):
         self._voters_min: Final = voters_min
         self._scheme: Final = scheme
         self._waiting: _Request | None = None
-        self._came: Final = asyncio.Event()
+        self._request_arrived: Final = asyncio.Event()
 
     def receive(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
         if self._waiting is not None:
-            self._refuse(_Request(owner, client, pending), RECONFIG_IN_PROGRESS, "another one is on its way")
+            self._refuse(_Request(owner, client, pending), RECONFIG_IN_PROGRESS, "another reconfig is in progress")
             return
         self._waiting = _Request(owner, client, pending)
-        self._came.set()
+        self._request_arrived.set()
 
     async def serve(self) -> None:
         """Carries out each reconfig request, and checks /zookeeper/config while there is none."""
         while True:
             try:
-                async with asyncio.timeout(LOOK_S):
-                    await self._came.wait()
+                async with asyncio.timeout(CHECK_INTERVAL_S):
+                    await self._request_arrived.wait()
             except TimeoutError:
-                self._record.look()
+                self._record.check()
                 continue
-            self._came.clear()
+            self._request_arrived.clear()
             request = self._waiting
-            assert request is not None, "somebody came"
-            await self._obey(request)
+            assert request is not None, "the event is set only with a request"
+            await self._execute(request)
             self._waiting = None
 
-    async def _obey(self, request: _Request) -> None:
+    async def _execute(self, request: _Request) -> None:
         pending = request.pending
         try:
             asked = ReconfigRequest.decode(pending.frame, _BODY)
-            await self._wait_for_true_record()
+            await self._wait_for_current_record()
             config = self._replica.znodes[CONFIG_PATH]
             wanted = validate_reconfig(asked, config, pending.credentials, self._voters_min)
             named = leaving_lines(asked, config)
             shown = read_config(config.data).lines
-            is_leaving = await _patiently(lambda: self._change_members(wanted, named))
+            is_leaving = await _with_retries(lambda: self._change_members(wanted, named))
         except JuteError as error:
             self._refuse(request, MARSHALLING_ERROR, str(error))
         except ConfigRefused as refused:
@@ -131,14 +131,14 @@ class Reconfiguration(Reconfigurer):
             if is_leaving:
                 await self._leave(request)
 
-    async def _wait_for_true_record(self) -> None:
+    async def _wait_for_current_record(self) -> None:
         """Waits until /zookeeper/config lists the store's members. Raises ConfigRefused if that takes too long."""
-        deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
-        while not self._record.is_true():
+        deadline_ms = monotonic_ms() + int(RETRY_TIMEOUT_S * 1000)
+        while not self._record.is_current():
             if monotonic_ms() > deadline_ms:
-                raise ConfigRefused(RECONFIG_IN_PROGRESS, f"{CONFIG_PATH} is not as `etcdctl member list` has it yet")
-            await asyncio.sleep(LOOK_S)
-            self._record.look()
+                raise ConfigRefused(RECONFIG_IN_PROGRESS, f"{CONFIG_PATH} does not match `etcdctl member list` yet")
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            self._record.check()
 
     async def _leave(self, request: _Request) -> None:
         """Removes this server's own member once /zookeeper/config is written without it, then answers the client."""
@@ -148,7 +148,7 @@ class Reconfiguration(Reconfigurer):
         if pending.kind == REFUSED or not pending.body:
             return
         try:
-            await _patiently(lambda: self._ensemble.remove_member(self._ensemble.member_id))
+            await _with_retries(lambda: self._ensemble.remove_member(self._ensemble.member_id))
         except MembershipRefused as refused:
             if refused.is_undecided:
                 _disconnect(client, refused)
@@ -182,9 +182,9 @@ class Reconfiguration(Reconfigurer):
         """
         ensemble = self._ensemble
         members = ensemble.members()
-        places = [(line, self._member_of(line, members)) for line in wanted]
-        await self._check_outcome(places)
-        staying = {member.member_id for _, member in places if member is not None}
+        matches = [(line, self._member_of(line, members)) for line in wanted]
+        await self._check_outcome(matches)
+        staying = {member.member_id for _, member in matches if member is not None}
         leaving = [
             member
             for member in members
@@ -192,12 +192,12 @@ class Reconfiguration(Reconfigurer):
         ]
         others = [member for member in leaving if member.member_id != ensemble.member_id]
         is_leaving = len(others) < len(leaving)
-        for line, member in places:
+        for line, member in matches:
             urls = [peer_url(host, port, self._scheme) for host, port, _ in line.addresses]
             if member is None:
                 await self._add(line, urls, others)
                 continue
-            if member_of(line, members) is None or self._has_other_places(line):
+            if member_of(line, members) is None or self._has_new_addresses(line):
                 await ensemble.update_member(member.member_id, urls)
             if member.is_learner and not line.is_observer:
                 await ensemble.promote_member(member.member_id)
@@ -207,16 +207,16 @@ class Reconfiguration(Reconfigurer):
             ensemble.check_removal(ensemble.member_id)
         return is_leaving
 
-    async def _check_outcome(self, places: Sequence[tuple[ServerLine, EnsembleMember | None]]) -> None:
+    async def _check_outcome(self, matches: Sequence[tuple[ServerLine, EnsembleMember | None]]) -> None:
         """Raises ConfigRefused if a voter is to lose its vote, or no majority of the wanted voters runs."""
-        for line, member in places:
+        for line, member in matches:
             if line.is_observer and member is not None and not member.is_learner:
                 raise ConfigRefused(
                     BAD_ARGUMENTS,
                     f"server.{line.server_id} has a vote and can't become an observer: remove it, empty its data "
                     "directory, and let it join as one",
                 )
-        voters = [(line, member) for line, member in places if not line.is_observer]
+        voters = [(line, member) for line, member in matches if not line.is_observer]
         is_connected = self._ensemble.is_connected
         absent = [line for line, member in voters if member is None or not is_connected(member.member_id)]
         if 2 * len(absent) < len(voters):
@@ -235,10 +235,10 @@ class Reconfiguration(Reconfigurer):
         before = self._shown_line(line.server_id)
         return None if before is None else member_of(before, members)
 
-    def _has_other_places(self, line: ServerLine) -> bool:
+    def _has_new_addresses(self, line: ServerLine) -> bool:
         """Returns whether the request gives the server other hosts or quorum ports than /zookeeper/config does."""
         before = self._shown_line(line.server_id)
-        return before is not None and quorum_places(before) != quorum_places(line)
+        return before is not None and quorum_addresses(before) != quorum_addresses(line)
 
     def _shown_line(self, server_id: int) -> ServerLine | None:
         shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
@@ -266,7 +266,7 @@ async def _is_listening(line: ServerLine) -> bool:
     """Returns whether one of the server's quorum ports accepts a connection."""
     for host, port, _ in line.addresses:
         with suppress(OSError, UnicodeError):  # A timeout is an OSError, an invalid host name a UnicodeError.
-            async with asyncio.timeout(KNOCK_S):
+            async with asyncio.timeout(PROBE_TIMEOUT_S):
                 _, writer = await asyncio.open_connection(host, port)
             writer.close()
             return True
@@ -277,8 +277,8 @@ def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLi
     before = {line.server_id: line.client for line in shown}
     for line in wanted:
         if before.get(line.server_id) not in (None, line.client):
-            cure = "clients are told the new address; write it into that server's zoo.cfg, and restart the server"
-            _log.warning("client_port_not_moved", server=line.server_id, cure=cure)
+            remedy = "clients now see the new address; write it into that server's zoo.cfg, and restart the server"
+            _log.warning("client_port_not_moved", server=line.server_id, cure=remedy)
 
 
 def _disconnect(client: Connection, refused: MembershipRefused) -> None:
@@ -287,12 +287,12 @@ def _disconnect(client: Connection, refused: MembershipRefused) -> None:
     client.abort()
 
 
-async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:
+async def _with_retries(change: Callable[[], Awaitable[_Result]]) -> _Result:
     """Returns the result of `change`, retrying temporary refusals for up to `RETRY_TIMEOUT_S`.
 
     Otherwise raises MembershipRefused, which is marked as undecided if any attempt was.
     """
-    deadline_ms = monotonic_ms() + int(HEAL_S * 1000)
+    deadline_ms = monotonic_ms() + int(RETRY_TIMEOUT_S * 1000)
     is_undecided = False
     while True:
         try:
@@ -303,7 +303,7 @@ async def _patiently(change: Callable[[], Awaitable[_Result]]) -> _Result:
                 raise MembershipRefused(
                     str(refused), is_retryable=refused.is_retryable, is_undecided=is_undecided
                 ) from refused
-            await asyncio.sleep(HEAL_PAUSE_S)
+            await asyncio.sleep(RETRY_PAUSE_S)
 
 
 @final

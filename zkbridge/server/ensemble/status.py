@@ -56,7 +56,7 @@ class QuorumView(LeadershipListener):
     def _lines(self) -> tuple[ServerLine, ...]:
         return lines_of(self._ensemble.members(), self.membership().lines)
 
-    def facts(self) -> QuorumStatus:
+    def status(self) -> QuorumStatus:
         ensemble = self._ensemble
         members = ensemble.members()
         lines = self._lines()
@@ -71,7 +71,7 @@ class QuorumView(LeadershipListener):
         # While the member bootstraps, its own id is 0, which also means "no leader" and "no writer".
         numbers.pop(0, None)
         leads = ensemble.leader_id != 0 and ensemble.leader_id == ensemble.member_id
-        heard = [
+        active = [
             follower
             for follower in ensemble.followers()
             if follower.is_recently_active and follower.member_id in numbers
@@ -84,8 +84,8 @@ class QuorumView(LeadershipListener):
             lines=lines,
             mode=LEADER if leads else OBSERVER if own.is_observer else FOLLOWER,
             leader_id=numbers.get(ensemble.leader_id, -1),
-            learner_ids=tuple(numbers[follower.member_id] for follower in heard),
-            synced_ids=frozenset(numbers[follower.member_id] for follower in heard if follower.is_synced),
+            learner_ids=tuple(numbers[follower.member_id] for follower in active),
+            synced_ids=frozenset(numbers[follower.member_id] for follower in active if follower.is_synced),
             led_ms=monotonic_ms() - self._leads_since_ms if self._leads_since_ms >= 0 else 0,
             pending_sync_count=self._pending_sync_count() if leads else 0,
             proposal_bytes=ensemble.proposal_bytes(),

@@ -29,39 +29,41 @@ class EnsembleTouchReporter(EmbeddedTouchReporter):
         self._ensemble: Final = ensemble
         self._link: Final = link
         self._permit: Final = permit
-        self._unnoted: dict[int, int] = {}
+        self._unacknowledged: dict[int, int] = {}
         """The sessions that the leader has not acknowledged, with the time of their latest report."""
-        self._noted_ms = monotonic_ms()
+        self._acknowledged_ms = monotonic_ms()
 
     def begin(self) -> None:
-        self._noted_ms = monotonic_ms()
+        self._acknowledged_ms = monotonic_ms()
 
     def forget(self, session_id: int) -> None:
         super().forget(session_id)
-        self._unnoted.pop(session_id, None)
+        self._unacknowledged.pop(session_id, None)
 
     def report(self) -> None:
         touched = self._take_touched()
         now_ms = monotonic_ms()
-        unnoted = self._unnoted
+        unacknowledged = self._unacknowledged
         if self._permit.may_write:
-            self._noted_ms = now_ms
-            unnoted.clear()
+            self._acknowledged_ms = now_ms
+            unacknowledged.clear()
             self._renew(touched)
             return
         for session_id in touched:
-            unnoted[session_id] = now_ms
+            unacknowledged[session_id] = now_ms
         if self._link.writer_id:
-            self._ensemble.send(self._link.writer_id, encode_message(SessionTouches(now_ms, list(unnoted))))
+            self._ensemble.send(self._link.writer_id, encode_message(SessionTouches(now_ms, list(unacknowledged))))
 
     def silence_ms(self) -> int:
-        return 0 if self._permit.may_write else monotonic_ms() - self._noted_ms
+        return 0 if self._permit.may_write else monotonic_ms() - self._acknowledged_ms
 
-    def noted(self, answer: TouchesAcknowledged) -> None:
+    def acknowledged(self, answer: TouchesAcknowledged) -> None:
         """Records that the leader has acknowledged a report, and stops repeating that report's sessions."""
         stamp = answer.stamp
-        self._noted_ms = max(self._noted_ms, stamp)
-        self._unnoted = {session_id: since_ms for session_id, since_ms in self._unnoted.items() if since_ms > stamp}
+        self._acknowledged_ms = max(self._acknowledged_ms, stamp)
+        self._unacknowledged = {
+            session_id: since_ms for session_id, since_ms in self._unacknowledged.items() if since_ms > stamp
+        }
 
     def take(self, member_id: int, report: SessionTouches) -> None:
         """Touches the sessions in another server's report and acknowledges it, if this server is the writer."""

@@ -35,11 +35,11 @@ class ExternalFeed(RevisionFeed):
     def key_revisions(self) -> KeyRevisions | None:
         return self._revisions
 
-    def _accept_events(self, revision: int, events: list[StoreEvent], strange: list[str]) -> bool:
+    def _accept_events(self, revision: int, events: list[StoreEvent], anomalies: list[str]) -> bool:
         # An event that does not fit the tree may depend on a missed one, as an ephemeral does on its session's opening.
         key = self._revisions.key_with_gap(events)
-        if key or strange:
-            reason = f"an earlier event of key {key!r} is missing" if key else strange[0]
+        if key or anomalies:
+            reason = f"an earlier event of key {key!r} is missing" if key else anomalies[0]
             self._external_committer.reload(f"revision {revision} does not fit the replica: {reason}")
             return False
         self._revisions.record_events(events)

@@ -76,4 +76,4 @@ class ExternalMode(Mode):
     def begin(self) -> None:
         """Renews every session's lease once, since no server may have run to renew them."""
         for session_id in self.state.replica.sessions:
-            self.touches.hear(session_id)
+            self.touches.touch(session_id)

@@ -19,31 +19,31 @@ class ExternalRole(WriterRole):
         self,
         backend: ExternalBackend,
         committer: ExternalCommitter,
-        duties: Sequence[WriterTask],
-        keeper: SessionTracker,
+        tasks: Sequence[WriterTask],
+        tracker: SessionTracker,
     ) -> None:
         self._backend: Final = backend
         self._committer: Final = committer
-        self._duties: Final = list(duties)
-        self._keeper: Final = keeper
+        self._tasks: Final = list(tasks)
+        self._tracker: Final = tracker
 
     def suspend(self) -> None:
         """Stops writing, because etcd is unreachable."""
         self._committer.close()
-        for duty in self._duties:
-            duty.writer_ended()
+        for task in self._tasks:
+            task.writer_ended()
 
     def resume(self) -> None:
         """Writes again. Every session gets its full timeout, since no client could reconnect during the outage."""
         self._begin()
-        self._keeper.give_time()
+        self._tracker.restart_timeouts()
 
     async def acquire(self) -> bool:
-        self._keeper.be(await self._backend.claim_name())
+        self._tracker.be(await self._backend.claim_name())
         self._begin()
         return True
 
     def _begin(self) -> None:
         self._committer.open()
-        for duty in self._duties:
-            duty.writer_began()
+        for task in self._tasks:
+            task.writer_began()

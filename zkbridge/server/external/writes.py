@@ -23,7 +23,7 @@ from zkbridge.plan.plan import FailedMulti, Plan, encode_answer
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import IN_FLIGHT, UNPLANNED, Pending
 from zkbridge.server.sessions.expirer import SessionExpirer
-from zkbridge.server.writes.callbacks import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, mark_submitted
+from zkbridge.server.writes.callbacks import ClientWaiter, ClientWrite, PipelineOwner, UnconfirmedReply, mark_submitted
 from zkbridge.server.writes.local import WriteHandler
 from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.table import SessionTable
@@ -36,22 +36,22 @@ _PATH: Final = 12
 class ExternalWriteHandler(WriteHandler):
     """Plans clients' writes and submits them to the external committer."""
 
-    __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
+    __slots__ = ("_committer", "_expirer", "_table", "_waiting", "_writes")
 
     def __init__(
-        self, writes: WriteRequests, committer: ExternalCommitter, table: SessionTable, closer: SessionExpirer
+        self, writes: WriteRequests, committer: ExternalCommitter, table: SessionTable, expirer: SessionExpirer
     ) -> None:
         self._writes: Final = writes
         self._committer: Final = committer
         self._table: Final = table
-        self._closer: Final = closer
+        self._expirer: Final = expirer
         self._waiting: list[Connection] = []
 
     @property
-    def takes_any(self) -> bool:
+    def accepts_any_entry(self) -> bool:
         return False
 
-    def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
+    def submit(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
         pipeline = client.pipeline
         entries = pipeline.entries
         if not self._committer.can_submit:
@@ -99,7 +99,7 @@ class ExternalWriteHandler(WriteHandler):
         context.credentials = pending.credentials
         outcome = self._writes.plan(pending.opcode, pending.frame, context, pending.received_ms)
         if isinstance(outcome, Plan) and (outcome.puts or outcome.deletes):
-            write = ClientWrite(owner, self._table, self._closer, client, pending)
+            write = ClientWrite(owner, self._table, self._expirer, client, pending)
             obstacle = self._committer.submit_if_free(outcome, write)
             if obstacle is None:
                 mark_submitted(pending, client, self._table)
@@ -123,7 +123,7 @@ class ExternalWriteHandler(WriteHandler):
         self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes, codes: Sequence[int]
     ) -> None:
         pending.mark_refused(code, body, is_ready=False)
-        if self._committer.confirm_codes(ClientFollower(owner, client, pending), codes):
+        if self._committer.confirm_codes(UnconfirmedReply(owner, client, pending), codes):
             pending.mark_ready(body)
             owner.drain(client)
 

@@ -78,8 +78,8 @@ class Dispatcher(PipelineOwner, WriterTask):
         backend: Backend,
         replica: Replica,
         reads: ReadRequests,
-        desk: WriteHandler,
-        keeper: SessionTracker,
+        write_handler: WriteHandler,
+        tracker: SessionTracker,
         auth_rules: AuthRules,
         sasl: SaslHandler,
         statistics: ServerStatistics,
@@ -90,9 +90,9 @@ class Dispatcher(PipelineOwner, WriterTask):
         self._reads: Final = reads
         self._readers: Final = reads.handlers
         self._reply_encoder: Final = ReplyEncoder()
-        self._desk: Final = desk
+        self._write_handler: Final = write_handler
         self._reconfigurer: Final = reconfigurer
-        self._keeper: Final = keeper
+        self._tracker: Final = tracker
         self._auth_rules: Final = auth_rules
         self._sasl: Final = sasl
         self._is_enforcing: Final = bool(auth_rules.enforced_schemes)
@@ -114,14 +114,14 @@ class Dispatcher(PipelineOwner, WriterTask):
         if session.is_closing or not self._is_receiving:
             return  # Dropped without a reply, as in ZooKeeper. The connection is about to be closed.
         if self._is_enforcing and not meets_enforced_schemes(client.credentials, self._auth_rules):
-            self._receive_unknown(client, frames)
+            self._receive_unauthenticated(client, frames)
             return
         replica = self._replica
         readers = self._readers
         output = client.output
         pipeline = client.pipeline
         entries = pipeline.entries
-        is_heard = False
+        is_active = False
         is_full = client.is_peer_full
         step_bytes = 0
         read_count = 0
@@ -139,12 +139,12 @@ class Dispatcher(PipelineOwner, WriterTask):
                 elif opcode == opcodes.SASL:
                     self._sasl.receive(client, xid, frame)
                 else:
-                    is_heard = True
+                    is_active = True
                     self._receive_other(client, xid, opcode, frame, now_ms)
                 if client.is_closing:
                     return
                 continue
-            is_heard = True
+            is_active = True
             may_be_long = opcode >= opcodes.MULTI_READ or self._has_large_reply
             if entries or is_full or (may_be_long and self._must_wait(client, opcode, frame)):
                 pipeline.append(Pending(READ, xid, opcode, frame, client.credentials, now_ms))
@@ -167,7 +167,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                 if len(answer) > LARGE_REPLY_BYTES:
                     self._note_large_reply()
                 if step_bytes > OUTPUT_STEP_BYTES:  # I4
-                    client.end_turn()
+                    client.end_slice()
                     step_bytes = 0
                     is_full = client.is_peer_full
                     if client.is_closing:
@@ -184,10 +184,10 @@ class Dispatcher(PipelineOwner, WriterTask):
                 latency_ms = monotonic_ms() - now_ms
             client.counts.note_latency(latency_ms)
             self._read_latency_ms.observe_many(latency_ms, read_count)
-        if is_heard and now_ms >= session.fresh_until_ms:
-            self._keeper.touch(session, now_ms)
+        if is_active and now_ms >= session.fresh_until_ms:
+            self._tracker.touch(session, now_ms)
 
-    def _receive_unknown(self, client: Connection, frames: list[bytes]) -> None:
+    def _receive_unauthenticated(self, client: Connection, frames: list[bytes]) -> None:
         """Handles the frames of a client that has to authenticate first (`enforce.auth.schemes`).
 
         Any request but auth or SASL closes the connection. Even a ping does, as in ZooKeeper.
@@ -227,7 +227,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             if client.pipeline.unplanned_count or client.pipeline.barrier_count:
                 client.pipeline.plan_later(pending)
             else:
-                self._place(client, pending)
+                self._submit(client, pending)
         elif opcode == opcodes.SYNC:
             self._sync(client, xid, frame, now_ms)
         else:
@@ -241,7 +241,7 @@ class Dispatcher(PipelineOwner, WriterTask):
     def _refuse_read_only(self, client: Connection, pending: Pending) -> None:
         """Refuses a write or sync of a read-only client. Only closing a connection-local session succeeds."""
         client.pipeline.append(pending)
-        if pending.opcode == opcodes.CLOSE_SESSION and not self._keeper.knows(client.session_id):
+        if pending.opcode == opcodes.CLOSE_SESSION and not self._tracker.knows(client.session_id):
             pending.mark_submitted()
             pending.mark_ready(b"")
         else:
@@ -279,7 +279,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         client.authenticated(credentials)
         client.output.append(encode_reply(xid, _OUT_OF_ORDER_ZXID, b""))
 
-    def _place(self, client: Connection, pending: Pending) -> bool:
+    def _submit(self, client: Connection, pending: Pending) -> bool:
         """Passes an UNPLANNED entry to the write handler, or refuses it. Returns False if it has to wait."""
         if self._refusal_reason is not None:
             pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
@@ -288,7 +288,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         if not self._is_submitting:
             client.pipeline.plan_later(pending)
             return False
-        return self._desk.place(self, client, pending)
+        return self._write_handler.submit(self, client, pending)
 
     # Outgoing replies
 
@@ -309,7 +309,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                 pipeline.popleft()
                 step_bytes += self._answer_read(client, head)
                 if step_bytes > OUTPUT_STEP_BYTES:
-                    client.end_turn()
+                    client.end_slice()
                     step_bytes = 0
             elif kind == REFUSED:
                 if not head.is_ready:
@@ -321,7 +321,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                 if cost > STEP_COST and not client.has_time():
                     break
                 pipeline.begin_planning()
-                if not self._place(client, head):
+                if not self._submit(client, head):
                     break
             elif head.is_ready:
                 pipeline.popleft()
@@ -334,7 +334,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         """Drains the pipeline, and then submits the waiting writes behind its head without awaiting its reply."""
         self.drain(client)
         pipeline = client.pipeline
-        if not (pipeline.unplanned_count and self._desk.takes_any) or client.is_closing:
+        if not (pipeline.unplanned_count and self._write_handler.accepts_any_entry) or client.is_closing:
             return
         if pipeline.begin_drain():
             cost = 0
@@ -346,7 +346,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                     if cost > STEP_COST and not client.has_time():
                         break
                     pipeline.begin_planning()
-                    if not self._place(client, entry) or client.is_closing:
+                    if not self._submit(client, entry) or client.is_closing:
                         break
             pipeline.end_drain()
             self.drain(client)
@@ -425,14 +425,14 @@ class Dispatcher(PipelineOwner, WriterTask):
 
     def writer_began(self) -> None:
         """Submits the writes that waited for this server to become the writer."""
-        self._place_waiting()
+        self._submit_waiting()
 
     def writer_ended(self) -> None:
         """Resubmits the waiting writes, so that they go to the next writer."""
-        self._place_waiting()
+        self._submit_waiting()
 
-    def _place_waiting(self) -> None:
-        for client in self._desk.take_waiting():
+    def _submit_waiting(self) -> None:
+        for client in self._write_handler.take_waiting():
             self.resubmit(client)
 
     def stop_receiving(self) -> None:

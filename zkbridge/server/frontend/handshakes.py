@@ -33,8 +33,8 @@ At this rate 10,000 clients reconnect within the shortest session timeout, 4 s.
 class Handshakes:
     """Queues connect requests and passes them to the session tracker at a limited rate."""
 
-    def __init__(self, keeper: SessionTracker, dispatcher: Dispatcher, connections: OpenConnections) -> None:
-        self._keeper: Final = keeper
+    def __init__(self, tracker: SessionTracker, dispatcher: Dispatcher, connections: OpenConnections) -> None:
+        self._tracker: Final = tracker
         self._dispatcher: Final = dispatcher
         self._connections: Final = connections
         self._waiting: Final[OrderedDict[Connection, bytes]] = OrderedDict()
@@ -57,7 +57,7 @@ class Handshakes:
             asyncio.get_running_loop().call_later(PAUSE_S, self._take_slice)
         self._taken_count += 1
         if not client.is_closing:
-            self._keeper.connect(client, frame, self._dispatcher.refusal_reason is None)
+            self._tracker.connect(client, frame, self._dispatcher.refusal_reason is None)
 
     def _take_slice(self) -> None:
         self._taken_count = 0

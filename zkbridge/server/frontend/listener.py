@@ -75,9 +75,9 @@ class Listener(ConnectionListener):
         *,
         connections: OpenConnections,
         dispatcher: Dispatcher,
-        keeper: SessionTracker,
+        tracker: SessionTracker,
         watches: WatchTable,
-        desk: FourLetterHandler,
+        four_letter: FourLetterHandler,
         statistics: ServerStatistics,
         auth_rules: AuthRules,
         frame_bytes_max: int,
@@ -90,10 +90,10 @@ class Listener(ConnectionListener):
     ) -> None:
         self._connections: Final = connections
         self._dispatcher: Final = dispatcher
-        self._keeper: Final = keeper
-        self._handshakes: Final = Handshakes(keeper, dispatcher, connections)
+        self._tracker: Final = tracker
+        self._handshakes: Final = Handshakes(tracker, dispatcher, connections)
         self._watches: Final = watches
-        self._desk: Final = desk
+        self._four_letter: Final = four_letter
         self._statistics: Final = statistics
         self._auth_rules: Final = auth_rules
         self._frame_bytes_max: Final = frame_bytes_max
@@ -151,7 +151,7 @@ class Listener(ConnectionListener):
         # TCP_NODELAY is on: uvloop and asyncio set it on every TCP connection themselves.
         host_count = self._connections.add(client)
         if len(self._connections.clients) > self._connections_max:
-            self._refuse(client, f"{self._connections_max} connections are open, the most this server takes")
+            self._refuse(client, f"{self._connections_max} connections are open, which is this server's limit")
         elif self._connections_of_host_max and host_count >= self._connections_of_host_max:
             self._refuse(client, f"{host_count} connections from this address, maxClientCnxns allows no more")
         else:
@@ -185,13 +185,13 @@ class Listener(ConnectionListener):
         self._sessionless.pop(client, None)
 
     def four_letter_word_received(self, client: Connection, word: str, mask: bytes) -> None:
-        if word == "stmk" and len(mask) < MASK_BYTES and self._desk.allows(word):
+        if word == "stmk" and len(mask) < MASK_BYTES and self._four_letter.allows(word):
             return  # The mask has not arrived yet. A word that is not allowed is refused without it.
         # The word is counted and reading stops before the reply, since ZooKeeper's `srvr` and `stat` show that state.
         self._statistics.received_count += 1
         client.counts.note_received(1)
         client.stop_reading()
-        self._word_replies.send(client, self._desk.answer(word, mask, client.is_secure))
+        self._word_replies.send(client, self._four_letter.answer(word, mask, client.is_secure))
 
     def flush_dirty(self) -> None:
         self._connections.flush_dirty()
@@ -215,7 +215,7 @@ class Listener(ConnectionListener):
         self._watches.drop(client)
         if not is_sweeping:
             self._sweep_watches()
-        self._keeper.detach(client)
+        self._tracker.detach(client)
 
     def _sweep_watches(self) -> None:
         while self._watches.needs_sweep:

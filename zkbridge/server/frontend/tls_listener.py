@@ -42,8 +42,8 @@ class TlsListener(SecureClients):
         self._statistics: Final = statistics
         self._tls: Final = PortTls(settings)
         if self._tls.unknown_suites:
-            _log.warning("cipher_suites_ignored", suites=self._tls.unknown_suites, reason="OpenSSL has none so called")
-        self._witness: Final = _Witness(statistics)
+            _log.warning("cipher_suites_ignored", suites=self._tls.unknown_suites, reason="unknown to OpenSSL")
+        self._handshake_log: Final = _HandshakeLog(statistics)
         self._ports: Final[list[SecurePort]] = []
         self._port = -1
 
@@ -70,7 +70,7 @@ class TlsListener(SecureClients):
     async def open(self, group: asyncio.TaskGroup, listener: Listener, backlog: int) -> str:
         """Opens the TLS-only port and returns its address. Raises OSError."""
         settings = self._settings
-        assert settings.port is not None, "there is such a port"
+        assert settings.port is not None, "a TLS-only port is configured"
         host, self._port = await self._serve(group, listener, settings.host, settings.port, backlog, is_mixed=False)
         return f"{host}:{self._port}"
 
@@ -94,7 +94,7 @@ class TlsListener(SecureClients):
                 self._tls.context,
                 new_client if is_mixed else None,
                 new_client,
-                self._witness,
+                self._handshake_log,
                 self._settings.handshake_timeout_ms / 1000,
                 self._settings.handshakes_max,
             )
@@ -132,13 +132,13 @@ async def _listening_sockets(host: str, port: int, backlog: int) -> list[socket.
                 raise
             failed = error
     if not sockets:
-        assert failed is not None, "a host without any address is an error of getaddrinfo's"
+        assert failed is not None, "getaddrinfo raises for a host without an address"
         raise failed
     return sockets
 
 
 @final
-class _Witness(HandshakeWitness):
+class _HandshakeLog(HandshakeWitness):
     """Counts failed TLS handshakes, and logs up to `LINES_MAX` of them each second."""
 
     def __init__(self, statistics: ServerStatistics) -> None:

@@ -24,7 +24,7 @@ from zkbridge.server.connection.connection import Connection
 from zkbridge.server.frontend.listener import FourLetterHandler, SecureClients
 from zkbridge.server.mode import Mode
 from zkbridge.server.monitoring.environment import environment_of_process
-from zkbridge.server.monitoring.metrics import Meters, process_metrics
+from zkbridge.server.monitoring.metrics import ServerMetrics, process_metrics
 from zkbridge.tree.acl import Acl
 from zkbridge.tree.paths import CONFIG_PATH
 
@@ -36,12 +36,12 @@ STANDALONE_SERVER_ID: Final = 0
 class LiveFourLetterHandler(FourLetterHandler):
     """Answers four-letter words from a `LiveStatus`. It is separate since a class cannot have two compiled bases."""
 
-    def __init__(self, facts: LiveStatus, whitelist: frozenset[str]) -> None:
-        self._facts: Final = facts
+    def __init__(self, status: LiveStatus, whitelist: frozenset[str]) -> None:
+        self._status: Final = status
         self._whitelist: Final = whitelist
 
     def answer(self, word: str, mask: bytes, is_secure: bool) -> bytes | Iterator[bytes]:
-        return answer_four_letter_word(word, mask, self._facts, self._whitelist, is_secure)
+        return answer_four_letter_word(word, mask, self._status, self._whitelist, is_secure)
 
     def allows(self, word: str) -> bool:
         return word in self._whitelist
@@ -64,13 +64,13 @@ class LiveStatus(AdminStatus):
         self._statistics: Final = state.statistics
         self._backend: Final = mode.backend
         self._trace_mask = TRACE_MASK
-        self._meters: Final = Meters(
+        self._metrics: Final = ServerMetrics(
             replica=state.replica,
             watches=state.watches,
             connections=state.connections,
             committer=mode.committer,
             statistics=state.statistics,
-            closer=mode.expirer,
+            expirer=mode.expirer,
             backend=mode.backend,
             dispatcher=mode.dispatcher,
         )
@@ -113,13 +113,13 @@ class LiveStatus(AdminStatus):
             response_bytes_min=sizes.lowest,
             response_bytes_max=sizes.highest,
             slow_sync_count=0 if store is None else store.slow_sync_count,
-            metrics=self._meters.zookeeper_metrics(),
+            metrics=self._metrics.zookeeper_metrics(),
             quorum=self.quorum(),
             is_read_only=self.is_read_only(),
         )
 
     def own_metrics(self, with_process: bool) -> list[Family]:
-        metrics = self._meters.own_metrics()
+        metrics = self._metrics.own_metrics()
         return metrics + process_metrics() if with_process else metrics
 
     def quorum(self) -> QuorumStatus | None:
@@ -183,7 +183,7 @@ class LiveStatus(AdminStatus):
     def connections(self) -> Sequence[ConnectionStatus]:
         offset_ms = wall_ms() - monotonic_ms()
         silence_ms = self._config.sessionless_timeout_ms
-        return [_connection_facts(client, offset_ms, silence_ms) for client in self._connections.clients]
+        return [_connection_status(client, offset_ms, silence_ms) for client in self._connections.clients]
 
     def environment(self) -> Sequence[tuple[str, str]]:
         return environment_of_process()
@@ -212,7 +212,7 @@ class LiveStatus(AdminStatus):
 
     def reset_server(self) -> None:
         self._statistics.reset(sum(client.counts.sent_count for client in self._connections.clients))
-        self._meters.reset()
+        self._metrics.reset()
 
     def trace_mask(self) -> int:
         return self._trace_mask
@@ -234,7 +234,7 @@ def _distinct(lists: list[list[str]]) -> Iterator[str]:
                     yield path
 
 
-def _connection_facts(client: Connection, offset_ms: int, silence_ms: int) -> ConnectionStatus:
+def _connection_status(client: Connection, offset_ms: int, silence_ms: int) -> ConnectionStatus:
     answered = client.counts.sent_count
     session = client.session
     return ConnectionStatus(

@@ -59,11 +59,11 @@ NEVER_HAPPENS: Final = (
     "unrecoverable_error_count",
 )
 """ZooKeeper's counters of events that cannot occur in this server. They are exported as 0 for existing alerts."""
-_NEVER: Final = "Always 0: this does not happen here."
+_NEVER: Final = "Always 0: this event cannot occur in zkbridge."
 
 
 @final
-class Meters:
+class ServerMetrics:
     """Builds the lists of metrics from the live state, and remembers the counters' values at the last `srst`."""
 
     def __init__(
@@ -74,7 +74,7 @@ class Meters:
         connections: OpenConnections,
         committer: Committer,
         statistics: ServerStatistics,
-        closer: SessionExpirer,
+        expirer: SessionExpirer,
         backend: Backend,
         dispatcher: Dispatcher,
     ) -> None:
@@ -83,7 +83,7 @@ class Meters:
         self._connections: Final = connections
         self._committer: Final = committer
         self._statistics: Final = statistics
-        self._closer: Final = closer
+        self._expirer: Final = expirer
         self._backend: Final = backend
         self._dispatcher: Final = dispatcher
         self._counted_before: dict[str, int] = {}
@@ -107,11 +107,11 @@ class Meters:
 
     def _note_start(self) -> None:
         """Records the durations of startup, the first time that the store reports them."""
-        facts = self._backend.statistics()
-        if facts is not None and not self._opened.count:
-            self._opened.observe(facts.open_ms)
-            self._replayed.observe(facts.replayed_count)
-            self._initialized.observe(facts.open_ms + self._statistics.load_ms.highest)
+        store = self._backend.statistics()
+        if store is not None and not self._opened.count:
+            self._opened.observe(store.open_ms)
+            self._replayed.observe(store.replayed_count)
+            self._initialized.observe(store.open_ms + self._statistics.load_ms.highest)
 
     def _counters(self) -> list[tuple[str, int, str]]:
         """Returns the name, the count since the start and the help text of each counter."""
@@ -125,7 +125,7 @@ class Meters:
             (
                 "sessionless_connections_expired",
                 statistics.sessionless_expired_count,
-                "Connections closed because no session came.",
+                "Connections closed because they established no session in time.",
             ),
             (
                 "tls_handshake_exceeded",
@@ -133,7 +133,7 @@ class Meters:
                 "Connections closed since too many had not finished their handshake.",
             ),
             ("unsuccessful_handshake", statistics.handshakes_failed_count, "TLS handshakes that failed."),
-            ("stale_sessions_expired", self._closer.expired_count, "Sessions that were silent for too long."),
+            ("stale_sessions_expired", self._expirer.expired_count, "Sessions that expired."),
             ("bytes_received_count", self._connections.received_bytes, "Bytes received from clients."),
             ("response_bytes", self._reply_bytes, "Bytes of replies."),
             ("watch_bytes", event_bytes, "Bytes of watch events."),
@@ -154,7 +154,7 @@ class Meters:
             ("changed", watches.changed),
             ("children", watches.children_changed),
         ):
-            about = "Watches that one event fired, of those that fired any."
+            about = "Watches fired by each event that fired any."
             metrics.append(SummaryMetric(f"node_{event}_watch_count", summary, is_detailed=False, help_text=about))
         metrics += self._store_metrics()
         metrics += self._quota_metrics()
@@ -175,7 +175,7 @@ class Meters:
                 "jvm_pause_time_ms",
                 statistics.pauses_ms,
                 is_detailed=True,
-                help_text="Milliseconds by which the server came later than it should, looked at twice a second.",
+                help_text="Milliseconds by which the event loop ran a timer late, sampled twice a second.",
             ),
             SummarySet("read_per_namespace", statistics.reads.summaries, "Bytes of reads by top-level znode."),
             SummarySet("write_per_namespace", statistics.writes.summaries, "Bytes of writes by top-level znode."),
@@ -190,13 +190,13 @@ class Meters:
         exceeded = self._replica.quotas.exceeded
         before = self._exceeded_before
         metrics: list[Metric] = []
-        for place, name, about in (
+        for index, name, about in (
             (0, "quota_count_limit_per_namespace", "Znodes that the quotas below a top-level znode allow."),
             (1, "quota_bytes_limit_per_namespace", "Bytes that the quotas below a top-level znode allow."),
             (2, "quota_count_usage_per_namespace", "Znodes under the quotas below a top-level znode."),
             (3, "quota_bytes_usage_per_namespace", "Bytes under the quotas below a top-level znode."),
         ):
-            values = {namespace: found[place] for namespace, found in figures.items()}
+            values = {namespace: found[index] for namespace, found in figures.items()}
             metrics.append(NumberSet(name, GAUGE, values, values, about))
         since_reset = {namespace: count - before.get(namespace, 0) for namespace, count in exceeded.items()}
         about = "Writes refused by a hard quota, by top-level znode."
@@ -204,7 +204,7 @@ class Meters:
         return metrics
 
     def _store_metrics(self) -> list[Metric]:
-        facts = self._backend.statistics()
+        store = self._backend.statistics()
         metrics: list[Metric] = [
             SummaryMetric(
                 "startup_snap_load_time",
@@ -213,16 +213,16 @@ class Meters:
                 help_text="Milliseconds for reading the tree from the store at the start.",
             ),
         ]
-        if facts is None:
+        if store is None:
             return metrics
         self._note_start()
         metrics += [
             SummaryMetric(
-                "fsynctime", facts.sync_ms, is_detailed=False, help_text="Milliseconds for writing and syncing the log."
+                "fsynctime", store.sync_ms, is_detailed=False, help_text="Milliseconds for writing and syncing the log."
             ),
             SummaryMetric(
                 "snapshottime",
-                facts.checkpoint_ms,
+                store.checkpoint_ms,
                 is_detailed=False,
                 help_text="Milliseconds for syncing the store's engine.",
             ),
@@ -239,7 +239,7 @@ class Meters:
                 "dbinittime",
                 self._initialized,
                 is_detailed=False,
-                help_text="Milliseconds for store and tree at the start.",
+                help_text="Milliseconds for opening the store and loading the tree at startup.",
             ),
         ]
         return metrics
@@ -256,7 +256,7 @@ class Meters:
             ),
             prometheus.gauge(
                 "zkbridge_takes_writes",
-                "1 while writes are taken, 0 while they are refused, say because the disk is full.",
+                "1 while writes are accepted, 0 while they are refused, as when the disk is full.",
                 int(self._dispatcher.refusal_reason is None),
             ),
             prometheus.gauge(
@@ -279,9 +279,9 @@ class Meters:
                 sum(client.pipeline.held_bytes for client in clients),
             ),
         ]
-        facts = self._backend.statistics()
-        if facts is not None:
-            metrics += facts.families
+        store = self._backend.statistics()
+        if store is not None:
+            metrics += store.families
         return metrics
 
 

@@ -88,7 +88,7 @@ class SessionExpirer(WriterTask):
     def expire(self, now_ms: int) -> None:
         """Closes the sessions that have timed out. Closes that exceed one call's budget wait for the next call."""
         for session in self._table.expired(now_ms, self._backend.expiry_delay_ms()):
-            if self._ends(session.session_id):
+            if self._is_responsible(session.session_id):
                 self.expired_count += 1
                 self._unwritten[session.session_id] = None
             else:
@@ -100,7 +100,7 @@ class SessionExpirer(WriterTask):
                 planned_share += share
                 self.write_close(session_id)
 
-    def _ends(self, session_id: int) -> bool:
+    def _is_responsible(self, session_id: int) -> bool:
         """Returns whether this server is responsible for expiring the session."""
         record = self._overlay.replica.sessions.get(session_id)
         return record is None or self._owners.is_responsible_for(record.bridge)
@@ -110,7 +110,7 @@ class SessionExpirer(WriterTask):
         # This is checked for each close: a store that accepts no writes drops the first at once, and none may follow.
         if session_id not in self._unwritten or not self._committer.can_submit:
             return
-        if not self._ends(session_id):  # I2
+        if not self._is_responsible(session_id):  # I2
             del self._unwritten[session_id]
             self._table.reopened(session_id, monotonic_ms())
             return
@@ -156,20 +156,20 @@ class SessionExpirer(WriterTask):
 class _Close(PendingWrite):
     """Receives the outcome of a close for which no client waits."""
 
-    __slots__ = ("_closer", "_session_id")
+    __slots__ = ("_expirer", "_session_id")
 
-    def __init__(self, closer: SessionExpirer, session_id: int) -> None:
-        self._closer: Final = closer
+    def __init__(self, expirer: SessionExpirer, session_id: int) -> None:
+        self._expirer: Final = expirer
         self._session_id: Final = session_id
 
     def applied(self, plan: Plan) -> None:
         pass
 
     def refused(self, plan: Plan) -> None:
-        self._closer.close_failed(plan)
+        self._expirer.close_failed(plan)
 
     def plan_again(self) -> None:
-        self._closer.write_close(self._session_id)  # I3
+        self._expirer.write_close(self._session_id)  # I3
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        self._closer.close_failed(plan)
+        self._expirer.close_failed(plan)

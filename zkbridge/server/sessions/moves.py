@@ -42,7 +42,7 @@ class Attacher(ABC):
 
 
 @final
-class ReturningClient:
+class ReconnectingClient:
     """A client that reconnects to its session and has not been answered yet."""
 
     __slots__ = ("_attacher", "client", "request")
@@ -78,24 +78,24 @@ class SessionMoves:
         self._keyspace: Final = keyspace
         self._owners: Final = owners
 
-    def fetch(self, returning: ReturningClient) -> None:
+    def fetch(self, reconnecting: ReconnectingClient) -> None:
         """Moves the client's session to this server if necessary, and then calls `returning.attach_here`."""
-        record = self._overlay.replica.sessions.get(returning.request.session_id)
+        record = self._overlay.replica.sessions.get(reconnecting.request.session_id)
         if record is not None and record.bridge == self._owners.own:
-            returning.attach_here()
+            reconnecting.attach_here()
         elif record is None:
-            self._backend.request_barrier(_Asked(self, returning))  # I2
+            self._backend.request_barrier(_LookupBarrier(self, reconnecting))  # I2
         else:
-            self.take_over(returning)
+            self.take_over(reconnecting)
 
-    def take_over(self, returning: ReturningClient) -> None:
+    def take_over(self, reconnecting: ReconnectingClient) -> None:
         """Submits the write that moves the session here. The replica must have it, or have passed a barrier."""
-        client, request = returning.client, returning.request
+        client, request = reconnecting.client, reconnecting.request
         if client.is_closing:
             return
         record = self._overlay.replica.sessions.get(request.session_id)
         if record is None or request.passwd is None or not compare_digest(request.passwd, record.password):
-            returning.attach_here()
+            reconnecting.attach_here()
             return
         if not self._committer.can_submit:
             client.abort()  # The client retries, here or on another server.
@@ -105,27 +105,27 @@ class SessionMoves:
         plan = plan_change_session(request.session_id, timeout_ms, self._overlay, context, self._owners.own)
         if isinstance(plan, Plan):
             self._table.touch_by_id(request.session_id, monotonic_ms())
-            self._committer.submit(plan, _Move(self, returning))
+            self._committer.submit(plan, _Move(self, reconnecting))
         else:
             client.abort()  # A plan in flight closes the session. It is decided when the client retries.
 
 
 @final
-class _Asked(BarrierToken):
+class _LookupBarrier(BarrierToken):
     """A barrier that resumes a reconnect to a session which the replica did not have."""
 
-    __slots__ = ("_moves", "_returning")
+    __slots__ = ("_moves", "_reconnecting")
 
-    def __init__(self, moves: SessionMoves, returning: ReturningClient) -> None:
+    def __init__(self, moves: SessionMoves, reconnecting: ReconnectingClient) -> None:
         self._moves: Final = moves
-        self._returning: Final = returning
+        self._reconnecting: Final = reconnecting
 
     def barrier_reached(self, revision: int) -> None:
-        self._moves.take_over(self._returning)
-        self._returning.client.flush()
+        self._moves.take_over(self._reconnecting)
+        self._reconnecting.client.flush()
 
     def barrier_dropped(self, reason: str) -> None:
-        client = self._returning.client
+        client = self._reconnecting.client
         _log.info("session_not_asked_for", peer=client.peer, reason=reason)
         client.abort()
 
@@ -134,20 +134,20 @@ class _Asked(BarrierToken):
 class _Move(PendingWrite):
     """Receives the outcome of the write that moves a session to this server."""
 
-    __slots__ = ("_moves", "_returning")
+    __slots__ = ("_moves", "_reconnecting")
 
-    def __init__(self, moves: SessionMoves, returning: ReturningClient) -> None:
+    def __init__(self, moves: SessionMoves, reconnecting: ReconnectingClient) -> None:
         self._moves: Final = moves
-        self._returning: Final = returning
+        self._reconnecting: Final = reconnecting
 
     def applied(self, plan: Plan) -> None:
-        self._returning.attach_here()  # I1
+        self._reconnecting.attach_here()  # I1
 
     def refused(self, plan: Plan) -> None:
         pass
 
     def plan_again(self) -> None:
-        self._moves.take_over(self._returning)
+        self._moves.take_over(self._reconnecting)
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        self._returning.client.abort()
+        self._reconnecting.client.abort()

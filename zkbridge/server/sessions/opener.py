@@ -13,7 +13,7 @@ from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import PendingWrite, Plan, server_context
 from zkbridge.plan.session import plan_open_session
 from zkbridge.server.clock import wall_ms
-from zkbridge.server.sessions.moves import Attacher, ReturningClient, SessionMoves
+from zkbridge.server.sessions.moves import Attacher, ReconnectingClient, SessionMoves
 from zkbridge.sessions.owners import SessionOwners
 from zkbridge.tree.overlay import Overlay
 
@@ -53,7 +53,7 @@ class SessionOpener(ABC):
         """Opens a new session that belongs to this server."""
 
     @abstractmethod
-    def fetch(self, returning: ReturningClient) -> None:
+    def fetch(self, reconnecting: ReconnectingClient) -> None:
         """Moves a session to this server. Calls `attach_here` when the replica shows the move or its refusal."""
 
     def forward_close(self, session_id: int) -> None:  # noqa: B027  # only an ensemble has a writer elsewhere
@@ -100,8 +100,8 @@ class LocalSessionOpener(SessionOpener):
         self._backend.grant_lease(session_id, lease_ttl_s(timeout_ms, self._lease_slack_ms))
         self._committer.submit(plan, _Opening(applicant))
 
-    def fetch(self, returning: ReturningClient) -> None:
-        self._moves.fetch(returning)
+    def fetch(self, reconnecting: ReconnectingClient) -> None:
+        self._moves.fetch(reconnecting)
 
 
 @final

@@ -15,18 +15,18 @@ class TouchReporter:
 
     def __init__(self, backend: Backend) -> None:
         self._backend: Final = backend
-        self._heard: dict[int, None] = {}
+        self._touched: dict[int, None] = {}
 
     def begin(self) -> None:
         """Called when clients may connect, so that `silence_ms` starts at 0."""
 
-    def hear(self, session_id: int) -> None:
+    def touch(self, session_id: int) -> None:
         """Records that the session's client was active."""
-        self._heard[session_id] = None
+        self._touched[session_id] = None
 
     def forget(self, session_id: int) -> None:
         """Stops reporting a session that has ended or has moved to another server."""
-        self._heard.pop(session_id, None)
+        self._touched.pop(session_id, None)
 
     def report(self) -> None:
         """Reports the touched sessions. The session tracker calls it twice a tick."""
@@ -37,8 +37,8 @@ class TouchReporter:
         return 0
 
     def _take_touched(self) -> dict[int, None]:
-        heard, self._heard = self._heard, {}
-        return heard
+        touched, self._touched = self._touched, {}
+        return touched
 
     def _renew(self, session_ids: dict[int, None]) -> None:
         if session_ids:

@@ -29,7 +29,7 @@ from zkbridge.server.connection.connection import Connection
 from zkbridge.server.plan_rules import PlanRules
 from zkbridge.server.sessions.expirer import SessionExpirer
 from zkbridge.server.sessions.log import SessionLog
-from zkbridge.server.sessions.moves import ReturningClient
+from zkbridge.server.sessions.moves import ReconnectingClient
 from zkbridge.server.sessions.opener import SessionApplicant, SessionOpener
 from zkbridge.server.sessions.touches import TouchReporter
 from zkbridge.sessions.expiry import Session
@@ -50,13 +50,13 @@ class SessionTracker(SessionApplicant):
     def __init__(
         self,
         *,
-        desk: SessionOpener,
-        heard: TouchReporter,
+        opener: SessionOpener,
+        touches: TouchReporter,
         committer: Committer,
         overlay: Overlay,
         replica: Replica,
         table: SessionTable,
-        closer: SessionExpirer,
+        expirer: SessionExpirer,
         owners: SessionOwners,
         availability: Availability,
         keyspace: Keyspace,
@@ -64,13 +64,13 @@ class SessionTracker(SessionApplicant):
         session_ids: SessionIds,
         rules: PlanRules,
     ) -> None:
-        self._desk: Final = desk
-        self._heard: Final = heard
+        self._opener: Final = opener
+        self._touches: Final = touches
         self._committer: Final = committer
         self._overlay: Final = overlay
         self._replica: Final = replica
         self._table: Final = table
-        self._closer: Final = closer
+        self._expirer: Final = expirer
         self._owners: Final = owners
         self._availability: Final = availability
         self._keyspace: Final = keyspace
@@ -89,7 +89,7 @@ class SessionTracker(SessionApplicant):
         except JuteError as error:
             raise ProtocolError(f"connect request: {error}") from error
         is_read_only = self._availability.is_read_only and request.read_only is True
-        reason = self._availability.reason or self._availability.newcomers_reason
+        reason = self._availability.reason or self._availability.new_connections_reason
         if reason and not is_read_only:
             raise ClientSentAway(reason)
         if request.last_zxid_seen > self._replica.zxid:
@@ -100,21 +100,21 @@ class SessionTracker(SessionApplicant):
         if is_read_only:
             client.mark_read_only()
             self._serve_read_only(client, request)
-        elif self._heard.silence_ms() >= self._table.negotiate(request.time_out):
-            raise ClientSentAway("the leader has not heard of this server's clients for a session's whole timeout")
+        elif self._touches.silence_ms() >= self._table.negotiate(request.time_out):
+            raise ClientSentAway("the leader has acknowledged no session report for a whole session timeout")
         elif request.session_id == 0:
-            if not (can_write and self._desk.can_open):
-                raise ClientSentAway("no session can be opened while the store takes no writes")
+            if not (can_write and self._opener.can_open):
+                raise ClientSentAway("no session can be opened while the store refuses writes")
             self._open(client, request)
         else:
-            self._desk.fetch(ReturningClient(self, client, request))
+            self._opener.fetch(ReconnectingClient(self, client, request))
 
     def _open(self, client: Connection, request: ConnectRequest) -> None:
         session_id = self._ids.next_id()
         timeout_ms = self._table.negotiate(request.time_out)
         password = os.urandom(PASSWORD_BYTES)
         self._opening[session_id] = (client, request.read_only is not None)
-        self._desk.open(self, session_id, timeout_ms, password)
+        self._opener.open(self, session_id, timeout_ms, password)
 
     def _serve_read_only(self, client: Connection, request: ConnectRequest) -> None:
         """Connects a read-only client while there is no quorum.
@@ -152,7 +152,7 @@ class SessionTracker(SessionApplicant):
             plan = plan_change_session(session.session_id, session.timeout_ms, self._overlay, context, own)
             if isinstance(plan, Plan):
                 self._committer.submit(plan, IGNORE_OUTCOME)
-        self._heard.hear(session.session_id)
+        self._touches.touch(session.session_id)
         session.seen_from(client.peer_host, client.peer_port)
         self.log.reattached(session.session_id, session.peer, session.timeout_ms)
         # The reply waits for the writes of the previous connection. Otherwise the client might repeat one, such as the
@@ -161,7 +161,7 @@ class SessionTracker(SessionApplicant):
         if client.is_read_only or self._committer.follow_session(session.session_id, answer):
             answer.leave()
 
-    def answer_returned(self, client: Connection, session: Session, with_read_only: bool) -> None:
+    def answer_reconnect(self, client: Connection, session: Session, with_read_only: bool) -> None:
         """Sends the connect response that `attach_here` delayed, unless the client has disconnected."""
         if client.is_closing:
             self._table.detach(session.session_id, client)
@@ -193,7 +193,7 @@ class SessionTracker(SessionApplicant):
 
     # Changes in the replica
 
-    def give_time(self) -> None:
+    def restart_timeouts(self) -> None:
         """Restarts the timeout of every session."""
         now_ms = monotonic_ms()
         for record in self._replica.sessions.values():
@@ -201,7 +201,7 @@ class SessionTracker(SessionApplicant):
 
     def restored(self) -> None:
         """Adds the sessions of the newly loaded replica to the table, each with its full timeout."""
-        self._heard.begin()
+        self._touches.begin()
         now_ms = monotonic_ms()
         for record in self._replica.sessions.values():
             self._table.opened(record.session_id, record.timeout_ms, record.password, now_ms)
@@ -230,12 +230,12 @@ class SessionTracker(SessionApplicant):
         if client is not None and holder is None:
             self.log.disconnected(change.session_id, session.peer)
         if holder is not None:
-            self._heard.hear(change.session_id)
+            self._touches.touch(change.session_id)
             self._establish(holder, session, with_read_only)
 
     def _moved(self, session_id: int) -> None:
         """Closes the connection of a session that has moved to another server. Its requests no longer take effect."""
-        self._heard.forget(session_id)
+        self._touches.forget(session_id)
         session = self._table.get(session_id)
         holder = None if session is None else session.take_holder()
         if isinstance(holder, Connection) and not holder.is_leaving:
@@ -244,8 +244,8 @@ class SessionTracker(SessionApplicant):
 
     def _closed(self, session_id: int, changes: list[Change]) -> None:
         session = self._table.closed(session_id)
-        self._heard.forget(session_id)
-        self._closer.session_closed(session_id)
+        self._touches.forget(session_id)
+        self._expirer.session_closed(session_id)
         if session is None:
             return
         if session.has_expired:
@@ -266,7 +266,7 @@ class SessionTracker(SessionApplicant):
     def touch(self, session: Session, now_ms: int) -> None:
         """Records activity of the session's client."""
         self._table.touch(session, now_ms)
-        self._heard.hear(session.session_id)
+        self._touches.touch(session.session_id)
 
     def detach(self, client: Connection) -> None:
         """Detaches a closed connection from its session, which stays open unless the client had asked to close it."""
@@ -274,8 +274,8 @@ class SessionTracker(SessionApplicant):
         if session_id and self._table.detach(session_id, client):
             self.log.disconnected(session_id, client.peer)
             if client.has_left:
-                self._closer.client_left(session_id)
-                self._desk.forward_close(session_id)
+                self._expirer.client_left(session_id)
+                self._opener.forward_close(session_id)
 
     # SessionApplicant
 
@@ -289,10 +289,10 @@ class SessionTracker(SessionApplicant):
         pause_s = self._tick_ms / 2000
         while True:
             await asyncio.sleep(pause_s)
-            self._heard.report()
-            self._tell_quotas()
+            self._touches.report()
+            self._log_quotas()
 
-    def _tell_quotas(self) -> None:
+    def _log_quotas(self) -> None:
         """Logs the quotas that were exceeded since the last call, with one line for each path and kind of limit."""
         for warning in self._replica.quotas.take_warnings():
             _log.warning(
@@ -315,16 +315,16 @@ def _count_deleted(changes: list[Change]) -> int:
 class _Reattachment(PendingWrite):
     """Delays the connect response to a reconnecting client until the writes of its previous connection are decided."""
 
-    __slots__ = ("_client", "_keeper", "_session", "_with_read_only")
+    __slots__ = ("_client", "_session", "_tracker", "_with_read_only")
 
-    def __init__(self, keeper: SessionTracker, client: Connection, session: Session, with_read_only: bool) -> None:
-        self._keeper: Final = keeper
+    def __init__(self, tracker: SessionTracker, client: Connection, session: Session, with_read_only: bool) -> None:
+        self._tracker: Final = tracker
         self._client: Final = client
         self._session: Final = session
         self._with_read_only: Final = with_read_only
 
     def leave(self) -> None:
-        self._keeper.answer_returned(self._client, self._session, self._with_read_only)
+        self._tracker.answer_reconnect(self._client, self._session, self._with_read_only)
 
     def applied(self, plan: Plan) -> None:
         self.leave()

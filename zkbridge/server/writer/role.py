@@ -91,12 +91,12 @@ class FencedRole(WriterRole):
         backend: FencedBackend,
         committer: OrderedCommitter,
         permit: WritePermit,
-        duties: Sequence[WriterTask],
+        tasks: Sequence[WriterTask],
         nonce: int,
     ) -> None:
         self._committer: Final = committer
         self._permit: Final = permit
-        self._duties: Final = list(duties)
+        self._tasks: Final = list(tasks)
         self._backend: Final = backend
         self._nonce: Final = nonce
         self._take_over_count = 0
@@ -119,7 +119,7 @@ class FencedRole(WriterRole):
 
     def fence_applied(self, token: WriteToken, revision: int) -> None:
         """Begins the writer tasks, now that the store has applied this server's fence, unless it no longer leads."""
-        assert self._committer.fence_taken(token, revision), "only a take-over has a token that is no plan"
+        assert self._committer.fence_taken(token, revision), "a token that is not a plan must be a take-over"
         self._is_taking = False
         if not self._permit.may_write:
             self._committer.lose_fence()
@@ -127,15 +127,15 @@ class FencedRole(WriterRole):
         self._is_held = True
         self._is_known.set()
         _log.info("writer_took_over", revision=revision)
-        for duty in self._duties:
-            duty.writer_began()
+        for task in self._tasks:
+            task.writer_began()
 
     def fence_dropped(self) -> None:
         """Records that the store did not write the fence, and wakes `acquire` so that its caller retries."""
         self._is_taking = False
         self._is_known.set()
 
-    def look_at_fence(self) -> None:
+    def check_fence(self) -> None:
         """Takes the fence back if the committer has lost it while the role is held, as after an etcd client's write."""
         if self._is_held and self._committer.is_deposed:
             self._take_back()
@@ -152,22 +152,22 @@ class FencedRole(WriterRole):
 
     def _take_back(self) -> None:
         _log.warning("fence_moved", reason="an etcd client wrote the fence key, or wrote to the tree of a full store")
-        self._end_duties()
+        self._end_tasks()
         self.take_over()
 
     def store_writable(self) -> None:
         """Retries a dropped take-over and resumes the writer tasks, now that the store accepts writes again."""
         self.store_progressed()
         if self._is_held:
-            for duty in self._duties:
-                duty.writes_resumed()
+            for task in self._tasks:
+                task.writes_resumed()
 
     def store_progressed(self) -> None:
         """Restores the fence if an overloaded store has dropped a take-over or cost the committer its fence.
 
         The feed calls this after each batch, because there is no notification that an overload has ended.
         """
-        self.look_at_fence()
+        self.check_fence()
         if self._take_over_count:
             self.take_over()
 
@@ -188,13 +188,13 @@ class FencedRole(WriterRole):
         if self._permit.may_write:
             self._permit.change(may_write=False)
             self._committer.lose_fence()
-            self._end_duties()  # Requests may also be waiting for a take-over in flight.
+            self._end_tasks()  # Requests may also be waiting for a take-over in flight.
 
     def other_leads(self) -> None:
         """Ends the wait in `acquire`, because another server is the writer or is about to be."""
         self._is_known.set()
 
-    def _end_duties(self) -> None:
+    def _end_tasks(self) -> None:
         self._is_held = False
-        for duty in self._duties:
-            duty.writer_ended()
+        for task in self._tasks:
+            task.writer_ended()

@@ -81,14 +81,14 @@ class ClientBarrier(BarrierToken):
 class ClientWrite(PendingWrite):
     """Receives the outcome of a client's write, whose request waits in the connection's pipeline."""
 
-    __slots__ = ("_client", "_closer", "_owner", "_pending", "_table")
+    __slots__ = ("_client", "_expirer", "_owner", "_pending", "_table")
 
     def __init__(
-        self, owner: PipelineOwner, table: SessionTable, closer: SessionExpirer, client: Connection, pending: Pending
+        self, owner: PipelineOwner, table: SessionTable, expirer: SessionExpirer, client: Connection, pending: Pending
     ) -> None:
         self._owner: Final = owner
         self._table: Final = table
-        self._closer: Final = closer
+        self._expirer: Final = expirer
         self._client: Final = client
         self._pending: Final = pending
 
@@ -102,7 +102,7 @@ class ClientWrite(PendingWrite):
     def refused(self, plan: Plan) -> None:
         client = self._client
         if client.is_closing:
-            self._closer.close_failed(plan)
+            self._expirer.close_failed(plan)
             return
         if plan.opcode == opcodes.CLOSE_SESSION:
             self._table.reopened(plan.session_id, monotonic_ms())
@@ -110,7 +110,7 @@ class ClientWrite(PendingWrite):
 
     def plan_again(self) -> None:
         if self._client.is_closing:
-            self._closer.write_close(self._client.session_id)
+            self._expirer.write_close(self._client.session_id)
         else:
             self._owner.resubmit(self._client)
 
@@ -119,7 +119,7 @@ class ClientWrite(PendingWrite):
         if plan.opcode == opcodes.CLOSE_SESSION:
             self._table.reopened(plan.session_id, monotonic_ms())
         if client.is_closing:
-            self._closer.close_failed(plan)
+            self._expirer.close_failed(plan)
         elif is_decided and plan.opcode != opcodes.CLOSE_SESSION:
             self._pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self._owner.drain(client)
@@ -130,7 +130,7 @@ class ClientWrite(PendingWrite):
 
 
 @final
-class ClientFollower(PendingWrite):
+class UnconfirmedReply(PendingWrite):
     """Releases a reply that was computed on plans in flight when they are applied, or has it recomputed."""
 
     __slots__ = ("_client", "_owner", "_pending")

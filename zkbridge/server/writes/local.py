@@ -17,7 +17,7 @@ from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
 from zkbridge.server.sessions.expirer import SessionExpirer
-from zkbridge.server.writes.callbacks import ClientFollower, ClientWaiter, ClientWrite, PipelineOwner, mark_submitted
+from zkbridge.server.writes.callbacks import ClientWaiter, ClientWrite, PipelineOwner, UnconfirmedReply, mark_submitted
 from zkbridge.server.writes.planners import WriteRequests
 from zkbridge.sessions.table import SessionTable
 
@@ -29,14 +29,14 @@ class WriteHandler(ABC):
     __slots__ = ()
 
     @abstractmethod
-    def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
+    def submit(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
         """Submits or refuses an UNPLANNED entry of the client's pipeline. Returns False if it has to stay unplanned.
 
         The handler calls `owner` when the entry can be answered or submitted again.
         """
 
     @property
-    def takes_any(self) -> bool:
+    def accepts_any_entry(self) -> bool:
         """True if `submit` accepts any entry of a pipeline, and False if only the oldest or the newest."""
         return True
 
@@ -49,18 +49,18 @@ class WriteHandler(ABC):
 class LocalWriteHandler(WriteHandler):
     """Plans each write on the overlay and submits the plan to the committer."""
 
-    __slots__ = ("_closer", "_committer", "_table", "_waiting", "_writes")
+    __slots__ = ("_committer", "_expirer", "_table", "_waiting", "_writes")
 
     def __init__(
-        self, writes: WriteRequests, committer: OrderedCommitter, table: SessionTable, closer: SessionExpirer
+        self, writes: WriteRequests, committer: OrderedCommitter, table: SessionTable, expirer: SessionExpirer
     ) -> None:
         self._writes: Final = writes
         self._committer: Final = committer
         self._table: Final = table
-        self._closer: Final = closer
+        self._expirer: Final = expirer
         self._waiting: list[Connection] = []
 
-    def place(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
+    def submit(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
         committer = self._committer
         outcome: Plan | FailedMulti | int = STALL
         if committer.can_submit:
@@ -71,7 +71,7 @@ class LocalWriteHandler(WriteHandler):
         if isinstance(outcome, Plan):
             if outcome.puts or outcome.deletes:
                 mark_submitted(pending, client, self._table)
-                committer.submit(outcome, ClientWrite(owner, self._table, self._closer, client, pending))
+                committer.submit(outcome, ClientWrite(owner, self._table, self._expirer, client, pending))
             else:
                 self._answer_view(owner, client, pending, 0, encode_answer(outcome))
         elif isinstance(outcome, FailedMulti):
@@ -93,7 +93,7 @@ class LocalWriteHandler(WriteHandler):
     def _answer_view(self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes) -> None:
         """Sends a reply that changes nothing, as soon as the plans in flight on which it was computed are applied."""
         pending.mark_refused(code, body, is_ready=False)
-        if self._committer.confirm(ClientFollower(owner, client, pending)):
+        if self._committer.confirm(UnconfirmedReply(owner, client, pending)):
             pending.mark_ready(body)
             owner.drain(client)
 

@@ -69,7 +69,7 @@ class Availability(BridgedScenario):
             for index, (server, client) in enumerate(zip(servers, clients, strict=True)):
                 if server.process is None:
                     continue
-                if server.bridge().mode.state.availability.newcomers_reason:
+                if server.bridge().mode.state.availability.new_connections_reason:
                     self.refused.setdefault(index, passed)
                 if not client.is_connected or client.connection > 1:
                     self.disconnected.setdefault(index, passed)

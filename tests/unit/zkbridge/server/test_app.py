@@ -1,4 +1,4 @@
-"""How a bridge starts on a store that takes no writes yet, and how it stops waiting for one."""
+"""Startup on a store that accepts no writes yet, and shutdown during that wait."""
 
 import asyncio
 import errno
@@ -21,7 +21,7 @@ from zkbridge.server.app import Bridge
 from zkbridge.server.standalone import StandaloneMode
 
 
-async def _turns() -> None:
+async def _run_iterations() -> None:
     for _ in range(30):
         await asyncio.sleep(0)
 
@@ -32,13 +32,13 @@ async def test_a_take_over_that_the_store_drops_is_tried_again(tmp_path: Path) -
     bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), backend))
     async with asyncio.TaskGroup() as group:
         start = group.create_task(bridge.start(asyncio.Event()))
-        await _turns()
+        await _run_iterations()
         backend.drop_newest()
         bridge.mode.feed.write_dropped(TakeOver(), REFUSED_NO_SPACE, True)
-        await _turns()
+        await _run_iterations()
         assert not start.done()
         backend.apply_all()
-        await _turns()
+        await _run_iterations()
         assert await start and bridge.committer.can_submit
 
 
@@ -59,9 +59,9 @@ async def test_a_start_without_a_leader_ends_at_once_when_it_is_asked_to_stop(tm
         start = group.create_task(
             Bridge(StandaloneMode(Config(data_dir=tmp_path), EmbeddedBackend(member))).start(stop)
         )
-        await _turns()
+        await _run_iterations()
         stop.set()
-        await _turns()
+        await _run_iterations()
         assert start.done() and not start.result()
     await member.stop()
 
@@ -77,7 +77,7 @@ async def test_a_store_that_fails_before_it_takes_writes_ends_the_server_with_th
     assert isinstance(error, BackendError) and "cannot be written" in str(error)
 
 
-def test_an_end_that_waits_in_vain_for_the_store_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_shutdown_that_times_out_logs_the_undecided_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(app, "DRAIN_TIMEOUT_S", 0.01)
 
     async def script(world: World) -> None:

@@ -1,4 +1,4 @@
-"""A wall clock that jumps can end no session: only monotonic time reaches a timeout."""
+"""A jump of the wall clock cannot expire a session, because timeouts use only the monotonic clock."""
 
 import ast
 from pathlib import Path
@@ -15,16 +15,16 @@ CORE: Final = Path(etcdcore.__file__).parent
 WALL_CLOCKS: Final = {"time", "time_ns", "localtime", "gmtime", "ctime", "now", "utcnow", "today"}
 WALL_CLOCKS_OF_THE_CORE: Final = {
     "admission.py",  # part of a new member's id, as in etcd
-    "authentication.py",  # how long a JWT is good is a date in it
+    "authentication.py",  # the expiry date in a JWT
     "cluster.py",  # part of a new member's id, as in etcd
-    "rotation.py",  # the name of a file that is set aside
+    "rotation.py",  # the name of a rotated log file
     "peer_port.py",  # which of two processes that claim to be one member began later
     "process_metrics.py",  # when the process started, and the last compaction ended
-    "snapshot.py",  # the stamp of a line of etcdutl's, for people
-    "certificates.py",  # from when to when a self-signed certificate is good
+    "snapshot.py",  # the timestamp in etcdutl's output
+    "certificates.py",  # the validity period of a self-signed certificate
 }
 WALL_TAKERS: Final = {"PlanContext", "server_context", "SessionIds"}
-"""What a wall time may be given to: the times that znodes show, and a part of session ids."""
+"""The calls that may receive the wall-clock time: for the timestamps of znodes, and for session ids."""
 
 
 def _sources(root: Path) -> list[Path]:
@@ -42,19 +42,19 @@ def _wall_clock_uses(path: Path) -> list[str]:
     return uses
 
 
-def test_the_core_looks_at_the_wall_clock_only_where_a_date_is_told_to_others() -> None:
-    places = {use.partition(":")[0] for path in _sources(CORE) for use in _wall_clock_uses(path)}
-    assert places <= WALL_CLOCKS_OF_THE_CORE
+def test_the_core_reads_the_wall_clock_only_for_dates_that_it_publishes() -> None:
+    modules = {use.partition(":")[0] for path in _sources(CORE) for use in _wall_clock_uses(path)}
+    assert modules <= WALL_CLOCKS_OF_THE_CORE
 
 
-def test_the_bridge_looks_at_the_wall_clock_in_one_place() -> None:
-    """But for a new member's id, which etcd makes of the second too."""
+def test_zkbridge_reads_the_wall_clock_in_one_module() -> None:
+    """The one exception is a new member's id, which includes the time as in etcd."""
     uses = [use for path in _sources(BRIDGE) for use in _wall_clock_uses(path)]
     assert [use.partition(":")[0] for use in sorted(uses)] == ["clock.py", "ensemble.py"], uses
 
 
 @pytest.mark.parametrize("name", ["sessions/tracker.py", "sessions/expirer.py", "frontend/listener.py"])
-def test_whoever_ends_sessions_and_connections_gives_wall_time_to_nothing_that_times_out(name: str) -> None:
+def test_no_timeout_of_a_session_or_connection_uses_the_wall_clock(name: str) -> None:
     path = BRIDGE / "server" / name
     tree = ast.parse(path.read_text())
     calls = [node for node in ast.walk(tree) if isinstance(node, ast.Call)]
@@ -66,12 +66,12 @@ def test_whoever_ends_sessions_and_connections_gives_wall_time_to_nothing_that_t
         for argument in call.args
         if argument in wall
     ]
-    # `cons` shows since when somebody is connected.
+    # `cons` shows when each client connected.
     kept = [call.args[0] for call in calls if isinstance(call.func, ast.Attribute) and call.func.attr == "admitted"]
     assert all(call in given or call in kept for call in wall), [call.lineno for call in wall]
 
 
-def test_the_sessions_room_reads_no_clock_at_all() -> None:
+def test_the_sessions_package_reads_no_clock() -> None:
     for path in _sources(BRIDGE / "sessions"):
         text = path.read_text()
         assert "import time" not in text and "wall_ms" not in text and "monotonic_ms" not in text, path

@@ -1,4 +1,4 @@
-"""What the store tells beside the writes of clients."""
+"""How the feed handles snapshots, foreign writes, expired leases and dropped commands."""
 
 import asyncio
 from pathlib import Path
@@ -22,12 +22,12 @@ KEYSPACE = Keyspace()
 
 
 def znode(path: str, revision: int) -> StoreEvent:
-    """As the store has it since that revision."""
+    """Returns the store event of a znode that was created at `revision`."""
     return StoreEvent(True, KEYSPACE.znode_key(path), encode_znode(1, 1, 0, b"", 0, 0, OPEN_ACL), revision, revision, 0)
 
 
 def test_a_snapshot_that_comes_while_the_tree_is_loaded_is_compared_with_the_whole_tree(tmp_path: Path) -> None:
-    """Pages that are read later hold znodes that the snapshot has not."""
+    """Pages that are loaded later contain znodes that the snapshot lacks."""
 
     async def main() -> None:
         bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
@@ -45,7 +45,7 @@ def test_a_snapshot_that_comes_while_the_tree_is_loaded_is_compared_with_the_who
     asyncio.run(main())
 
 
-def test_the_first_key_of_somebody_else_is_told_and_its_revision_counts(tmp_path: Path) -> None:
+def test_the_first_foreign_key_is_logged_and_its_revision_counts(tmp_path: Path) -> None:
     async def main() -> None:
         bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
         bridge.mode.feed.loaded(b"")
@@ -59,19 +59,19 @@ def test_the_first_key_of_somebody_else_is_told_and_its_revision_counts(tmp_path
 
 
 def test_no_session_ends_with_its_lease_while_the_tree_is_loaded(tmp_path: Path) -> None:
-    """A large tree takes longer than a lease lives, and until then no client can renew it here."""
+    """Loading a large tree can outlast a lease, and no client can renew it meanwhile."""
 
     async def main() -> None:
         bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
-        assert bridge.mode.store_listener.leases_expired([7]) == [7], "they are told again"
+        assert bridge.mode.store_listener.leases_expired([7]) == [7], "the store reports them again"
         bridge.mode.feed.loaded(b"")
-        assert bridge.mode.store_listener.leases_expired([7]) == [], "nobody's session"
+        assert bridge.mode.store_listener.leases_expired([7]) == [], "no session has this lease"
 
     asyncio.run(main())
 
 
-def test_a_key_that_cannot_be_read_is_passed_over_when_the_tree_is_read_anew(tmp_path: Path) -> None:
-    """An etcd client wrote it. As a revision of its own it does not end the server either."""
+def test_an_unreadable_key_is_skipped_when_the_tree_is_reloaded(tmp_path: Path) -> None:
+    """An etcd client wrote the key. It would not stop the server as a single revision either."""
 
     async def main() -> None:
         bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), MemoryBackend()))
@@ -90,8 +90,8 @@ def test_a_key_that_cannot_be_read_is_passed_over_when_the_tree_is_read_anew(tmp
     asyncio.run(main())
 
 
-def test_znodes_that_come_with_a_snapshot_leave_nothing_to_be_written_down(tmp_path: Path) -> None:
-    """Each would get a children key otherwise, as soon as this bridge is the writer."""
+def test_znodes_from_a_snapshot_need_no_parent_repair(tmp_path: Path) -> None:
+    """Otherwise each would get a children key as soon as this server became the writer."""
 
     async def script(world: World) -> None:
         feed, backend = world.bridge.mode.feed, world.backend
@@ -107,8 +107,8 @@ def test_znodes_that_come_with_a_snapshot_leave_nothing_to_be_written_down(tmp_p
     run_world(script, tmp_path)
 
 
-def test_a_take_over_that_a_busy_store_dropped_is_tried_again_when_it_has_got_on(tmp_path: Path) -> None:
-    """Else nobody would write for as long as this member leads."""
+def test_a_take_over_that_a_busy_store_dropped_is_retried_after_progress(tmp_path: Path) -> None:
+    """Otherwise there would be no writer for as long as this member leads."""
 
     async def main() -> None:
         backend = MemoryBackend(is_automatic=False)

@@ -1,4 +1,4 @@
-"""The tree is loaded while the store goes on."""
+"""Loading the tree while the store keeps applying writes."""
 
 import asyncio
 from pathlib import Path
@@ -19,17 +19,17 @@ KEYSPACE = Keyspace()
 
 
 @on_loop
-async def test_a_tree_whose_revision_is_compacted_while_it_is_loaded_is_loaded_anew(tmp_path: Path) -> None:
+async def test_the_load_restarts_when_its_revision_is_compacted(tmp_path: Path) -> None:
     backend = MemoryBackend()
     bridge = Bridge(StandaloneMode(Config(data_dir=tmp_path), backend))
 
     def begins() -> None:
-        """Another server writes."""
+        """Applies writes of another server."""
         for revision, path in enumerate(("/a", "/b", "/c"), 2):
             backend.put(znode(path, revision))
 
     def goes_on() -> None:
-        """What was read already is over."""
+        """Makes the revision that is being read unavailable."""
         backend.delete(KEYSPACE.znode_key("/a"))
         backend.put(znode("/d", 6))
 
@@ -47,7 +47,7 @@ async def test_a_tree_whose_revision_is_compacted_while_it_is_loaded_is_loaded_a
 
 
 @on_loop
-async def test_a_start_that_waits_for_the_store_to_load_anew_can_be_stopped(tmp_path: Path) -> None:
+async def test_a_start_that_waits_to_reload_the_tree_can_be_stopped(tmp_path: Path) -> None:
     backend = MemoryBackend()
     backend.late_barriers = []
     backend.meanwhile = [lambda: None]

@@ -1,4 +1,4 @@
-"""Counting by namespace and of sizes. Source: ZooKeeper DataTree.updateReadStat, BufferStats."""
+"""Statistics by namespace and of response sizes. Source: ZooKeeper DataTree.updateReadStat, BufferStats."""
 
 from zkbridge.server.statistics import NAMESPACES_MAX, OTHER_NAMESPACES, Namespaces, ResponseSizes, ServerStatistics
 from zkbridge.tree.acl import OPEN_ACL
@@ -55,7 +55,7 @@ def test_latencies_are_of_reads_and_writes_together() -> None:
     assert (statistics.latency_min_ms, statistics.latency_average_ms, statistics.latency_max_ms) == (0, 0.0, 0)
 
 
-def test_a_reset_takes_off_what_open_connections_have_sent() -> None:
+def test_a_reset_subtracts_the_packets_of_open_connections() -> None:
     statistics = ServerStatistics(0)
     statistics.sent_count = 5
     statistics.reset(7)

@@ -1,4 +1,4 @@
-"""Every object gets what it needs when it is made, and changes its own fields: nobody sets them from outside."""
+"""Each object gets its dependencies in its constructor, and no other object assigns its fields."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ SERVER = Path(zkbridge.server.app.__file__).parent
 
 
 def _assigned_to_others(path: Path) -> list[str]:
-    """The targets like `other.name = …` of a file, but those of `self`."""
+    """Returns the file's assignments of the form `other.name = …`, where `other` is not `self`."""
     found = []
     for node in ast.walk(ast.parse(path.read_text())):
         if isinstance(node, ast.Assign):
@@ -29,8 +29,8 @@ def _assigned_to_others(path: Path) -> list[str]:
     return found
 
 
-# The planner's context is made anew for each batch of requests by whoever plans (plan.PlanContext says so), and sums of
-# the server are added to where they arise.
+# The caller of a planner updates the plan context for each request (see plan.PlanContext), and the server's counters
+# are incremented where their events occur.
 ALLOWED = ("context.", "self._statistics.")
 
 
@@ -39,7 +39,7 @@ def test_no_attribute_of_another_object_is_set(path: Path) -> None:
     assert [line for line in _assigned_to_others(path) if not line.split()[1].startswith(ALLOWED)] == []
 
 
-def test_a_file_that_does_it_is_found(tmp_path: Path) -> None:
+def test_the_check_finds_an_assignment_to_another_object(tmp_path: Path) -> None:
     path = tmp_path / "wired.py"
-    path.write_text("def wire(a, b):\n    a.audience = b\n")
-    assert _assigned_to_others(path) == ["wired.py:2 a.audience"]
+    path.write_text("def wire(a, b):\n    a.listener = b\n")
+    assert _assigned_to_others(path) == ["wired.py:2 a.listener"]

@@ -1,4 +1,4 @@
-"""What connections hold, together and each: counted from the request's coming until it is answered or forgotten."""
+"""Unanswered requests are counted for each connection and for the server until they are answered or dropped."""
 
 import pytest
 
@@ -43,21 +43,21 @@ def test_what_all_connections_hold_is_the_sum_of_what_each_holds(intake: Intake)
     assert (len(first), len(second), intake.held_bytes) == (0, 0, 0)
 
 
-def test_between_half_the_bound_and_the_bound_a_connection_stays_as_it_is(intake: Intake) -> None:
+def test_between_half_the_limit_and_the_limit_reading_neither_pauses_nor_resumes(intake: Intake) -> None:
     pipeline = Pipeline(intake)
     pipeline.append(pending(HELD_BYTES_MAX - ENTRY_BYTES))
-    assert not pipeline.has_to_wait() and not pipeline.may_go_on()
+    assert not pipeline.must_pause_reading() and not pipeline.may_resume_reading()
     pipeline.append(pending(0))
-    assert pipeline.has_to_wait()
+    assert pipeline.must_pause_reading()
     pipeline.popleft()
-    assert not pipeline.has_to_wait() and pipeline.may_go_on()
+    assert not pipeline.must_pause_reading() and pipeline.may_resume_reading()
 
 
-def test_past_the_servers_bound_who_holds_anything_waits_and_who_holds_nothing_goes_on(intake: Intake) -> None:
+def test_past_the_servers_limit_only_connections_with_an_empty_pipeline_are_read(intake: Intake) -> None:
     small, empty = Pipeline(intake), Pipeline(intake)
     small.append(pending(0))
     intake.held_bytes += HELD_BYTES_OF_SERVER_MAX - ENTRY_BYTES
-    assert not small.has_to_wait()
+    assert not small.must_pause_reading()
     intake.held_bytes += 1
-    assert small.has_to_wait() and not small.may_go_on()
-    assert not empty.has_to_wait() and empty.may_go_on()
+    assert small.must_pause_reading() and not small.may_resume_reading()
+    assert not empty.must_pause_reading() and empty.may_resume_reading()

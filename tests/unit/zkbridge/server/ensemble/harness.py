@@ -1,4 +1,4 @@
-"""Three bridges, each beside its member, on one loop: messages between them go straight, or nowhere."""
+"""Three servers with their members on one event loop. Messages between them are delivered directly or dropped."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from zkbridge.server.ensemble.mode import EnsembleMode
 
 TICK_MS = 200
 ELECTION_MS = 100
-"""For the bridges' patience without a leader; the members have times of their own."""
+"""The election timeout of the servers' quorum monitors. The members have their own."""
 UNREACHED_ELECTION_MS = 3_600_000
 
 
 class Bridges:
-    """`bridges` by the names of their members."""
+    """The three servers. `bridges` maps each member's name to its server."""
 
     def __init__(self, members: Ensemble, path: Path, has_quorum: bool, election_ms: int) -> None:
         self.members = members
@@ -33,7 +33,7 @@ class Bridges:
         self.bridges: dict[str, Bridge] = {}
 
     async def start(self, name: str) -> Bridge:
-        """Loaded, its writer known; its port stays closed."""
+        """Starts the server without opening its port, and returns when it knows the writer."""
         settings = EnsembleSettings(name, "", "new", "", ("http://127.0.0.1:1",), (), 10, self._election_ms)
         config = Config(
             self._path / name,
@@ -51,7 +51,7 @@ class Bridges:
         return bridge
 
     def leader(self) -> str:
-        """Whose bridge is the writer."""
+        """Returns the name of the member whose server is the writer."""
         return next(name for name, bridge in self.bridges.items() if bridge.committer.can_submit)
 
     def others(self) -> list[str]:
@@ -60,7 +60,7 @@ class Bridges:
 
 
 class Client(Peer):
-    """One connection whose answers are awaited."""
+    """A client connection whose replies a test can await."""
 
     def __init__(self, bridge: Bridge) -> None:
         super().__init__(bridge)
@@ -74,7 +74,7 @@ class Client(Peer):
         self.take()
 
     async def answers(self, count: int) -> list[Reply]:
-        """The next so many frames."""
+        """Waits for the next `count` frames and returns them."""
 
         def are_there() -> bool:
             self.replies += self.take()

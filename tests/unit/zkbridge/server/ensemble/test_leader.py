@@ -1,4 +1,4 @@
-"""What the writer makes of requests that other bridges have sent."""
+"""How the writer plans the requests that other servers forward."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ RULES = PlanRules(is_ttl_enabled=True, enforces_quota=False, acl_schemes=frozens
 
 
 def forwarded_writes(world: World) -> ForwardedWrites:
-    """Those of the writer, beside the bridge's own."""
+    """Returns a handler of forwarded requests that shares the committer of the world's server."""
     overlay = world.bridge.committer._overlay
     table = SessionTable(100, 200, 2000, 0)
     requests = WriteRequests(overlay, ClosePolicy(), reconfig_error=0)
@@ -41,18 +41,18 @@ def forwarded_writes(world: World) -> ForwardedWrites:
     return writes
 
 
-def test_whom_an_acl_may_stand_for_is_the_writers_to_say() -> None:
+def test_the_writers_any_sasl_user_setting_applies_to_forwarded_requests() -> None:
     """As in ZooKeeper, where the leader checks ACLs."""
-    told = Credentials((("ip", "::1"), ("sasl", "bob")), True)
-    assert RULES.credentials_here(told) is told
+    forwarded = Credentials((("ip", "::1"), ("sasl", "bob")), True)
+    assert RULES.credentials_here(forwarded) is forwarded
     here = PlanRules(
         is_ttl_enabled=True, enforces_quota=False, acl_schemes=frozenset(), any_sasl_user="guests"
-    ).credentials_here(told)
-    assert (here.added, here.is_super, here.any_sasl_user) == (told.added, True, "guests")
+    ).credentials_here(forwarded)
+    assert (here.added, here.is_super, here.any_sasl_user) == (forwarded.added, True, "guests")
 
 
-def test_what_the_store_refuses_while_it_has_too_much_to_do_is_asked_of_it_again(tmp_path: Path) -> None:
-    """Nobody else does: whoever has asked waits for the log."""
+def test_a_request_that_an_overloaded_store_drops_is_resubmitted(tmp_path: Path) -> None:
+    """The forwarding server does not retry, because it waits for the outcome in the log."""
 
     async def script(world: World) -> None:
         writes = forwarded_writes(world)

@@ -1,4 +1,4 @@
-"""What is asked of the writer's bridge, on a way that takes everything or nothing."""
+"""The link to the writer, over a fake ensemble that accepts all messages or none."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
@@ -13,8 +13,8 @@ from zkbridge.server.ensemble.link import ForwardedRequest, WriterLink
 HERE, WRITER, NEXT_WRITER = 1, 2, 3
 
 
-class Way(Ensemble):
-    """`sent`: the numbers of the requests that each member was asked. Nobody asks for the rest."""
+class FakeEnsemble(Ensemble):
+    """A fake that only sends. `sent` has the numbers of the requests that each member received."""
 
     member_id = HERE
     leader_id = WRITER
@@ -59,7 +59,7 @@ class Way(Ensemble):
     def proposal_bytes(self) -> tuple[int, int, int]:
         return 0, 0, 0
 
-    def join(self, audience: EnsembleListener) -> None: ...
+    def join(self, listener: EnsembleListener) -> None: ...
 
     def send(self, member_id: int, data: bytes) -> bool:
         fence, *messages = decode_messages(data)
@@ -69,7 +69,7 @@ class Way(Ensemble):
 
 
 class Request(ForwardedRequest):
-    """Writes down how it ended."""
+    """A request that records how it ended."""
 
     is_wanted = True
 
@@ -92,23 +92,23 @@ class Request(ForwardedRequest):
 
 
 @on_loop
-async def test_a_skipped_log_loses_what_a_writer_may_have_decided_and_nothing_else() -> None:
-    way = Way()
-    link = WriterLink(way, 5)
+async def test_skipping_the_log_loses_only_the_requests_that_were_sent() -> None:
+    ensemble = FakeEnsemble()
+    link = WriterLink(ensemble, 5)
     asked, waiting = Request(), Request()
     link.fence_seen(b"first", WRITER)
-    link.ask(asked)
+    link.send(asked)
     await asyncio.sleep(0)
-    link.ask(waiting)
+    link.send(waiting)
     link.lose_all()
     link.fence_seen(b"second", NEXT_WRITER)
     await asyncio.sleep(0)
     assert (asked.ends, waiting.ends) == (["lost"], [])
-    assert way.sent == [(WRITER, [1]), (NEXT_WRITER, [2])]
+    assert ensemble.sent == [(WRITER, [1]), (NEXT_WRITER, [2])]
 
 
 class FirstOfTwo(Request):
-    """Its client goes when it is lost, and wants nothing of what it has asked for since."""
+    """A request whose loss disconnects its client, so that the client's second request is no longer wanted."""
 
     def __init__(self, second: Request) -> None:
         super().__init__()
@@ -120,17 +120,17 @@ class FirstOfTwo(Request):
 
 
 @on_loop
-async def test_what_a_client_asked_for_after_a_lost_request_is_not_sent() -> None:
-    """Else the second would take effect, and the first perhaps not."""
-    way = Way()
-    link = WriterLink(way, 5)
+async def test_a_clients_requests_after_a_lost_one_are_not_sent() -> None:
+    """Otherwise the second could take effect without the first."""
+    ensemble = FakeEnsemble()
+    link = WriterLink(ensemble, 5)
     second = Request()
     first = FirstOfTwo(second)
     link.fence_seen(b"first", WRITER)
-    link.ask(first)
+    link.send(first)
     await asyncio.sleep(0)
-    link.ask(second)
+    link.send(second)
     link.lose_all()
     await asyncio.sleep(0)
     assert (first.ends, second.ends) == (["lost"], ["lost"])
-    assert way.sent == [(WRITER, [1])]
+    assert ensemble.sent == [(WRITER, [1])]

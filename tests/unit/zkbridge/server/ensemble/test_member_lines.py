@@ -11,7 +11,7 @@ def test_a_member_that_has_moved_is_known_by_its_name_and_keeps_the_rest_of_its_
     assert (line.server_id, line.text()) == (0, "new:2889:3999:participant;public:2181")
 
 
-def test_the_case_of_a_host_means_nothing() -> None:
+def test_host_names_are_case_insensitive() -> None:
     known = parse_server_line("server.7", "Zoo7:2888:3999;2181")
     assert lines_of([EnsembleMember(1, "", ("http://Zoo7:2888",), is_learner=False)], [known]) == (known,)
 

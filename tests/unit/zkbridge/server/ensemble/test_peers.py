@@ -1,4 +1,4 @@
-"""Bridges beside three members: one writes, the others ask it, and each answers its own clients from its own member."""
+"""In an ensemble of three, followers forward writes, and each server answers its clients from its own member."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -30,12 +30,11 @@ from zkbridge.jute.records import (
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.four_letter import monitor_values
 from zkbridge.server.app import Bridge
-from zkbridge.server.ensemble import lease_close as large_sessions
-from zkbridge.server.ensemble import reconfig as reconfiguration
-from zkbridge.server.ensemble.config_node import LOOKS
+from zkbridge.server.ensemble import lease_close, reconfig
+from zkbridge.server.ensemble.config_node import MISMATCH_CHECKS
 
 PATIENT_MS = 60_000
-"""So long a bridge keeps its clients without a leader, and longer."""
+"""An election timeout so long that no server disconnects its clients during a test."""
 
 
 @on_loop
@@ -68,12 +67,12 @@ async def test_errors_are_decided_by_the_writer_in_order(tmp_path: Path) -> None
 
 
 @on_loop
-async def test_every_server_names_the_writer_the_writer_too(tmp_path: Path) -> None:
-    """By its own number, in `mntr`: after a change of leader as well."""
+async def test_every_server_reports_the_writers_id(tmp_path: Path) -> None:
+    """The writer is named by its server id in `mntr`, also after a change of leader."""
 
     def named(bridge: Bridge) -> bool:
-        facts = bridge.mode.quorum_status()
-        return facts.writer_id == facts.leader_id != -1
+        status = bridge.mode.quorum_status()
+        return status.writer_id == status.leader_id != -1
 
     async with three_bridges(tmp_path, has_quorum=True) as three:
         first = three.leader()
@@ -85,9 +84,9 @@ async def test_every_server_names_the_writer_the_writer_too(tmp_path: Path) -> N
 
 
 @on_loop
-async def test_mntr_tells_what_other_servers_wait_for_and_for_how_long(tmp_path: Path) -> None:
+async def test_mntr_reports_the_count_and_lag_of_forwarded_requests(tmp_path: Path) -> None:
     def shown(name: str, key: str) -> int:
-        """On that member's server."""
+        """Returns a value from the `mntr` of that member's server."""
         return int(dict(monitor_values(three.bridges[name].ports.status.summary()))[f"zkbridge_{key}"])
 
     async with three_bridges(tmp_path, has_quorum=True, election_ms=PATIENT_MS) as three:
@@ -97,7 +96,7 @@ async def test_mntr_tells_what_other_servers_wait_for_and_for_how_long(tmp_path:
         client.create("/x")
         await client.answers(1)
         client.set_data("/x")
-        # Who may do what is decided once the write before it is.
+        # The ACL change waits until the previous write is decided.
         client.send(opcodes.SET_ACL, SetACLRequest("/x", [ACL(31, Id("world", "anyone"))], -1).encode())
         forwards, waiting = set(), set()
         while len(client.replies) < 2:
@@ -117,7 +116,7 @@ async def test_mntr_tells_what_other_servers_wait_for_and_for_how_long(tmp_path:
 
 @on_loop
 async def test_pipelined_writes_outlive_their_writer_in_order_and_once(tmp_path: Path) -> None:
-    """Clients of the other members keep their connections and get every answer, whoever decided."""
+    """The followers' clients keep their connections and get every reply, from the old leader or the new one."""
     async with three_bridges(tmp_path) as three:
         writer = three.leader()
         answering = [three.bridges[name] for name in three.others()]
@@ -153,14 +152,14 @@ async def test_clients_of_a_deposed_writer_are_answered_by_the_next(tmp_path: Pa
         for version in range(30):
             client.set_data("/x", b"", version)
         await until(lambda: any(three.bridges[name].committer.can_submit for name in three.bridges if name != writer))
-        assert not client.take(), "the one that is cut off acknowledges nothing"
+        assert not client.take(), "the partitioned writer acknowledges nothing"
         three.members.cut.clear()
         assert [reply.code for reply in await client.answers(30)] == [0] * 30
 
 
 @on_loop
-async def test_clients_go_on_after_an_etcd_client_has_touched_the_fence(tmp_path: Path) -> None:
-    """The writer has no write of its own that would show it."""
+async def test_writes_continue_after_an_etcd_client_has_changed_the_fence(tmp_path: Path) -> None:
+    """The writer has no write of its own whose refusal would reveal the change."""
     async with three_bridges(tmp_path) as three:
         client = Client(three.bridges[three.others()[0]])
         await client.open()
@@ -172,7 +171,7 @@ async def test_clients_go_on_after_an_etcd_client_has_touched_the_fence(tmp_path
 
 
 @on_loop
-async def test_newcomers_are_sent_on_long_before_clients_without_a_leader_are_cut(tmp_path: Path) -> None:
+async def test_without_a_leader_new_connections_are_refused_before_old_ones_are_closed(tmp_path: Path) -> None:
     """Source: go-zookeeper TestIntegration_NoQuorum, which hung at its first request to the last server of three."""
     async with three_bridges(tmp_path, has_quorum=True, election_ms=1000) as three:
         bridge = three.bridges[three.others()[0]]
@@ -186,15 +185,15 @@ async def test_newcomers_are_sent_on_long_before_clients_without_a_leader_are_cu
         await until(lambda: waiting.transport.is_closed)
         assert not client.transport.is_closed and not waiting.transport.written
         reader.connect()
-        assert reader.transport.is_closed, "nor does anybody else wait"
+        assert reader.transport.is_closed, "a later connect request is refused at once"
         three.members.cut.clear()
-        await until(lambda: not bridge.mode.state.availability.newcomers_reason)
+        await until(lambda: not bridge.mode.state.availability.new_connections_reason)
         await Client(bridge).open()
         assert not client.transport.is_closed
 
 
 @on_loop
-async def test_a_session_moves_with_its_ephemerals_and_its_old_connection_is_cut(tmp_path: Path) -> None:
+async def test_a_session_moves_with_its_ephemerals_and_its_old_connection_is_closed(tmp_path: Path) -> None:
     async with three_bridges(tmp_path) as three:
         first, second = (three.bridges[name] for name in three.others())
         writer = three.bridges[three.leader()]
@@ -218,13 +217,13 @@ async def test_a_session_moves_with_its_ephemerals_and_its_old_connection_is_cut
 
 
 @on_loop
-async def test_who_comes_back_to_its_bridge_sees_what_the_writer_was_asked_for_it(tmp_path: Path) -> None:
+async def test_a_client_that_reconnects_to_its_server_sees_its_forwarded_writes(tmp_path: Path) -> None:
     async with three_bridges(tmp_path) as three:
         bridge = three.bridges[three.others()[0]]
         last, back = Client(bridge), Client(bridge)
         await last.open()
         last.create("/a")
-        await asyncio.sleep(0)  # It leaves with this turn's other requests.
+        await asyncio.sleep(0)  # The request is sent at the end of this event-loop iteration.
         await back.open(last.session_id, last.password)
         back.get_data("/a")
         assert [reply.code for reply in await back.answers(1)] == [0]
@@ -233,10 +232,10 @@ async def test_who_comes_back_to_its_bridge_sees_what_the_writer_was_asked_for_i
 @on_loop
 async def test_a_silent_session_of_any_bridge_is_ended_by_the_writer(tmp_path: Path) -> None:
     async with three_bridges(tmp_path) as three:
-        keepers = list(three.bridges.values())
+        servers = list(three.bridges.values())
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(bridge.mode.tracker.serve()) for bridge in keepers]
-            tasks += [group.create_task(bridge.mode.serve_expiry()) for bridge in keepers]
+            tasks = [group.create_task(bridge.mode.tracker.serve()) for bridge in servers]
+            tasks += [group.create_task(bridge.mode.serve_expiry()) for bridge in servers]
             silent, speaking = (Client(three.bridges[name]) for name in three.others())
             for client in (silent, speaking):
                 client.timeout_ms = 3 * TICK_MS
@@ -247,24 +246,24 @@ async def test_a_silent_session_of_any_bridge_is_ended_by_the_writer(tmp_path: P
 
             def is_over() -> bool:
                 speaking.send(opcodes.PING, xid=-2)
-                return all("/silent" not in bridge.replica.znodes for bridge in keepers)
+                return all("/silent" not in bridge.replica.znodes for bridge in servers)
 
             await silent.answers(1)
             await until(is_over)
-            assert all("/speaking" in bridge.replica.znodes for bridge in keepers)
+            assert all("/speaking" in bridge.replica.znodes for bridge in servers)
             assert silent.transport.is_closed and not speaking.transport.is_closed
             for task in tasks:
                 task.cancel()
 
 
 @pytest.mark.parametrize("limit", ["PLANNED_EPHEMERALS_MAX", "PLANNED_PATHS_LENGTH_MAX"])
-@pytest.mark.parametrize("end", ["by the closer", "closes at the writer", "closes at a follower"])
+@pytest.mark.parametrize("end", ["by the expirer", "closes at the writer", "closes at a follower"])
 @on_loop
 async def test_a_large_session_ends_by_its_lease(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, end: str, limit: str
 ) -> None:
-    """The write behind it makes one of its znodes anew: it must not be planned on a view that lacks the revocation."""
-    monkeypatch.setattr(large_sessions, limit, 2)
+    """The next write recreates one of its znodes, so it must not be planned before the revocation is applied."""
+    monkeypatch.setattr(lease_close, limit, 2)
     async with three_bridges(tmp_path, PATIENT) as three:
         writer = three.bridges[three.leader()]
         owner = Client(writer if end == "closes at the writer" else three.bridges[three.others()[0]])
@@ -277,7 +276,7 @@ async def test_a_large_session_ends_by_its_lease(
         assert [reply.code for reply in await owner.answers(4)] == [0] * 4
         await until(lambda: "/p/2" in writer.replica.znodes)
         with capture_logs() as logged:
-            if end == "by the closer":
+            if end == "by the expirer":
                 writer.mode.expirer.client_left(owner.session_id)
             else:
                 owner.send(opcodes.CLOSE_SESSION)
@@ -287,7 +286,7 @@ async def test_a_large_session_ends_by_its_lease(
         (reply,) = await other.answers(1)
         assert reply.code == 0
         await until(lambda: owner.client.is_closing)
-        assert [answer.code for answer in owner.take()] == ([] if end == "by the closer" else [0])
+        assert [answer.code for answer in owner.take()] == ([] if end == "by the expirer" else [0])
         await until(lambda: all(bridge.replica.zxid >= reply.zxid for bridge in three.bridges.values()))
         for bridge in three.bridges.values():
             assert owner.session_id not in bridge.replica.sessions
@@ -295,10 +294,10 @@ async def test_a_large_session_ends_by_its_lease(
 
 
 @on_loop
-async def test_sessions_that_are_large_together_end_one_look_after_the_other(
+async def test_sessions_that_are_large_together_are_closed_one_per_check(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(large_sessions, "PLANNED_EPHEMERALS_MAX", 3)
+    monkeypatch.setattr(lease_close, "PLANNED_EPHEMERALS_MAX", 3)
     async with three_bridges(tmp_path, PATIENT) as three:
         writer = three.bridges[three.leader()]
         for number in range(3):
@@ -317,11 +316,11 @@ async def test_sessions_that_are_large_together_end_one_look_after_the_other(
 
 
 @on_loop
-async def test_the_parents_of_a_large_session_are_written_down_without_waiting_for_ticks(
+async def test_the_parents_of_a_large_session_are_repaired_without_waiting_for_ticks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Until then a server that starts loads their old pzxid, and setWatches fires no child watch there."""
-    monkeypatch.setattr(large_sessions, "PLANNED_EPHEMERALS_MAX", 2)
+    """Until the repair, a restarting server loads their old pzxid, and setWatches fires no child watch there."""
+    monkeypatch.setattr(lease_close, "PLANNED_EPHEMERALS_MAX", 2)
     async with three_bridges(tmp_path, PATIENT) as three:
         writer = three.bridges[three.leader()]
         owner = Client(writer)
@@ -344,23 +343,23 @@ async def test_the_parents_of_a_large_session_are_written_down_without_waiting_f
 
 
 @on_loop
-async def test_the_writer_hears_of_a_client_that_has_spoken_since_the_last_report(tmp_path: Path) -> None:
-    """However often in a tick: the writer's ticks are others, and it would end the session a tick too early."""
+async def test_a_session_that_was_active_since_the_last_report_is_reported_again(tmp_path: Path) -> None:
+    """This holds within one tick too. The writer's ticks have another phase, so it could expire the session early."""
     async with three_bridges(tmp_path) as three:
         bridge = three.bridges[three.others()[0]]
         client = Client(bridge)
         await client.open()
-        heard = bridge.mode.touches
+        touches = bridge.mode.touches
         for _ in range(3):
-            heard.report()
-            assert client.session_id not in heard._heard
+            touches.report()
+            assert client.session_id not in touches._touched
             client.send(opcodes.PING, xid=-2)
-            assert client.session_id in heard._heard
+            assert client.session_id in touches._touched
 
 
 @on_loop
-async def test_a_new_timeout_is_written_down_though_the_client_came_back_to_the_same_bridge(tmp_path: Path) -> None:
-    """The writer ends its session, and knows no other timeout."""
+async def test_a_new_timeout_is_stored_when_a_client_reconnects_to_the_same_server(tmp_path: Path) -> None:
+    """The writer expires the session, and knows only the stored timeout."""
     async with three_bridges(tmp_path) as three:
         bridge = three.bridges[three.others()[0]]
         client, again = Client(bridge), Client(bridge)
@@ -372,9 +371,11 @@ async def test_a_new_timeout_is_written_down_though_the_client_came_back_to_the_
 
 
 @on_loop
-async def test_a_snapshot_under_a_running_bridge_is_told_as_the_difference(tmp_path: Path) -> None:
-    """Watches fire for it, and clients go on; a write whose decision was skipped ends its connection, and so does a
-    watch that may have missed something."""
+async def test_a_snapshot_on_a_running_server_is_applied_as_a_difference(tmp_path: Path) -> None:
+    """Watches fire for the difference, and clients stay connected.
+
+    A client is disconnected if its write's outcome was skipped, or if it has a watch that may have missed an event.
+    """
     settings: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
     async with three_bridges(tmp_path, settings) as three:
         away = three.others()[0]
@@ -396,11 +397,11 @@ async def test_a_snapshot_under_a_running_bridge_is_told_as_the_difference(tmp_p
         writer.send(opcodes.DELETE, DeleteRequest("/brief", -1).encode())
         await writer.answers(2)
         asking.create("/asked")
-        writer.set_data("/seen", b"anew")
+        writer.set_data("/seen", b"new")
         writer.send(opcodes.DELETE, DeleteRequest("/gone", -1).encode())
         await writer.answers(2)
         leading = three.members.members[three.leader()]
-        # Then the log is cut below what the other member lacks.
+        # After that checkpoint, the entries that the other member lacks are truncated.
         await until(lambda: leading.counts.checkpoint_revision == leading.revision())
         three.members.cut.clear()
         await until(lambda: bool(three.members.witnesses[away].replaced))
@@ -414,8 +415,8 @@ async def test_a_snapshot_under_a_running_bridge_is_told_as_the_difference(tmp_p
 
 
 @on_loop
-async def test_a_deposed_writer_that_skips_its_successors_fence_asks_it_all_the_same(tmp_path: Path) -> None:
-    """The snapshot that takes it past the fence says who the writer is."""
+async def test_a_deposed_writer_learns_its_successor_from_a_snapshot(tmp_path: Path) -> None:
+    """The snapshot contains the fence, which names the writer."""
     settings: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
     async with three_bridges(tmp_path, settings) as three:
         deposed = three.leader()
@@ -441,7 +442,7 @@ async def test_a_deposed_writer_that_skips_its_successors_fence_asks_it_all_the_
 
 @on_loop
 async def test_a_session_that_has_moved_is_not_ended_by_its_old_connection(tmp_path: Path) -> None:
-    """The bridge of that one knows it as open, and ends it in time should it become the writer."""
+    """The old connection's server keeps the session as open, so that it can expire it if it becomes the writer."""
     async with three_bridges(tmp_path) as three:
         first, second = (three.bridges[name] for name in three.others())
         old, new = Client(first), Client(second)
@@ -457,8 +458,8 @@ async def test_a_session_that_has_moved_is_not_ended_by_its_old_connection(tmp_p
 
 
 @on_loop
-async def test_a_session_whose_close_was_not_decided_lives_on(tmp_path: Path) -> None:
-    """Its client has gone without waiting for the answer, and nobody asks the next writer for it: it has to expire."""
+async def test_a_session_whose_close_was_not_decided_stays_open(tmp_path: Path) -> None:
+    """Its client has disconnected, so the close is not sent to the next writer, and the session has to expire."""
     async with three_bridges(tmp_path) as three:
         deposed = three.leader()
         asked = [three.bridges[name] for name in three.others()]
@@ -478,7 +479,7 @@ async def test_a_session_whose_close_was_not_decided_lives_on(tmp_path: Path) ->
 
 
 @on_loop
-async def test_what_others_ask_for_goes_to_the_next_writer_when_this_one_has_no_room(tmp_path: Path) -> None:
+async def test_forwarded_writes_go_to_the_next_writer_when_the_disk_is_full(tmp_path: Path) -> None:
     async with three_bridges(tmp_path) as three:
         full = three.leader()
         client = Client(three.bridges[three.others()[0]])
@@ -492,7 +493,7 @@ async def test_what_others_ask_for_goes_to_the_next_writer_when_this_one_has_no_
 
 
 @on_loop
-async def test_without_a_leader_clients_are_cut_and_who_only_reads_may_read(tmp_path: Path) -> None:
+async def test_without_a_leader_only_read_only_clients_are_served(tmp_path: Path) -> None:
     async with three_bridges(tmp_path, has_quorum=True) as three:
         name, other = three.others()
         bridge = three.bridges[name]
@@ -516,7 +517,7 @@ async def test_without_a_leader_clients_are_cut_and_who_only_reads_may_read(tmp_
             assert [reply.code for reply in await reader.answers(3)] == [0, NOT_READ_ONLY, NOT_READ_ONLY]
         assert reader.session_id == client.session_id
         elsewhere.set_data("/x", b"", 0)
-        assert [reply.code for reply in await elsewhere.answers(1)] == [0], "the majority goes on, and cuts nobody"
+        assert [reply.code for reply in await elsewhere.answers(1)] == [0], "the majority keeps serving its clients"
         three.members.cut.clear()
         await until(lambda: reader.transport.is_closed)
         again = Client(bridge)
@@ -526,31 +527,31 @@ async def test_without_a_leader_clients_are_cut_and_who_only_reads_may_read(tmp_
 
 
 @on_loop
-async def test_a_member_that_came_by_another_door_is_in_the_config_of_all(tmp_path: Path) -> None:
+async def test_a_member_added_through_etcds_api_is_in_every_servers_config(tmp_path: Path) -> None:
     def shown(three: Bridges) -> set[bytes | None]:
         return {bridge.replica.znodes["/zookeeper/config"].data for bridge in three.bridges.values()}
 
     async with three_bridges(tmp_path, has_quorum=True) as three:
         writer = three.leader()
         quorum = three.bridges[writer].mode
-        quorum.record.look()
+        quorum.record.check()
         await until(lambda: len(shown(three)) == 1 and shown(three) != {b""})
         (data,) = shown(three)
         assert data is not None and data.count(b":participant\n") == 3
         await three.members.members[writer].admin.add_member(["http://127.0.0.1:4001"], True, 1)
-        for _ in range(LOOKS):
-            assert shown(three) == {data}, "a reconfig that is on its way would mend it by itself"
-            quorum.record.look()
+        for _ in range(MISMATCH_CHECKS):
+            assert shown(three) == {data}, "a reconfig that is on its ensemble would mend it by itself"
+            quorum.record.check()
         await until(lambda: len(shown(three)) == 1 and shown(three) != {data})
         (changed,) = shown(three)
         assert changed is not None and b"\nserver.4=127.0.0.1:4001:5001:observer\nversion=" in changed
 
 
 @on_loop
-async def test_one_request_puts_a_new_server_in_the_place_of_a_dead_one(tmp_path: Path) -> None:
-    """As ZooKeeper has it, though the store lets nobody in beside a member that is away.
+async def test_one_request_replaces_a_dead_server(tmp_path: Path) -> None:
+    """ZooKeeper allows this, although the store adds no member while another is down.
 
-    One that came by another door a moment ago, of which the record says nothing yet, stays.
+    A member that was just added through etcd's API, and is not in the record yet, stays.
     """
     async with three_bridges(tmp_path, has_quorum=True) as three:
         asked = three.bridges[three.leader()]
@@ -558,7 +559,7 @@ async def test_one_request_puts_a_new_server_in_the_place_of_a_dead_one(tmp_path
         for member in three.members.members.values():
             await member.admin.publish()
         quorum = asked.mode
-        quorum.record.look()
+        quorum.record.check()
         config = asked.replica.znodes["/zookeeper/config"]
         await until(lambda: len(read_config(config.data).lines) == 3)
         host = dead.config.name
@@ -580,21 +581,21 @@ async def test_one_request_puts_a_new_server_in_the_place_of_a_dead_one(tmp_path
         admin = three.members.members[three.leader()].admin
         assert other in admin.members()
         # `member update` changes the address for the members, and nothing else of the line.
-        quorum.record.look()
+        quorum.record.check()
         added = next(one for one in admin.members() if one.peer_urls == ("http://127.0.0.1:4001",))
         await admin.update_member(added.member_id, ["http://moved:4005"])
-        for _ in range(LOOKS):
-            quorum.record.look()
+        for _ in range(MISMATCH_CHECKS):
+            quorum.record.check()
         await until(lambda: b"moved" in (config.data or b""))
         assert b"server.7=moved:4005:4002:participant;0.0.0.0:4003\n" in (config.data or b"")
 
 
 @asynccontextmanager
 async def _reconfiguring(three: Bridges, name: str) -> AsyncIterator[tuple[Client, dict[str, int]]]:
-    """A client of that server, and the number of each server's line. All three are in the record."""
+    """Yields a client of that server, and each host's server id, once all three servers are in the record."""
     async with asyncio.TaskGroup() as group:
-        rooms = [bridge.mode for bridge in three.bridges.values()]
-        serving = [group.create_task(one.reconfiguration.serve()) for one in rooms]
+        modes = [bridge.mode for bridge in three.bridges.values()]
+        serving = [group.create_task(one.reconfiguration.serve()) for one in modes]
         config = three.bridges[name].replica.znodes["/zookeeper/config"]
         await until(lambda: len(read_config(config.data).lines) == 3)
         client = Client(three.bridges[name])
@@ -605,7 +606,7 @@ async def _reconfiguring(three: Bridges, name: str) -> AsyncIterator[tuple[Clien
 
 
 @on_loop
-async def test_a_request_brings_back_no_member_that_has_just_left_by_another_door(tmp_path: Path) -> None:
+async def test_a_request_does_not_restore_a_member_removed_through_etcds_api(tmp_path: Path) -> None:
     async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
         asked, (kept, gone) = three.leader(), three.others()
         admin = three.members.members[asked].admin
@@ -639,23 +640,23 @@ async def test_a_record_that_cannot_be_read_is_not_written_again_and_again(tmp_p
         admin = three.members.members[three.leader()].admin
         odd = await admin.add_member(["http://z;b:7"], True, 1)
         await admin.decide(member_attributes(odd.member_id, "z", ()))  # Its line is the last one.
-        writer.mode.record.look()
+        writer.mode.record.check()
         await until(lambda: not writer.committer.in_flight_count)
-        for _ in range(LOOKS):
-            writer.mode.record.look()
+        for _ in range(MISMATCH_CHECKS):
+            writer.mode.record.check()
         assert not writer.committer.in_flight_count
         await admin.remove_member(odd.member_id)
-        writer.mode.record.look()
+        writer.mode.record.check()
         await until(lambda: not writer.committer.in_flight_count)
-        assert writer.mode.record.is_true()
+        assert writer.mode.record.is_current()
 
 
 @on_loop
 async def test_a_server_that_may_not_leave_yet_stays_in_the_record(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else the writer would write it back meanwhile, and the record would show it after its client's answer."""
-    monkeypatch.setattr(reconfiguration, "HEAL_S", 0.3)
+    """Otherwise the writer would add it to the record again, and it would be listed after the client's reply."""
+    monkeypatch.setattr(reconfig, "RETRY_TIMEOUT_S", 0.3)
     async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
         asked = three.others()[0]
         config = three.bridges[asked].replica.znodes["/zookeeper/config"]
@@ -668,7 +669,7 @@ async def test_a_server_that_may_not_leave_yet_stays_in_the_record(
 
 
 @on_loop
-async def test_who_comes_to_the_writer_while_it_ends_his_session_comes_again_and_hears(tmp_path: Path) -> None:
+async def test_a_reconnect_during_the_sessions_close_is_dropped_and_then_refused(tmp_path: Path) -> None:
     async with three_bridges(tmp_path) as three:
         writer = three.bridges[three.leader()]
         client = Client(three.bridges[three.others()[0]])
@@ -690,13 +691,13 @@ async def test_who_comes_to_the_writer_while_it_ends_his_session_comes_again_and
 async def test_a_reconfig_whose_outcome_is_unknown_gets_no_error_code(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The first attempt times out and may still be applied, whatever the later ones are told."""
+    """The first attempt times out and may still be applied, whatever errors the later ones get."""
     errors = [RequestTimedOut()]
 
     async def remove_member(admin: Administration, member_id: int) -> None:
         raise errors.pop() if errors else UnhealthyCluster()
 
-    monkeypatch.setattr(reconfiguration, "HEAL_S", 0.3)
+    monkeypatch.setattr(reconfig, "RETRY_TIMEOUT_S", 0.3)
     monkeypatch.setattr(Administration, "remove_member", remove_member)
     async with three_bridges(tmp_path, PATIENT, has_quorum=True, election_ms=PATIENT_MS) as three:
         asked, leaving = three.others()

@@ -1,8 +1,8 @@
-"""What a bridge tells the writer of its clients."""
+"""A follower's reports of active sessions to the writer."""
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from tests.unit.etcdcore.member.fakes import on_loop
-from tests.unit.zkbridge.server.ensemble.test_link import WRITER, Way
+from tests.unit.zkbridge.server.ensemble.test_link import WRITER, FakeEnsemble
 from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, decode_messages
 from zkbridge.server.ensemble.link import WriterLink
 from zkbridge.server.ensemble.touches import EnsembleTouchReporter
@@ -10,8 +10,8 @@ from zkbridge.server.writer.role import WritePermit
 from zkbridge.sessions.table import SessionTable
 
 
-class Reports(Way):
-    """Takes reports; whether they arrive is the test's to say."""
+class Reports(FakeEnsemble):
+    """Records the reports. The test decides which of them are acknowledged."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -23,16 +23,16 @@ class Reports(Way):
 
 
 @on_loop
-async def test_a_client_that_was_heard_is_reported_until_the_writer_has_noted_it() -> None:
-    """A connection that breaks takes along what was on its way: the writer would count on from the report before."""
-    way = Reports()
-    link = WriterLink(way, 1)
+async def test_a_touched_session_is_reported_until_the_writer_acknowledges_it() -> None:
+    """A report can be lost with its connection, and the writer would then count from the previous one."""
+    ensemble = Reports()
+    link = WriterLink(ensemble, 1)
     link.fence_seen(b"fence", WRITER)
-    heard = EnsembleTouchReporter(MemoryBackend(), SessionTable(1000, 2000, 20_000, 0), way, link, WritePermit())
-    heard.hear(7)
-    heard.report()
-    heard.hear(8)
-    heard.report()
-    heard.noted(TouchesAcknowledged(way.reports[-1].stamp))
-    heard.report()
-    assert [list(report.session_ids) for report in way.reports] == [[7], [7, 8], []]
+    touches = EnsembleTouchReporter(MemoryBackend(), SessionTable(1000, 2000, 20_000, 0), ensemble, link, WritePermit())
+    touches.touch(7)
+    touches.report()
+    touches.touch(8)
+    touches.report()
+    touches.acknowledged(TouchesAcknowledged(ensemble.reports[-1].stamp))
+    touches.report()
+    assert [list(report.session_ids) for report in ensemble.reports] == [[7], [7, 8], []]

@@ -1,4 +1,4 @@
-"""A storm of connect requests is taken in turn."""
+"""Connect requests are rate-limited during a reconnect storm."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from zkbridge.server.frontend.handshakes import BURST_MAX, SLICE_MAX
 
 
 def storm(world: World, count: int) -> list[Peer]:
-    """They come in one turn of the loop, each from a host of its own."""
+    """Sends `count` connect requests in one event-loop iteration, each from another host."""
     peers = [Peer(world.bridge, f"127.0.1.{number}") for number in range(count)]
     for peer in peers:
         peer.connect()
@@ -24,7 +24,7 @@ async def wait_for_session(world: World, peer: Peer) -> None:
     await until(has_session)
 
 
-def test_a_connected_client_writes_before_the_storm_is_over_and_all_get_their_turn(tmp_path: Path) -> None:
+def test_a_connected_client_writes_during_the_storm_and_all_others_connect(tmp_path: Path) -> None:
     async def script(world: World) -> None:
         connected = world.open_session()
         peers = storm(world, BURST_MAX + 3 * SLICE_MAX)
@@ -38,11 +38,11 @@ def test_a_connected_client_writes_before_the_storm_is_over_and_all_get_their_tu
     run_world(script, tmp_path)
 
 
-def test_those_who_wait_may_leave_be_refused_or_send_ahead(tmp_path: Path) -> None:
+def test_a_waiting_client_may_disconnect_be_refused_or_send_requests(tmp_path: Path) -> None:
     async def script(world: World) -> None:
-        *_, gone, cut = storm(world, BURST_MAX + 2)
+        *_, gone, truncated = storm(world, BURST_MAX + 2)
         gone.client.connection_lost(None)
-        cut.client.abort()
+        truncated.client.abort()
         refused, eager = Peer(world.bridge), Peer(world.bridge)
         refused.connect(last_zxid=1 << 40)
         eager.connect()

@@ -1,4 +1,4 @@
-"""The end of silent sessions, on a store that the test steps."""
+"""Session expiry, on a store that the test steps."""
 
 import pytest
 
@@ -22,15 +22,17 @@ SESSION = 7
 
 
 @pytest.mark.parametrize("is_its_own", [True, False])
-def test_a_close_that_a_deposed_writer_did_not_get_through_is_forgotten(is_its_own: bool) -> None:
-    """The session's client may have come back elsewhere by the time that this bridge writes again. Another bridge's
-    client may have asked for the end just before."""
+def test_a_deposed_writer_forgets_a_close_that_failed(is_its_own: bool) -> None:
+    """The client may have reconnected elsewhere by the time that this server is the writer again.
+
+    The close may be an expiry, or the forwarded request of another server's client.
+    """
     backend, keyspace, replica = MemoryBackend(is_automatic=False), Keyspace(), Replica()
     overlay = Overlay(replica)
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
     began_ms = monotonic_ms()
     table = SessionTable(TICK_MS, 2 * TICK_MS, 20 * TICK_MS, began_ms)
-    closer = SessionExpirer(
+    expirer = SessionExpirer(
         backend=backend,
         committer=committer,
         overlay=overlay,
@@ -45,7 +47,7 @@ def test_a_close_that_a_deposed_writer_did_not_get_through_is_forgotten(is_its_o
     def begin(revision: int) -> None:
         committer.take_over(b"")
         assert committer.fence_taken(committer.take_over_token, revision)
-        closer.writer_began()
+        expirer.writer_began()
 
     begin(2)
     if not is_its_own:
@@ -53,25 +55,25 @@ def test_a_close_that_a_deposed_writer_did_not_get_through_is_forgotten(is_its_o
         assert isinstance(plan, Plan)
         committer.submit(plan, IGNORE_OUTCOME)
     for tick in range(6):
-        closer.expire(began_ms + tick * TICK_MS)
+        expirer.expire(began_ms + tick * TICK_MS)
     (close,) = backend.tokens
     assert isinstance(close, Plan) and [session.is_closing] == [True]
     committer.lose_fence()
-    closer.writer_ended()
+    expirer.writer_ended()
     committer.plan_refused(close, REFUSED_FENCE, 0)
-    assert not session.is_closing, "its client may go on with it"
+    assert not session.is_closing, "its client can still use it"
     begin(3)
-    closer.expire(began_ms)
+    expirer.expire(began_ms)
     assert backend.tokens == [close]
 
 
 def test_a_session_outlives_the_lease_that_was_granted_for_a_shorter_timeout() -> None:
-    """Its client has come back with a longer one, which no lease can follow."""
+    """Its client has reconnected with a longer timeout, and a lease's TTL cannot change."""
     backend, keyspace, replica = MemoryBackend(is_automatic=False), Keyspace(), Replica()
     overlay, began_ms = Overlay(replica), monotonic_ms()
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
     table = SessionTable(TICK_MS, 2 * TICK_MS, 20 * TICK_MS, began_ms)
-    closer = SessionExpirer(
+    expirer = SessionExpirer(
         backend=backend,
         committer=committer,
         overlay=overlay,
@@ -81,5 +83,7 @@ def test_a_session_outlives_the_lease_that_was_granted_for_a_shorter_timeout() -
         policy=ClosePolicy(),
     )
     session = table.opened(SESSION, 20 * TICK_MS, b"", began_ms)
-    assert closer.leases_expired([SESSION, SESSION + 1]) == [SESSION], "the store may end only what is no session's"
+    assert expirer.leases_expired([SESSION, SESSION + 1]) == [SESSION], (
+        "the store may revoke only leases without a session"
+    )
     assert not session.is_closing

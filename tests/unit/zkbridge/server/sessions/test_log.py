@@ -1,4 +1,4 @@
-"""Lines of sessions: one each while they are few, sums when they are many."""
+"""The session log has one line for each event up to a limit, and totals beyond it."""
 
 import asyncio
 
@@ -59,7 +59,7 @@ def test_past_the_bound_of_a_second_a_kind_is_summed_up_and_the_others_are_not()
     }
 
 
-def test_who_has_no_line_is_counted_all_the_same() -> None:
+def test_an_event_without_a_line_is_still_counted() -> None:
     log = SessionLog()
     with capture_logs() as lines:
         for session_id in range(1, 101):
@@ -73,7 +73,7 @@ def test_who_has_no_line_is_counted_all_the_same() -> None:
 
 
 @on_loop
-async def test_the_end_of_the_server_loses_no_sums() -> None:
+async def test_shutdown_logs_the_last_totals() -> None:
     log = SessionLog()
     with capture_logs() as lines:
         task = asyncio.get_running_loop().create_task(log.serve())

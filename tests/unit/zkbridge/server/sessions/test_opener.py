@@ -1,4 +1,4 @@
-"""New sessions, planned here, on a store that the test steps."""
+"""Opening sessions locally, on a store that the test steps."""
 
 from tests.simulation.bridge.memory_backend import MemoryBackend
 from zkbridge.commit.ordered import OrderedCommitter
@@ -14,7 +14,7 @@ from zkbridge.tree.replica import Replica
 
 
 class Applicant(SessionApplicant):
-    """Writes down which openings came to nothing."""
+    """Records the openings that failed."""
 
     def __init__(self) -> None:
         self.failed: list[int] = []
@@ -27,16 +27,16 @@ class Applicant(SessionApplicant):
 
 
 def test_a_session_that_no_plan_can_be_submitted_for_is_not_opened() -> None:
-    """What another bridge's writer has not decided is opened here when this one begins, whatever state that is in."""
+    """A new writer resubmits the openings that its predecessor left undecided, even if it cannot submit yet."""
     backend, keyspace, owners = MemoryBackend(is_automatic=False), Keyspace(), SessionOwners()
     overlay = Overlay(Replica())
     committer = OrderedCommitter(backend, overlay, keyspace.fence_key)
     moves = SessionMoves(backend, committer, overlay, SessionTable(100, 200, 2000, 0), keyspace, owners)
-    desk = LocalSessionOpener(
+    opener = LocalSessionOpener(
         backend=backend, committer=committer, overlay=overlay, keyspace=keyspace, owners=owners, moves=moves
     )
     applicant = Applicant()
-    assert not desk.can_open
-    desk.open(applicant, 7, 1000, bytes(16))
+    assert not opener.can_open
+    opener.open(applicant, 7, 1000, bytes(16))
     assert applicant.failed == [7]
     assert not backend.tokens and not overlay.is_session_open(7)
