@@ -23,7 +23,7 @@ WALL_CLOCKS_OF_THE_CORE: Final = {
     "snapshot.py",  # the timestamp in etcdutl's output
     "certificates.py",  # the validity period of a self-signed certificate
 }
-WALL_TAKERS: Final = {"PlanContext", "server_context", "SessionIds"}
+WALL_CLOCK_TAKERS: Final = {"PlanContext", "server_context", "SessionIds"}
 """The calls that may receive the wall-clock time: for the timestamps of znodes, and for session ids."""
 
 
@@ -58,17 +58,17 @@ def test_no_timeout_of_a_session_or_connection_uses_the_wall_clock(name: str) ->
     path = BRIDGE / "server" / name
     tree = ast.parse(path.read_text())
     calls = [node for node in ast.walk(tree) if isinstance(node, ast.Call)]
-    wall = [call for call in calls if isinstance(call.func, ast.Name) and call.func.id == "wall_ms"]
+    reads = [call for call in calls if isinstance(call.func, ast.Name) and call.func.id == "wall_ms"]
     given = [
         argument
         for call in calls
-        if isinstance(call.func, ast.Name) and call.func.id in WALL_TAKERS
+        if isinstance(call.func, ast.Name) and call.func.id in WALL_CLOCK_TAKERS
         for argument in call.args
-        if argument in wall
+        if argument in reads
     ]
     # `cons` shows when each client connected.
     kept = [call.args[0] for call in calls if isinstance(call.func, ast.Attribute) and call.func.attr == "admitted"]
-    assert all(call in given or call in kept for call in wall), [call.lineno for call in wall]
+    assert all(call in given or call in kept for call in reads), [call.lineno for call in reads]
 
 
 def test_the_sessions_package_reads_no_clock() -> None:

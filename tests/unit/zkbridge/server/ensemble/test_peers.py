@@ -540,7 +540,7 @@ async def test_a_member_added_through_etcds_api_is_in_every_servers_config(tmp_p
         assert data is not None and data.count(b":participant\n") == 3
         await three.members.members[writer].admin.add_member(["http://127.0.0.1:4001"], True, 1)
         for _ in range(MISMATCH_CHECKS):
-            assert shown(three) == {data}, "a reconfig that is on its ensemble would mend it by itself"
+            assert shown(three) == {data}, "a reconfig in flight could still correct it"
             quorum.record.check()
         await until(lambda: len(shown(three)) == 1 and shown(three) != {data})
         (changed,) = shown(three)

@@ -40,9 +40,9 @@ def test_a_connected_client_writes_during_the_storm_and_all_others_connect(tmp_p
 
 def test_a_waiting_client_may_disconnect_be_refused_or_send_requests(tmp_path: Path) -> None:
     async def script(world: World) -> None:
-        *_, gone, truncated = storm(world, BURST_MAX + 2)
+        *_, gone, aborted = storm(world, BURST_MAX + 2)
         gone.client.connection_lost(None)
-        truncated.client.abort()
+        aborted.client.abort()
         refused, eager = Peer(world.bridge), Peer(world.bridge)
         refused.connect(last_zxid=1 << 40)
         eager.connect()

@@ -20,7 +20,7 @@ class Applicant(SessionApplicant):
         self.failed: list[int] = []
 
     def attach_here(self, client: Connection, request: ConnectRequest) -> None:
-        raise AssertionError("nobody comes back")
+        raise AssertionError("no client reconnects")
 
     def opening_failed(self, session_id: int) -> None:
         self.failed.append(session_id)
