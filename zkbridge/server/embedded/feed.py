@@ -105,12 +105,12 @@ class EmbeddedStoreListener(FencedStoreListener):
             _log.warning("writes_resumed")
             self._role.store_writable()
         elif not self._feed.is_ending:
-            remedy = (
+            hint = (
                 REMEDY_NO_SPACE
                 if reason == REFUSED_NO_SPACE
                 else "see the log for the cause; reads work until the server stops"
             )
-            _log.error("writes_refused", reason=reason, cure=remedy)
+            _log.error("writes_refused", reason=reason, cure=hint)
         self._dispatcher.write_state_changed(reason)
 
     def backend_failed(self, error: BaseException) -> None:

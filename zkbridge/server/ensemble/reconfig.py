@@ -277,8 +277,8 @@ def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLi
     before = {line.server_id: line.client for line in shown}
     for line in wanted:
         if before.get(line.server_id) not in (None, line.client):
-            remedy = "clients now see the new address; write it into that server's zoo.cfg, and restart the server"
-            _log.warning("client_port_not_moved", server=line.server_id, cure=remedy)
+            hint = "clients now see the new address; write it into that server's zoo.cfg, and restart the server"
+            _log.warning("client_port_not_moved", server=line.server_id, cure=hint)
 
 
 def _disconnect(client: Connection, refused: MembershipRefused) -> None:

@@ -20,6 +20,8 @@ TICK_MS = 200
 ELECTION_MS = 100
 """The election timeout of the servers' quorum monitors. The members have their own."""
 UNREACHED_ELECTION_MS = 3_600_000
+PATIENT_MS = 60_000
+"""An election timeout so long that no server disconnects its clients during a test."""
 
 
 class Bridges:
