@@ -25,7 +25,7 @@ _ADDRESS_CREDENTIALS: Final = re.compile(
 )
 
 
-def looks_secret(text: str) -> bool:
+def resembles_secret(text: str) -> bool:
     """Returns whether a name or a comment contains a word such as `password`."""
     return _SECRET_WORD.search(text) is not None
 
@@ -67,7 +67,7 @@ class Masker:
         marked = self._marks.get(fold(name))
         if marked is not None:
             return marked
-        if looks_secret(name):
+        if resembles_secret(name):
             return _NAMES_A_FILE.search(name) is None
         # The first test is cheaper. The second exempts a name that is closer to a public setting.
         return closest(name, self._secret_names) is not None and self._marks.get(

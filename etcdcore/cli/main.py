@@ -32,7 +32,7 @@ def main() -> None:
     """Runs a subcommand, or a server if the arguments are etcd's flags."""
     if sys.flags.optimize:
         print(
-            "Python runs with -O (or PYTHONOPTIMIZE), which takes out the checks that keep data safe; run it without",
+            "Python runs with -O (or PYTHONOPTIMIZE), which disables the assertions that protect the data; remove it",
             file=sys.stderr,
         )
         sys.exit(EXIT_FAILED)

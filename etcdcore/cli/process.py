@@ -63,7 +63,7 @@ def _causes(error: Exception) -> list[Exception]:
     expected, bugs = error.split((StartError, StorageError, EngineError, OSError))
     if bugs is not None:
         raise bugs
-    assert expected is not None, "a group holds something"
+    assert expected is not None, "an exception group is never empty"
     return [cause for inner in expected.exceptions for cause in _causes(inner)]
 
 

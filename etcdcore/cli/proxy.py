@@ -55,10 +55,10 @@ def grpc_proxy() -> None:
 def _discovery(command: Callable[..., None]) -> Callable[..., None]:
     for option in (
         click.option("--insecure-discovery", is_flag=True, help="Accept SRV records of servers without TLS."),
-        click.option("--discovery-srv-name", default="", help="Suffix of the service's name in DNS."),
+        click.option("--discovery-srv-name", default="", help="Suffix of the SRV service name."),
         click.option("--discovery-srv", default="", help="Domain whose SRV records name the servers."),
         click.option("--endpoints", default="127.0.0.1:2379", show_default=True, help="Servers, separated by commas."),
-        click.option("--listen-addr", default=_LISTEN, show_default=True, help="Where to listen."),
+        click.option("--listen-addr", default=_LISTEN, show_default=True, help="Address to listen on."),
     ):
         command = option(command)
     return command
@@ -71,7 +71,7 @@ def _without_effect(command: Callable[..., None]) -> Callable[..., None]:
         click.option("--dial-keepalive-timeout", default="20s", help="No effect: servers are not pinged."),
         click.option("--permit-without-stream", is_flag=True, help="No effect: servers are not pinged."),
         click.option("--max-send-bytes", type=int, default=1572864, help="No effect: the limit is 2 MiB."),
-        click.option("--enable-pprof", is_flag=True, help="No effect: pprof is Go's."),
+        click.option("--enable-pprof", is_flag=True, help="No effect: pprof is specific to Go."),
         click.option("--debug", is_flag=True, help="No effect."),
         click.option("--experimental-enable-grpc-logging", is_flag=True, help="No effect."),
     ):
@@ -81,8 +81,8 @@ def _without_effect(command: Callable[..., None]) -> Callable[..., None]:
 
 @gateway.command("start")
 @_discovery
-@click.option("--retry-delay", type=_DURATION, default="1m0s", show_default=True, help="Before a failed one is tried.")
-@click.option("--trusted-ca-file", default="", help="Authorities of the discovered servers: those with TLS only.")
+@click.option("--retry-delay", type=_DURATION, default="1m0s", show_default=True, help="Backoff for a failed server.")
+@click.option("--trusted-ca-file", default="", help="If set, discovery uses only servers with TLS.")
 def gateway_start(
     listen_addr: str,
     endpoints: str,
@@ -117,20 +117,20 @@ def gateway_start(
     type=_DURATION,
     default="0s",
     show_default=True,
-    help="Time between looks at which servers the cluster has; 0 is never.",
+    help="Interval for updating the endpoints from the member list; 0 disables it.",
 )
 @click.option("--advertise-client-url", default=_LISTEN, show_default=True, help="The address to register.")
-@click.option("--resolver-prefix", default="", help="Where proxies register; the same for all of them.")
-@click.option("--resolver-ttl", type=click.IntRange(0), default=0, help="Seconds that a lost proxy stays registered.")
-@click.option("--namespace", default="", help="Prefix that every key of the clients gets.")
+@click.option("--resolver-prefix", default="", help="Key prefix under which all proxies register.")
+@click.option("--resolver-ttl", type=click.IntRange(0), default=0, help="TTL of the registration in seconds.")
+@click.option("--namespace", default="", help="Prefix to add to all keys of the clients.")
 @click.option("--metrics-addr", default="", help="A URL on which /metrics and /health are served as well.")
-@click.option("--cert", default="", help="Our certificate for the servers.")
-@click.option("--key", default="", help="Its key.")
-@click.option("--cacert", default="", help="Authorities of the servers' certificates.")
-@click.option("--cert-file", default="", help="Our certificate for clients.")
-@click.option("--key-file", default="", help="Its key.")
-@click.option("--trusted-ca-file", default="", help="Authorities of clients' certificates: clients must have one.")
-@click.option("--client-crl-file", default="", help="Revoked certificates of clients.")
+@click.option("--cert", default="", help="Client certificate for connections to the servers.")
+@click.option("--key", default="", help="Key file of --cert.")
+@click.option("--cacert", default="", help="CA file for verifying the servers.")
+@click.option("--cert-file", default="", help="Certificate that the proxy presents to clients.")
+@click.option("--key-file", default="", help="Key file of --cert-file.")
+@click.option("--trusted-ca-file", default="", help="CA file for client certificates, which become mandatory.")
+@click.option("--client-crl-file", default="", help="Revocation list for client certificates.")
 @click.option("--tls-min-version", default="TLS1.2", show_default=True)
 @click.option("--tls-max-version", default="")
 @click.option("--max-recv-bytes", type=click.IntRange(1), default=2147483647, show_default=True)
@@ -139,9 +139,9 @@ def gateway_start(
 @click.option("--grpc-keepalive-interval", type=_DURATION, default="2h0m0s", show_default=True)
 @click.option("--grpc-keepalive-timeout", type=_DURATION, default="20s", show_default=True)
 @click.option("--listen-cipher-suites", default="", help="Cipher suites of TLS 1.2 for clients.")
-@click.option("--auto-tls", is_flag=True, help="A self-signed certificate for clients.")
-@click.option("--self-signed-cert-validity", type=click.IntRange(1), default=1, help="Years that it is valid.")
-@click.option("--data-dir", default="default.proxy", show_default=True, help="Where it is kept.")
+@click.option("--auto-tls", is_flag=True, help="Generate a self-signed certificate for the client port.")
+@click.option("--self-signed-cert-validity", type=click.IntRange(1), default=1, help="Its validity in years.")
+@click.option("--data-dir", default="default.proxy", show_default=True, help="Directory for the certificate.")
 @_without_effect
 def proxy_start(
     listen_addr: str,
@@ -301,7 +301,7 @@ def _address(text: str) -> tuple[str, int]:
     """Parses `host:port`. Raises click.UsageError."""
     host, separator, port = text.strip().rstrip("/").rpartition(":")
     if not separator or not port.isdecimal() or int(port) > 65535:
-        raise click.UsageError(f"{text!r} is no address; expected host:port")
+        raise click.UsageError(f"{text!r} is not an address; expected host:port")
     return host.strip("[]"), int(port)
 
 

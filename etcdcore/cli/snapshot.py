@@ -29,12 +29,12 @@ def snapshot() -> None:
 
 @snapshot.command("save")
 @click.argument("filename", type=_FILE)
-@click.option("--endpoints", default="127.0.0.1:2379", show_default=True, help="The one server to take it from.")
-@click.option("--cacert", default="", help="Authorities that the server's certificate is checked against.")
-@click.option("--cert", default="", help="Our certificate.")
-@click.option("--key", default="", help="Its key.")
-@click.option("--user", default="", help="name[:password]; asked for when it is missing.")
-@click.option("--password", default="", help="Then --user is the name alone.")
+@click.option("--endpoints", default="127.0.0.1:2379", show_default=True, help="The server to save (only one).")
+@click.option("--cacert", default="", help="CA file for verifying the server's certificate.")
+@click.option("--cert", default="", help="Client certificate file.")
+@click.option("--key", default="", help="Key file of the client certificate.")
+@click.option("--user", default="", help="name[:password]; prompts if the password is missing.")
+@click.option("--password", default="", help="Password, if --user is only a name.")
 def save_command(filename: Path, endpoints: str, cacert: str, cert: str, key: str, user: str, password: str) -> None:
     """Save a snapshot of a running server to a file, with its SHA-256 digest."""
     from etcdcore.backup.snapshot_file import SnapshotRefused
@@ -75,16 +75,16 @@ def status_command(filename: Path, write_out: str) -> None:
 
 @snapshot.command("restore")
 @click.argument("filename", type=_FILE)
-@click.option("--data-dir", type=_FILE, help="Where to; <name>.etcd if not given. Must not hold anything.")
-@click.option("--wal-dir", default="", help="Refused: the log lies in the data directory.")
+@click.option("--data-dir", type=_FILE, help="Directory to create; must be empty. Default: <name>.etcd.")
+@click.option("--wal-dir", default="", help="Not supported: the WAL is always in the data directory.")
 @click.option("--name", default="default", show_default=True, help="The member's name.")
 @click.option("--initial-cluster", help="The new cluster, name=URL; default=http://localhost:2380 if not given.")
 @click.option("--initial-cluster-token", default="etcd-cluster", show_default=True)
 @click.option("--initial-advertise-peer-urls", default=_DEFAULT_PEER_URL, show_default=True)
-@click.option("--skip-hash-check", is_flag=True, help="The file has no digest: it is the db file of a data directory.")
-@click.option("--bump-revision", type=click.IntRange(0, (1 << 63) - 1), default=0, help="Raise the revision by this.")
-@click.option("--mark-compacted", is_flag=True, help="With --bump-revision: give up the history before it.")
-@click.option("--initial-memory-map-size", type=int, default=0, help="Without effect: nothing is mapped ahead.")
+@click.option("--skip-hash-check", is_flag=True, help="Accept a file without a digest, such as etcd's db file.")
+@click.option("--bump-revision", type=click.IntRange(0, (1 << 63) - 1), default=0, help="Add this to the revision.")
+@click.option("--mark-compacted", is_flag=True, help="With --bump-revision: mark earlier revisions as compacted.")
+@click.option("--initial-memory-map-size", type=int, default=0, help="No effect.")
 def restore_command(
     filename: Path,
     data_dir: Path | None,
@@ -104,7 +104,7 @@ def restore_command(
 
     if wal_dir:
         raise click.UsageError(
-            "--wal-dir: the log lies in the data directory; mount that disk at <data-dir>/member/wal"
+            "--wal-dir: the WAL is always in the data directory; mount the disk at <data-dir>/member/wal"
         )
     config = RestoreConfig(
         filename,

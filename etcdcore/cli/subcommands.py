@@ -52,7 +52,7 @@ def commands() -> None:
 def completion(shell: str) -> None:
     """Print a shell completion script: source <(etcdcore completion bash)."""
     found = get_completion_class(shell)
-    assert found is not None, "click knows the three shells"
+    assert found is not None, "click supports these shells"
     click.echo(found(commands, {}, "etcdcore", COMPLETION_VARIABLE).source())
 
 

@@ -129,7 +129,7 @@ def delete(key: Text, **options: Unpack[DeleteOptions]) -> rpc_pb2.DeleteRangeRe
 
 def watch(key: Text, **options: Unpack[WatchOptions]) -> rpc_pb2.WatchCreateRequest:
     first, end = interval_of(key, options)
-    request = rpc_pb2.WatchCreateRequest(**cast(dict[str, Any], options))  # as in get
+    request = rpc_pb2.WatchCreateRequest(**cast(dict[str, Any], options))  # See `get`.
     request.key, request.range_end = first, end
     return request
 

@@ -124,7 +124,7 @@ class Watch:
         if created.canceled:
             error = cancel_error(created)
             if await self._caller.renew_token_for(error):
-                raise EtcdError(UNAVAILABLE, "once more, with the new token")
+                raise EtcdError(UNAVAILABLE, "retrying with a new auth token")
             raise error
         if not self._next_revision:
             self._next_revision = created.header.revision + 1

@@ -21,5 +21,5 @@ def parse_duration(text: str) -> float:
         seconds += float(number) * _DURATION_UNITS[unit]
         found += number + unit
     if not rest or found != rest:
-        raise ConfigError(f"{text!r} is no duration; expected one such as 500ms, 10s or 1h30m")
+        raise ConfigError(f"{text!r} is not a duration; expected one such as 500ms, 10s or 1h30m")
     return -seconds if text.startswith("-") else seconds

@@ -39,7 +39,7 @@ def parse_url(text: str) -> Url:
         parts = urlsplit(text)
         host, port = parts.hostname or "", parts.port
     except ValueError as error:
-        raise ConfigError(f"{text!r} is no URL ({error}); expected one such as http://127.0.0.1:2379") from error
+        raise ConfigError(f"{text!r} is not a URL ({error}); expected one such as http://127.0.0.1:2379") from error
     if parts.scheme not in URL_SCHEMES:
         raise ConfigError(f"URL scheme must be one of {', '.join(URL_SCHEMES)}, as in http://127.0.0.1:2379: {text!r}")
     if parts.scheme.startswith("unix"):

@@ -113,7 +113,7 @@ class ClientPorts:
         urls = config.listen_client_urls
         if any(len(sharing) > 1 for sharing in by_address(urls)):
             raise ConfigError(
-                "--grpc-server=grpcio cannot tell TLS from plain connections on one port; "
+                "--grpc-server=grpcio cannot serve TLS and plain connections on one port; "
                 "give each URL of --listen-client-urls a port of its own, or use --grpc-server=own"
             )
         credentials = None

@@ -68,8 +68,8 @@ class CorruptionCheck:
         for member_id, theirs in (await self._fetch_peer_hashes(own.revision, timeout_s)).items():
             if theirs.compacted_revision == own.compacted_revision and theirs.hash != own.hash:
                 return (
-                    f"{self._member.member_id:x} found data inconsistency with peers: {member_id:x} has another "
-                    f"history up to revision {own.revision}; see which is right, and replace the other member"
+                    f"{self._member.member_id:x} found data inconsistency with peers: {member_id:x} has a different "
+                    f"history up to revision {own.revision}; find out which is correct and replace the other"
                 )
         return ""
 

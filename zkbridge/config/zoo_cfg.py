@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from etcdcore.masking import MASK, looks_secret, mask_text
+from etcdcore.masking import MASK, mask_text, resembles_secret
 from etcdcore.spelling import closest, did_you_mean
 from zkbridge.config.table.flags import FLAGS
 from zkbridge.config.table.key import Kind, Outcome, ZooKey
@@ -185,7 +185,7 @@ def _is_unset(entry: Entry) -> bool:
 def _shown_text(text: str, entries: Sequence[Entry]) -> str:
     """Returns the file's text with its secrets masked, including comments that may contain one."""
     lines = re.findall(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+", text)
-    shown = [f"# {MASK}\n" if looks_secret(line) or mask_text(line) != line else line for line in lines]
+    shown = [f"# {MASK}\n" if resembles_secret(line) or mask_text(line) != line else line for line in lines]
     for entry in entries:
         end = entry.line
         while end < len(lines) and (line := lines[end - 1].rstrip("\r\n")) and (len(line) - len(line.rstrip("\\"))) % 2:

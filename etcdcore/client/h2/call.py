@@ -122,7 +122,7 @@ class ClientCall:
         if self.error is not None:
             raise self.error
         if len(self._messages) != 1:
-            raise EtcdError(INTERNAL, f"{len(self._messages)} messages came in answer to one")
+            raise EtcdError(INTERNAL, f"expected one response message, got {len(self._messages)}")
         return self._messages[0]
 
     async def _wait(self) -> None:
@@ -171,7 +171,7 @@ class ClientCall:
     def reset(self, code: int) -> None:
         """Fails the call after a RST_STREAM from the server. Source: grpc/doc/PROTOCOL-HTTP2.md, Errors."""
         if code == REFUSED_STREAM:
-            self.fail(EtcdError(UNAVAILABLE, "the server takes no more calls", False))
+            self.fail(EtcdError(UNAVAILABLE, "the server accepts no more calls", False))
         elif code == CANCEL:
             self.fail(EtcdError(CANCELED, "the server has cancelled the call"))
         else:

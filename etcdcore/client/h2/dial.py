@@ -71,7 +71,7 @@ async def dial(
                 )
             await link.ready
     except BaseException as error:
-        link.abort("the connection was given up")
+        link.abort("the connection attempt was abandoned")
         if isinstance(error, OSError):
             raise DialError(_cause_of(error, context is not None)) from error
         raise

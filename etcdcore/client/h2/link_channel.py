@@ -49,7 +49,7 @@ class LinkChannel(Channel):
     def open(self, path: str, metadata: Mapping[str, str], timeout_s: float | None, is_unary: bool) -> ClientCall:
         """Opens a call. Raises EtcdError if the connection accepts no more calls."""
         if not self.link.can_call:
-            raise EtcdError(UNAVAILABLE, self.link.lost_reason or "the server takes no more calls", False)
+            raise EtcdError(UNAVAILABLE, self.link.lost_reason or "the server accepts no more calls", False)
         return self.link.call(self._head(path, metadata, timeout_s), is_unary)
 
     def _head(self, path: str, metadata: Mapping[str, str], timeout_s: float | None) -> ResponseFields:

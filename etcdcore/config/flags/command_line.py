@@ -11,7 +11,7 @@ from etcdcore.config.flags.values import SWITCH, Value
 from etcdcore.spelling import closest, did_you_mean
 
 PREFIX: Final = "ETCD_"
-CONFIG_FILE: Final = Flag("config-file", "string", "", "A YAML or JSON file; flags and environment are ignored then.")
+CONFIG_FILE: Final = Flag("config-file", "string", "", "A YAML or JSON file; other flags and variables are ignored.")
 VERSION: Final = Flag("version", SWITCH, "false", "Print the version.")
 _VERSION_VARIABLE: Final = "ETCDVERSION"
 COMPLETION_VARIABLE: Final = "_ETCDCORE_COMPLETE"

@@ -15,7 +15,7 @@ from etcdcore.config.flags.settings import parse_flag
 from etcdcore.config.flags.table import FLAGS, IGNORED, KNOWN, MASKER, Flag
 from etcdcore.config.flags.values import DURATION, SIGNED, SWITCH, UNSIGNED, Value
 from etcdcore.config.settings import CLIENT_URLS_DEFAULT
-from etcdcore.masking import MASK, looks_secret
+from etcdcore.masking import MASK, resembles_secret
 from etcdcore.spelling import closest, did_you_mean
 from etcdcore.text_files import read_text
 
@@ -158,7 +158,7 @@ class _Reader:
                 self._set(f"{where}: {key}", name, inner)
 
     def _warn_unknown(self, key: str, section: str) -> None:
-        hint = f"; as a setting of a file it belongs under {section}" if section else ""
+        hint = f"; in a file it belongs under {section}" if section else ""
         hint = hint or did_you_mean(closest(key, (*_KEYS, *_SECTIONS)))
         shown = MASKER.name(key)
         self._notes.append(f"key {shown!r} of the configuration file is unknown and has no effect, as in etcd{hint}")
@@ -188,13 +188,13 @@ def _value(flag: Flag, content: object, where: str) -> Value:
         return number / 1e9 if flag.kind == DURATION else parse_flag(flag, str(int(number)), where)
     if not isinstance(content, str):
         shown = MASK if flag.is_secret else repr(content)
-        raise ConfigError(f"{where}: expected text, got {shown}; put quotes around it if it is meant so")
+        raise ConfigError(f"{where}: expected text, got {shown}; put the value in quotes")
     return parse_flag(flag, content, where)
 
 
 def _described(content: object) -> str:
     """Formats a malformed section for an error message, and masks it if it may contain a password."""
-    return MASK if looks_secret(repr(content)) or ":" in str(content) else repr(content)
+    return MASK if resembles_secret(repr(content)) or ":" in str(content) else repr(content)
 
 
 def _expected_number(flag: Flag) -> str:

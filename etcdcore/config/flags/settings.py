@@ -60,7 +60,7 @@ def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:
     """Builds the settings from `values`, which holds only the flags that were set, by name. Raises ConfigError."""
     errors: list[str] = []
     named = _follow_renames(values, notes, errors)
-    fields: dict[str, Any] = {}  # Any: each field has its own type, which the table and ServerConfig agree on (tested)
+    fields: dict[str, Any] = {}  # Any: the fields' types differ; a test checks them against ServerConfig.
     client_tls: dict[str, Any] = {}
     peer_tls: dict[str, Any] = {}
     discovery: dict[str, Any] = {}
@@ -101,7 +101,7 @@ def build_settings(values: Mapping[str, Value], notes: list[str]) -> Settings:
     if len(outputs) > 1 and "default" in outputs:
         errors.append("--log-outputs: 'default' among several is not supported; name stderr instead")
     if discovery and fields.get("initial_cluster") == KNOWN["initial-cluster"].default:
-        del fields["initial_cluster"]  # etcd clears it too
+        del fields["initial_cluster"]  # etcd clears it too.
     if discovery.get("endpoints") and fields.get("initial_cluster"):
         errors.append("--initial-cluster and --discovery-endpoints both define the first members; give only one")
     if errors:

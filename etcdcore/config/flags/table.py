@@ -59,10 +59,10 @@ def _renamed(name: str, kind: str, default: str, successor: str) -> Flag:
     return Flag(name, kind, default, f"Deprecated: use --{option}.", WORKS, renamed=successor)
 
 
-_NO_DISCOVERY: Final = "DNS is not asked for members; name them in --initial-cluster, or use --discovery-token"
-_PEER_TIMEOUTS: Final = (
-    "a connection between members is made anew once nothing was heard there for three election timeouts"
+_NO_DISCOVERY: Final = (
+    "DNS discovery is not implemented; list the members in --initial-cluster, or use --discovery-token"
 )
+_PEER_TIMEOUTS: Final = "a peer connection is reopened after three election timeouts of silence"
 _NO_V2_DISCOVERY: Final = (
     "v2 discovery needs a v2 store; use --discovery-token and --discovery-endpoints (an etcd), or leave the flag out"
 )
@@ -70,90 +70,157 @@ _NO_TRACING: Final = (
     "spans are not exported; watch /metrics and the slow-request lines of the log (--warning-unary-request-duration)"
 )
 _NO_CHECKPOINTS: Final = (
-    "remaining times of leases are not written to the log: after a restart a lease has its full time again, as in etcd "
+    "remaining lease TTLs are not written to the WAL, so a restart resets each lease to its full TTL, as in etcd "
     "by default; leave the flag out"
 )
 
 _MEMBER: Final = (
     _works("name", TEXT, "default", "", "Name of this member."),
-    _works("data-dir", TEXT, "", "", "The data directory; ${name}.etcd without."),
+    _works("data-dir", TEXT, "", "", "The data directory; ${name}.etcd if empty."),
     _refused(
         "wal-dir",
         TEXT,
         "",
-        "A directory of its own for the log.",
-        "the log lies in <data-dir>/member/wal; to have it on another disk, mount that disk there",
+        "A separate directory for the WAL.",
+        "the WAL is always in <data-dir>/member/wal; to use another disk, mount that disk there",
     ),
-    _works("snapshot-count", UNSIGNED, "10000", "", "Log entries after which the store is synced and the log cut."),
+    _works("snapshot-count", UNSIGNED, "10000", "", "Log entries between checkpoints, which truncate the WAL."),
     _works(
         "heartbeat-interval", UNSIGNED, "100", "heartbeat_interval_ms", "Milliseconds between the leader's heartbeats."
     ),
-    _works("election-timeout", UNSIGNED, "1000", "election_timeout_ms", "Milliseconds until an election."),
+    _works(
+        "election-timeout",
+        UNSIGNED,
+        "1000",
+        "election_timeout_ms",
+        "Milliseconds without a leader before an election starts.",
+    ),
     _no_effect(
         "initial-election-tick-advance",
         SWITCH,
         "true",
-        "A shorter first election timeout.",
+        "Shorten the first election timeout.",
         "the only member of a cluster leads at once, and members that start together wait for one election timeout",
     ),
-    _works("listen-peer-urls", URLS, "http://localhost:2380", "", "Where members of the cluster may ask."),
-    _works("listen-client-urls", URLS, "http://localhost:2379", "", "Where clients connect."),
-    _works(
-        "listen-client-http-urls", URLS, "", "", "Where HTTP alone is served; the client URLs then serve gRPC alone."
+    _works("listen-peer-urls", URLS, "http://localhost:2380", "", "URLs to listen on for other members."),
+    _works("listen-client-urls", URLS, "http://localhost:2379", "", "URLs to listen on for clients."),
+    _works("listen-client-http-urls", URLS, "", "", "URLs that serve only HTTP; the client URLs then serve only gRPC."),
+    _no_effect(
+        "max-snapshots",
+        UNSIGNED,
+        "5",
+        "Number of snapshot files to keep.",
+        "at most two snapshot markers are ever kept",
     ),
-    _no_effect("max-snapshots", UNSIGNED, "5", "Snapshot files kept.", "at most two snapshot markers are ever kept"),
-    _no_effect("max-wals", UNSIGNED, "5", "Log files kept.", "no log file is kept longer than a restart may need it"),
+    _no_effect(
+        "max-wals",
+        UNSIGNED,
+        "5",
+        "Number of WAL files to keep.",
+        "a WAL file is deleted once recovery no longer needs it",
+    ),
     _refused(
         "memory-mlock",
         SWITCH,
         "false",
-        "Keep the store in memory.",
+        "Lock the store's pages in memory.",
         "the store's file is mapped far beyond its size, so locking it would take all memory; "
         "give the machine enough memory, or forbid swapping (vm.swappiness=0)",
     ),
-    _works("quota-backend-bytes", SIGNED, "0", "", "Greatest size of the store; 0 is 2 GiB, negative no limit."),
+    _works(
+        "quota-backend-bytes", SIGNED, "0", "", "Size limit of the store; 0 means 2 GiB, and a negative value no limit."
+    ),
     _no_effect(
         "backend-bbolt-freelist-type",
         TEXT,
         "map",
-        "How bbolt finds free pages.",
+        "Type of bbolt's freelist.",
         "the store is LMDB, which keeps its free pages in a tree of its own",
     ),
-    _works("backend-batch-interval", DURATION, "100ms", "backend_batch_interval_s", "Longest time to a commit."),
-    _works("backend-batch-limit", SIGNED, "10000", "", "Most operations to a commit."),
-    _works("max-txn-ops", UNSIGNED, "128", "", "Most operations in a transaction."),
-    _works("max-request-bytes", UNSIGNED, "1572864", "", "Greatest request."),
-    _works("max-response-bytes", UNSIGNED, "268435456", "", "Ours alone: greatest response."),
-    _works("max-concurrent-streams", UNSIGNED, "4294967295", "", "Most open streams of a connection."),
     _works(
-        "grpc-keepalive-min-time", DURATION, "5s", "grpc_keepalive_min_time_s", "Least time between a client's pings."
+        "backend-batch-interval",
+        DURATION,
+        "100ms",
+        "backend_batch_interval_s",
+        "Maximum time before the store commits its batch.",
     ),
     _works(
-        "grpc-keepalive-interval", DURATION, "2h", "grpc_keepalive_interval_s", "Time between our pings; 0 for none."
+        "backend-batch-limit", SIGNED, "10000", "", "Maximum number of operations before the store commits its batch."
     ),
-    _works("grpc-keepalive-timeout", DURATION, "20s", "grpc_keepalive_timeout_s", "Wait for the answer to a ping."),
-    _works("socket-reuse-port", SWITCH, "false", "", "SO_REUSEPORT on the listeners."),
-    _no_effect("socket-reuse-address", SWITCH, "false", "SO_REUSEADDR on the listeners.", "it is always set"),
-    _works("enable-grpc-gateway", SWITCH, "true", "", "The JSON gateway under /v3/."),
+    _works("max-txn-ops", UNSIGNED, "128", "", "Maximum number of operations in a transaction."),
+    _works("max-request-bytes", UNSIGNED, "1572864", "", "Maximum size of a request in bytes."),
+    _works("max-response-bytes", UNSIGNED, "268435456", "", "Maximum size of a response in bytes (etcdcore only)."),
+    _works("max-concurrent-streams", UNSIGNED, "4294967295", "", "Maximum number of open streams per connection."),
+    _works(
+        "grpc-keepalive-min-time",
+        DURATION,
+        "5s",
+        "grpc_keepalive_min_time_s",
+        "Minimum time that a client must wait between pings.",
+    ),
+    _works(
+        "grpc-keepalive-interval",
+        DURATION,
+        "2h",
+        "grpc_keepalive_interval_s",
+        "Interval of the server's pings; 0 disables them.",
+    ),
+    _works("grpc-keepalive-timeout", DURATION, "20s", "grpc_keepalive_timeout_s", "Timeout of the server's pings."),
+    _works("socket-reuse-port", SWITCH, "false", "", "Set SO_REUSEPORT on the listeners."),
+    _no_effect("socket-reuse-address", SWITCH, "false", "Set SO_REUSEADDR on the listeners.", "it is always set"),
+    _works("enable-grpc-gateway", SWITCH, "true", "", "Serve the JSON gateway under /v3/."),
     _no_effect("raft-read-timeout", DURATION, "5s", "Read timeout between members.", _PEER_TIMEOUTS),
     _no_effect("raft-write-timeout", DURATION, "5s", "Write timeout between members.", _PEER_TIMEOUTS),
     _works("feature-gates", GATES, "", "", "Feature gates, as in A=true,B=false."),
-    _works("grpc-server", TEXT, "own", "", "Ours alone: own (our HTTP/2 server) or grpcio."),
+    _works("grpc-server", TEXT, "own", "", "gRPC implementation: own (built in) or grpcio (etcdcore only)."),
 )
 _CLUSTERING: Final = (
-    _works("initial-advertise-peer-urls", URLS, "http://localhost:2380", "", "Peer URLs told to the cluster."),
-    _works("initial-cluster", TEXT, "default=http://localhost:2380", "", "The members of a new cluster."),
-    replace(_works("initial-cluster-state", TEXT, "new", "", "new, or existing."), choices=("new", "existing")),
-    _works("initial-cluster-token", TEXT, "etcd-cluster", "", "Part of the cluster's id."),
-    _works("advertise-client-urls", URLS, "http://localhost:2379", "", "Client URLs told to the cluster."),
+    _works(
+        "initial-advertise-peer-urls", URLS, "http://localhost:2380", "", "URLs at which other members reach this one."
+    ),
+    _works(
+        "initial-cluster",
+        TEXT,
+        "default=http://localhost:2380",
+        "",
+        "The initial members of a new cluster, as name=URL,...",
+    ),
+    replace(
+        _works("initial-cluster-state", TEXT, "new", "", "new to bootstrap a cluster, existing to join one."),
+        choices=("new", "existing"),
+    ),
+    _works("initial-cluster-token", TEXT, "etcd-cluster", "", "Token from which a new cluster's ids are derived."),
+    _works("advertise-client-urls", URLS, "http://localhost:2379", "", "Client URLs to publish in the member list."),
     _refused("discovery", TEXT, "", "URL of a v2 discovery service.", _NO_V2_DISCOVERY),
     _works("discovery-token", TEXT, "", "discovery.token", "Token of the new cluster at the discovery cluster."),
     _works("discovery-endpoints", LIST, "", "discovery.endpoints", "Endpoints of the discovery cluster, an etcd."),
-    _works("discovery-dial-timeout", DURATION, "2s", "discovery.dial_timeout_s", "Time for a connection to it."),
-    _works("discovery-request-timeout", DURATION, "5s", "discovery.request_timeout_s", "Time for a request to it."),
-    _works("discovery-keepalive-time", DURATION, "2s", "discovery.keepalive_time_s", "Time between pings to it."),
     _works(
-        "discovery-keepalive-timeout", DURATION, "6s", "discovery.keepalive_timeout_s", "Wait for the answer to a ping."
+        "discovery-dial-timeout",
+        DURATION,
+        "2s",
+        "discovery.dial_timeout_s",
+        "Timeout for connecting to the discovery cluster.",
+    ),
+    _works(
+        "discovery-request-timeout",
+        DURATION,
+        "5s",
+        "discovery.request_timeout_s",
+        "Timeout of a request to the discovery cluster.",
+    ),
+    _works(
+        "discovery-keepalive-time",
+        DURATION,
+        "2s",
+        "discovery.keepalive_time_s",
+        "Interval of pings to the discovery cluster.",
+    ),
+    _works(
+        "discovery-keepalive-timeout",
+        DURATION,
+        "6s",
+        "discovery.keepalive_timeout_s",
+        "Timeout of pings to the discovery cluster.",
     ),
     _works(
         "discovery-insecure-transport",
@@ -167,33 +234,33 @@ _CLUSTERING: Final = (
         SWITCH,
         "false",
         "discovery.insecure_skip_tls_verify",
-        "Trust whatever certificate it shows: for tests.",
+        "Accept any certificate of the discovery cluster; for tests.",
     ),
-    _works("discovery-cert", TEXT, "", "discovery.cert", "Our certificate at the discovery cluster."),
-    _works("discovery-key", TEXT, "", "discovery.key", "Its key."),
-    _works("discovery-cacert", TEXT, "", "discovery.cacert", "Who signs the discovery cluster's certificates."),
-    _works("discovery-user", TEXT, "", "discovery.user", "Our user at the discovery cluster."),
-    Flag("discovery-password", TEXT, "", "The user's password.", field="discovery.password", is_secret=True),
+    _works("discovery-cert", TEXT, "", "discovery.cert", "Client certificate for the discovery cluster."),
+    _works("discovery-key", TEXT, "", "discovery.key", "Key file of --discovery-cert."),
+    _works("discovery-cacert", TEXT, "", "discovery.cacert", "CA file for verifying the discovery cluster."),
+    _works("discovery-user", TEXT, "", "discovery.user", "User name for the discovery cluster."),
+    Flag("discovery-password", TEXT, "", "Password of --discovery-user.", field="discovery.password", is_secret=True),
     replace(
         _refused(
             "discovery-fallback",
             TEXT,
             "exit",
             "What to do when discovery fails.",
-            "the v2 proxy is gone, so there is only exit; leave the flag out",
+            "there is no v2 proxy, so only exit is possible; leave the flag out",
         ),
         choices=("exit", "proxy"),
     ),
-    _refused("discovery-proxy", TEXT, "", "For v2 discovery.", _NO_V2_DISCOVERY),
-    _refused("discovery-srv", TEXT, "", "DNS domain of the cluster.", _NO_DISCOVERY),
-    _refused("discovery-srv-name", TEXT, "", "Part of the DNS name.", _NO_DISCOVERY),
-    _works("strict-reconfig-check", SWITCH, "true", "", "Refuse changes that would lose the quorum."),
-    _no_effect("pre-vote", SWITCH, "true", "Ask before an election.", "it is always asked for"),
-    _works("auto-compaction-retention", TEXT, "0", "", "History that is kept; 0 keeps all."),
+    _refused("discovery-proxy", TEXT, "", "HTTP proxy for v2 discovery.", _NO_V2_DISCOVERY),
+    _refused("discovery-srv", TEXT, "", "DNS domain whose SRV records list the members.", _NO_DISCOVERY),
+    _refused("discovery-srv-name", TEXT, "", "Suffix of the SRV service name.", _NO_DISCOVERY),
+    _works("strict-reconfig-check", SWITCH, "true", "", "Refuse membership changes that would lose the quorum."),
+    _no_effect("pre-vote", SWITCH, "true", "Use Raft's pre-vote phase.", "pre-vote is always enabled"),
+    _works("auto-compaction-retention", TEXT, "0", "", "How much history automatic compaction keeps; 0 disables it."),
     _works("auto-compaction-mode", TEXT, "periodic", "", "periodic (a duration; bare numbers are hours) or revision."),
     replace(
         _no_effect(
-            "v2-deprecation", LIST, "write-only", "Phase of the v2 store's end.", "there has never been a v2 store here"
+            "v2-deprecation", LIST, "write-only", "Deprecation phase of the v2 store.", "etcdcore has no v2 store"
         ),
         choices=("write-only", "write-only-skip-check", "write-only-drop-data", "gone"),
     ),
@@ -201,7 +268,7 @@ _CLUSTERING: Final = (
 _SECURITY: Final = (
     _works("cert-file", TEXT, "", "client_tls.cert_file", "Certificate of the client port."),
     _works("key-file", TEXT, "", "client_tls.key_file", "Key of the client port."),
-    _works("client-cert-auth", SWITCH, "false", "client_tls.client_cert_auth", "Clients must show a certificate."),
+    _works("client-cert-auth", SWITCH, "false", "client_tls.client_cert_auth", "Require client certificates."),
     _no_effect(
         "client-cert-file",
         TEXT,
@@ -216,31 +283,51 @@ _SECURITY: Final = (
         "Key of etcd's calls to itself.",
         "the gateway calls the services without a connection",
     ),
-    _works("client-crl-file", TEXT, "", "client_tls.crl_file", "Revoked client certificates."),
-    _works("client-cert-allowed-hostname", LIST, "", "client_tls.allowed_hostnames", "Names a client may have."),
-    _works("trusted-ca-file", TEXT, "", "client_tls.trusted_ca_file", "Who signs client certificates."),
-    _works("auto-tls", SWITCH, "false", "client_tls.auto_tls", "A self-signed certificate for the client port."),
+    _works("client-crl-file", TEXT, "", "client_tls.crl_file", "Revocation list for client certificates."),
+    _works(
+        "client-cert-allowed-hostname",
+        LIST,
+        "",
+        "client_tls.allowed_hostnames",
+        "Host names allowed in client certificates.",
+    ),
+    _works("trusted-ca-file", TEXT, "", "client_tls.trusted_ca_file", "CA file for verifying client certificates."),
+    _works(
+        "auto-tls", SWITCH, "false", "client_tls.auto_tls", "Generate a self-signed certificate for the client port."
+    ),
     _works("peer-cert-file", TEXT, "", "peer_tls.cert_file", "Certificate of the peer port."),
     _works("peer-key-file", TEXT, "", "peer_tls.key_file", "Key of the peer port."),
-    _works("peer-client-cert-auth", SWITCH, "false", "peer_tls.client_cert_auth", "Peers must show a certificate."),
-    _works("peer-client-cert-file", TEXT, "", "peer_tls.client_cert_file", "Certificate of calls to peers."),
-    _works("peer-client-key-file", TEXT, "", "peer_tls.client_key_file", "Key of calls to peers."),
-    _works("peer-trusted-ca-file", TEXT, "", "peer_tls.trusted_ca_file", "Who signs peers' certificates."),
-    _works("peer-cert-allowed-cn", LIST, "", "peer_tls.allowed_cns", "Common names a peer may have."),
-    _works("peer-cert-allowed-hostname", LIST, "", "peer_tls.allowed_hostnames", "Names a peer may have."),
-    _works("peer-auto-tls", SWITCH, "false", "peer_tls.auto_tls", "A self-signed certificate for the peer port."),
-    _works("self-signed-cert-validity", UNSIGNED, "1", "tls.validity_years", "Years that self-signed ones are valid."),
-    _works("peer-crl-file", TEXT, "", "peer_tls.crl_file", "Revoked peer certificates."),
+    _works("peer-client-cert-auth", SWITCH, "false", "peer_tls.client_cert_auth", "Require certificates from peers."),
+    _works(
+        "peer-client-cert-file", TEXT, "", "peer_tls.client_cert_file", "Certificate for outgoing peer connections."
+    ),
+    _works("peer-client-key-file", TEXT, "", "peer_tls.client_key_file", "Key for outgoing peer connections."),
+    _works("peer-trusted-ca-file", TEXT, "", "peer_tls.trusted_ca_file", "CA file for verifying peer certificates."),
+    _works("peer-cert-allowed-cn", LIST, "", "peer_tls.allowed_cns", "Common names allowed in peer certificates."),
+    _works(
+        "peer-cert-allowed-hostname", LIST, "", "peer_tls.allowed_hostnames", "Host names allowed in peer certificates."
+    ),
+    _works(
+        "peer-auto-tls", SWITCH, "false", "peer_tls.auto_tls", "Generate a self-signed certificate for the peer port."
+    ),
+    _works(
+        "self-signed-cert-validity",
+        UNSIGNED,
+        "1",
+        "tls.validity_years",
+        "Validity of self-signed certificates in years.",
+    ),
+    _works("peer-crl-file", TEXT, "", "peer_tls.crl_file", "Revocation list for peer certificates."),
     _works("cipher-suites", LIST, "", "tls.cipher_suites", "Cipher suites of TLS 1.2."),
     _works("cors", ORIGINS, "*", "", "Origins that browsers may call from."),
     _works("host-whitelist", LIST, "*", "", "Host names that plain HTTP requests may use."),
-    _works("tls-min-version", TEXT, "TLS1.2", "tls.min_version", "Least TLS version."),
-    _works("tls-max-version", TEXT, "", "tls.max_version", "Greatest TLS version."),
+    _works("tls-min-version", TEXT, "TLS1.2", "tls.min_version", "Minimum TLS version."),
+    _works("tls-max-version", TEXT, "", "tls.max_version", "Maximum TLS version."),
 )
 _AUTH: Final = (
-    _works("auth-token", TEXT, "simple", "", "simple, or jwt,sign-method=…,pub-key=…,priv-key=…,ttl=…"),
-    _works("bcrypt-cost", UNSIGNED, "10", "", "Cost of a password's hash."),
-    _works("auth-token-ttl", UNSIGNED, "300", "", "Seconds that a simple token lives unused."),
+    _works("auth-token", TEXT, "simple", "", "Token type: simple, or jwt,sign-method=…,pub-key=…,priv-key=…,ttl=…"),
+    _works("bcrypt-cost", UNSIGNED, "10", "", "bcrypt cost of password hashes."),
+    _works("auth-token-ttl", UNSIGNED, "300", "", "Seconds after which an unused simple token expires."),
 )
 _MONITORING: Final = (
     _no_effect(
@@ -248,45 +335,53 @@ _MONITORING: Final = (
         SWITCH,
         "false",
         "Go's profiler over HTTP.",
-        "pprof is Go's; look into the running process with py-spy (py-spy record --pid …)",
+        "pprof is specific to Go; profile the process with py-spy (py-spy record --pid …)",
     ),
     _works("metrics", TEXT, "basic", "", "basic, or extensive for histograms of calls."),
-    _works("listen-metrics-urls", URLS, "", "", "Where /metrics and /health are served alone."),
+    _works("listen-metrics-urls", URLS, "", "", "Additional URLs that serve only the metrics and health pages."),
 )
 _LOGGING: Final = (
-    _refused("logger", TEXT, "zap", "The kind of log lines.", "lines have zap's keys always; leave the flag out"),
+    _refused("logger", TEXT, "zap", "The logging library.", "the log always has zap's format; leave the flag out"),
     _works("log-outputs", LIST, "default", "", "default, stdout, stderr or files."),
     _works("log-level", TEXT, "info", "", "debug, info, warn, error, panic or fatal."),
     _works("log-format", TEXT, "json", "", "json or console."),
-    _works("enable-log-rotation", SWITCH, "false", "", "Rotate the log's file."),
+    _works("enable-log-rotation", SWITCH, "false", "", "Rotate the log file."),
     _works(
         "log-rotation-config-json",
         TEXT,
         '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
         "",
-        "How to rotate.",
+        "Rotation settings: maxsize in MiB, maxage in days.",
     ),
     _works(
-        "warning-unary-request-duration", DURATION, "300ms", "warning_unary_request_duration_s", "Slower is logged."
+        "warning-unary-request-duration",
+        DURATION,
+        "300ms",
+        "warning_unary_request_duration_s",
+        "Log a warning for a unary request that takes longer.",
     ),
 )
 _TRACING: Final = (
     _renamed("experimental-enable-distributed-tracing", SWITCH, "false", "enable-distributed-tracing"),
     _refused("enable-distributed-tracing", SWITCH, "false", "Send spans to a collector.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-address", TEXT, "localhost:4317", "distributed-tracing-address"),
-    _no_effect("distributed-tracing-address", TEXT, "localhost:4317", "Where spans go.", _NO_TRACING),
+    _no_effect("distributed-tracing-address", TEXT, "localhost:4317", "Address of the span collector.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-service-name", TEXT, "etcd", "distributed-tracing-service-name"),
-    _no_effect("distributed-tracing-service-name", TEXT, "etcd", "Name in spans.", _NO_TRACING),
+    _no_effect("distributed-tracing-service-name", TEXT, "etcd", "Service name in spans.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-instance-id", TEXT, "", "distributed-tracing-instance-id"),
-    _no_effect("distributed-tracing-instance-id", TEXT, "", "Id in spans.", _NO_TRACING),
+    _no_effect("distributed-tracing-instance-id", TEXT, "", "Instance id in spans.", _NO_TRACING),
     _renamed("experimental-distributed-tracing-sampling-rate", SIGNED, "0", "distributed-tracing-sampling-rate"),
-    _no_effect("distributed-tracing-sampling-rate", SIGNED, "0", "Spans taken of a million.", _NO_TRACING),
+    _no_effect("distributed-tracing-sampling-rate", SIGNED, "0", "Spans sampled per million.", _NO_TRACING),
 )
 _EXPERIMENTAL: Final = (
     _renamed("experimental-initial-corrupt-check", SWITCH, "false", "feature-gates:InitialCorruptCheck"),
     _renamed("experimental-corrupt-check-time", DURATION, "0s", "corrupt-check-time"),
     _works(
-        "corrupt-check-time", DURATION, "0s", "corrupt_check_time_s", "Time between comparisons of members; 0 for none."
+        "corrupt-check-time",
+        DURATION,
+        "0s",
+        "corrupt_check_time_s",
+        "Interval at which the leader compares the members' hashes; 0 disables it.",
     ),
     _renamed("experimental-compact-hash-check-enabled", SWITCH, "false", "feature-gates:CompactHashCheck"),
     _renamed("experimental-compact-hash-check-time", DURATION, "1m", "compact-hash-check-time"),
@@ -295,18 +390,18 @@ _EXPERIMENTAL: Final = (
         DURATION,
         "1m",
         "compact_hash_check_time_s",
-        "Time between comparisons of what members have kept behind a compaction, with the gate CompactHashCheck.",
+        "Interval at which the leader compares the last compaction's hashes, with the gate CompactHashCheck.",
     ),
     _renamed("experimental-enable-lease-checkpoint", SWITCH, "false", "feature-gates:LeaseCheckpoint"),
     _renamed("experimental-compaction-batch-limit", SIGNED, "1000", "compaction-batch-limit"),
-    _works("compaction-batch-limit", SIGNED, "1000", "", "Most revisions of one step of a compaction."),
+    _works("compaction-batch-limit", SIGNED, "1000", "", "Maximum number of revisions per compaction step."),
     _renamed("experimental-peer-skip-client-san-verification", SWITCH, "false", "peer-skip-client-san-verification"),
     _no_effect(
         "peer-skip-client-san-verification",
         SWITCH,
         "false",
-        "Take peers of any address.",
-        "addresses in peers' certificates are never looked at here",
+        "Do not verify a peer's address against its certificate.",
+        "addresses in peers' certificates are never verified",
     ),
     _renamed("experimental-watch-progress-notify-interval", DURATION, "10m", "watch-progress-notify-interval"),
     _works(
@@ -317,7 +412,13 @@ _EXPERIMENTAL: Final = (
         "Time between progress notifications.",
     ),
     _renamed("experimental-warning-apply-duration", DURATION, "100ms", "warning-apply-duration"),
-    _works("warning-apply-duration", DURATION, "100ms", "warning_apply_duration_s", "Slower applying is logged."),
+    _works(
+        "warning-apply-duration",
+        DURATION,
+        "100ms",
+        "warning_apply_duration_s",
+        "Log a warning for an entry that takes longer to apply.",
+    ),
     _renamed(
         "experimental-txn-mode-write-with-shared-buffer", SWITCH, "true", "feature-gates:TxnModeWriteWithSharedBuffer"
     ),
@@ -328,11 +429,11 @@ _EXPERIMENTAL: Final = (
         "bootstrap-defrag-threshold-megabytes",
         UNSIGNED,
         "0",
-        "Defragment at the start.",
-        "the store uses freed pages again by itself",
+        "Defragment at startup if that frees this much space.",
+        "the store reuses freed pages by itself",
     ),
     _renamed("experimental-warning-unary-request-duration", DURATION, "300ms", "warning-unary-request-duration"),
-    _works("max-learners", SIGNED, "1", "", "Most learners."),
+    _works("max-learners", SIGNED, "1", "", "Maximum number of learners."),
     _renamed("experimental-compaction-sleep-interval", DURATION, "10ms", "compaction-sleep-interval"),
     _works(
         "compaction-sleep-interval",
@@ -346,8 +447,8 @@ _EXPERIMENTAL: Final = (
         "downgrade-check-time",
         DURATION,
         "5s",
-        "Time between looks at a downgrade.",
-        "the version is looked at now and then",
+        "Interval of downgrade status checks.",
+        "the version is checked at a fixed interval",
     ),
     _renamed("experimental-enable-lease-checkpoint-persist", SWITCH, "false", "feature-gates:LeaseCheckpointPersist"),
     _renamed("experimental-memory-mlock", SWITCH, "false", "memory-mlock"),
@@ -356,9 +457,13 @@ _EXPERIMENTAL: Final = (
     _renamed("experimental-stop-grpc-service-on-defrag", SWITCH, "false", "feature-gates:StopGRPCServiceOnDefrag"),
 )
 _UNSAFE: Final = (
-    _works("force-new-cluster", SWITCH, "false", "", "Go on alone with this member's data, whoever else was one."),
+    _works("force-new-cluster", SWITCH, "false", "", "Remove all other members and continue with this member's data."),
     _works(
-        "unsafe-no-fsync", SWITCH, "false", "", "Sync nothing: what was acknowledged is lost when the machine stops."
+        "unsafe-no-fsync",
+        SWITCH,
+        "false",
+        "",
+        "Never call fsync; acknowledged writes can be lost if the machine crashes.",
     ),
 )
 _IGNORED_NAMES: Final = (
@@ -366,7 +471,7 @@ _IGNORED_NAMES: Final = (
     "max-retry-attempts", "peer-heartbeat-interval", "peer-election-timeout", "retry-interval", "snapshot", "v", "vv",
 )  # fmt: skip
 IGNORED: Final = tuple(
-    _no_effect(name, TEXT, "", "Of etcd before version 2.", "etcd ignores it too") for name in _IGNORED_NAMES
+    _no_effect(name, TEXT, "", "A flag of etcd before version 2.", "etcd ignores it too") for name in _IGNORED_NAMES
 )
 
 SECTIONS: Final = (
@@ -377,21 +482,21 @@ SECTIONS: Final = (
     ("Monitoring", _MONITORING),
     ("Logging", _LOGGING),
     ("Distributed tracing", _TRACING),
-    ("Tuning, and flags that had experimental- in front", _EXPERIMENTAL),
+    ("Tuning and formerly experimental flags", _EXPERIMENTAL),
     ("Unsafe", _UNSAFE),
 )
 FLAGS: Final = {flag.name: flag for _, flags in SECTIONS for flag in flags} | {flag.name: flag for flag in IGNORED}
 
 FILE_ONLY: Final = {
     "client-cert-allowed-cn": _works(
-        "client-cert-allowed-cn", LIST, "", "client_tls.allowed_cns", "Common names a client may have."
+        "client-cert-allowed-cn", LIST, "", "client_tls.allowed_cns", "Common names allowed in client certificates."
     ),
     "client-skip-client-san-verification": _no_effect(
         "client-skip-client-san-verification",
         SWITCH,
         "false",
-        "Take clients of any address.",
-        "addresses in clients' certificates are never looked at here",
+        "Do not verify a client's address against its certificate.",
+        "addresses in clients' certificates are never verified",
     ),
 }
 """Settings of the configuration file's `client-transport-security` section that have no flag."""

@@ -8,16 +8,16 @@ from etcdcore.config.flags.table import FLAGS, NO_EFFECT, REFUSED, SECTIONS, Fla
 _HEAD: Final = """Usage:
 
   etcdcore [serve] [flags]
-    Start an etcd server; flags, environment (ETCD_...) and files are those of etcd.
+    Start an etcd server; it takes etcd's flags, ETCD_* variables and configuration file.
 
   etcdcore gateway start | grpc-proxy start
-    A TCP gateway, or a proxy that merges watches, in front of servers.
+    Start a TCP gateway or a gRPC proxy in front of a cluster.
 
   etcdcore snapshot save | status | restore
-    Save a snapshot of a running server, look at one, make a data directory from one.
+    Save a snapshot of a running server, inspect one, or create a data directory from one.
 
   etcdcore completion bash | zsh | fish
-    Print a script for the shell that completes words: source <(etcdcore completion bash)
+    Print a shell completion script: source <(etcdcore completion bash)
 """
 COMMON: Final = (
     "name",
@@ -55,7 +55,7 @@ def usage() -> str:
         for flag in flags:
             if flag.name not in COMMON and not flag.renamed:
                 lines += _entry(flag)
-    lines.append("\nDeprecated, under names that are going:")
+    lines.append("\nDeprecated:")
     for _, flags in SECTIONS:
         for flag in flags:
             if flag.renamed:

@@ -1,4 +1,4 @@
-"""Flags before a subcommand's word, as etcd's own commands take them."""
+"""Flags may precede the subcommand's name, as in etcd."""
 
 import pytest
 
@@ -18,5 +18,5 @@ from etcdcore.cli.argv import subcommand_first
         ([], []),
     ],
 )
-def test_the_word_comes_first(given: list[str], expected: list[str]) -> None:
+def test_the_subcommand_is_moved_to_the_front(given: list[str], expected: list[str]) -> None:
     assert subcommand_first(given) == expected

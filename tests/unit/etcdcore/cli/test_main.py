@@ -1,4 +1,4 @@
-"""The command is etcd's: its flags with one dash or two, its exit codes, and one clear line when it cannot start."""
+"""The command has etcd's flag syntax and exit codes, and prints one clear line when it cannot start."""
 
 from pathlib import Path
 
@@ -10,12 +10,12 @@ from etcdcore.config.flags.command_line import CommandLine
 from etcdcore.config.settings import ETCD_VERSION
 
 
-def test_the_version_names_the_etcd_that_it_stands_for(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_version_names_the_compatible_etcd_release(capsys: pytest.CaptureFixture[str]) -> None:
     assert serve(["--version"]) == 0
     assert capsys.readouterr().out.startswith(f"etcd Version: {ETCD_VERSION}\n")
 
 
-def test_help_lists_every_flag_and_leaves_with_0(capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_lists_every_flag_and_exits_with_0(capsys: pytest.CaptureFixture[str]) -> None:
     assert serve(["-h"]) == 0
     assert "--experimental-watch-progress-notify-interval" in capsys.readouterr().out
 
@@ -33,7 +33,7 @@ def test_help_lists_every_flag_and_leaves_with_0(capsys: pytest.CaptureFixture[s
         (["--wal-dir=elsewhere"], 1, "mount that disk there"),
     ],
 )
-def test_what_cannot_start_says_why_under_etcds_exit_codes(
+def test_a_failed_start_prints_the_reason_and_uses_etcds_exit_code(
     arguments: list[str], status: int, text: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert serve(arguments) == status

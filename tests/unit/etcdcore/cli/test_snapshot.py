@@ -1,4 +1,4 @@
-"""The command line of snapshots; `save`, and what etcdutl makes of the files, are in integration/etcd/snapshot."""
+"""The snapshot subcommands. integration/etcd/snapshot tests `save` and the compatibility with etcdutl."""
 
 from pathlib import Path
 
@@ -41,7 +41,7 @@ def test_status_and_restore_run_to_the_end(tmp_path: Path) -> None:
         (["save", "s.db", "--endpoints", "127.0.0.1:1"], 1, "cannot save a snapshot of 127.0.0.1:1"),
     ],
 )
-def test_what_cannot_be_done_says_why(
+def test_an_invalid_request_prints_the_reason(
     arguments: list[str], status: int, text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

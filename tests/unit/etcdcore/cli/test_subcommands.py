@@ -1,4 +1,4 @@
-"""The words of `etcdcore` beside etcd's flags, and what a shell may complete."""
+"""Shell completion of the subcommands and of etcd's flags."""
 
 import pytest
 from click.testing import CliRunner
@@ -7,7 +7,7 @@ from etcdcore.cli.subcommands import SHELLS, commands
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_the_completion_script_asks_etcdcore_in_the_shells_own_way(shell: str) -> None:
+def test_each_shell_gets_its_own_completion_script(shell: str) -> None:
     result = CliRunner().invoke(commands, ["completion", shell])
     assert result.exit_code == 0
     assert f"_ETCDCORE_COMPLETE={shell}_complete" in result.output

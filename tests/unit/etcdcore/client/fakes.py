@@ -1,4 +1,4 @@
-"""A channel whose answers the test has written down."""
+"""A fake channel with scripted responses."""
 
 from collections import deque
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ Answer = bytes | EtcdError | None
 
 
 class ScriptedStream(Stream):
-    """Answers one after the other; None is the end."""
+    """Returns the scripted responses in order. None ends the stream."""
 
     def __init__(self, answers: list[Answer]) -> None:
         self._answers = deque(answers)
@@ -27,20 +27,20 @@ class ScriptedStream(Stream):
         return answer
 
     def end_input(self) -> None:
-        """Nobody listens."""
+        """Does nothing."""
 
     def cancel(self) -> None:
         self.is_cancelled = True
 
 
 class ScriptedChannel(Channel):
-    """Unary answers and streams in the order in which they are asked for."""
+    """Returns the scripted unary responses and streams in order."""
 
     def __init__(self, answers: list[Answer] | None = None, streams: list[ScriptedStream] | None = None) -> None:
         self._answers = deque(answers or [])
         self._streams = deque(streams or [])
         self.calls: list[tuple[str, str]] = []
-        """Path, and token."""
+        """The path and the auth token of each call."""
         self.switch_count = 0
 
     async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
@@ -59,4 +59,4 @@ class ScriptedChannel(Channel):
         self.switch_count += 1
 
     async def close(self) -> None:
-        """Nothing is open."""
+        """Does nothing."""

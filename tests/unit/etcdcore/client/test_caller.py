@@ -1,4 +1,4 @@
-"""What is tried again, and what is not. Source: etcd client/v3/retry.go, retry_interceptor.go."""
+"""Which calls are retried. Source: etcd client/v3/retry.go, retry_interceptor.go."""
 
 import asyncio
 from collections.abc import Mapping
@@ -43,33 +43,33 @@ async def _write(caller: Caller) -> None:
     await caller.write("/s/Put", PUT, rpc_pb2.PutResponse)
 
 
-def test_a_read_is_tried_again_elsewhere_while_nobody_is_available() -> None:
+def test_a_read_is_retried_on_the_next_endpoint_while_servers_are_unavailable() -> None:
     channel = ScriptedChannel([unavailable("gone"), unavailable("gone"), FOUND])
     assert asyncio.run(_read(Caller(channel))) == 1
     assert (len(channel.calls), channel.switch_count) == (3, 2)
 
 
-def test_a_read_gives_up_in_the_end() -> None:
+def test_a_read_fails_after_the_last_attempt() -> None:
     channel = ScriptedChannel([unavailable("gone") for _ in range(ATTEMPTS_MAX + 1)])
     with pytest.raises(EtcdError, match="gone"):
         asyncio.run(_read(Caller(channel)))
     assert len(channel.calls) == ATTEMPTS_MAX
 
 
-def test_a_write_that_a_server_may_have_seen_is_not_tried_again() -> None:
+def test_a_write_that_a_server_may_have_seen_is_not_retried() -> None:
     channel = ScriptedChannel([unavailable("gone"), PUT_DONE])
     with pytest.raises(EtcdError, match="gone"):
         asyncio.run(_write(Caller(channel)))
     assert len(channel.calls) == 1
 
 
-def test_a_write_that_no_server_can_have_seen_is_tried_again() -> None:
+def test_a_write_that_no_server_can_have_seen_is_retried() -> None:
     channel = ScriptedChannel([EtcdError(14, "no connection", was_sent=False), PUT_DONE])
     asyncio.run(_write(Caller(channel)))
     assert len(channel.calls) == 2
 
 
-def test_what_a_learner_refuses_is_asked_of_another_member_also_if_it_is_a_write() -> None:
+def test_even_a_write_that_a_learner_refuses_is_retried_on_another_member() -> None:
     """Source: etcd client/v3/retry_interceptor.go, isSafeRetry."""
     refusal = EtcdError(NotSupportedForLearner.grpc_code, NotSupportedForLearner.text)
     channel = ScriptedChannel([refusal, PUT_DONE])
@@ -80,7 +80,7 @@ def test_what_a_learner_refuses_is_asked_of_another_member_also_if_it_is_a_write
         asyncio.run(_read(Caller(alone)))
 
 
-def test_a_server_that_does_not_answer_in_time_is_left_once_by_all_who_wait() -> None:
+def test_calls_that_time_out_together_switch_the_endpoint_once() -> None:
     """Such a server may still answer pings. With two endpoints, a switch per call would lead back to it."""
 
     class Silent(ScriptedChannel):
@@ -107,7 +107,7 @@ def test_a_refusal_is_final() -> None:
 
 
 @pytest.mark.parametrize(("timeout_s", "code"), [(0.0, DEADLINE_EXCEEDED), (60.0, CANCELED), (None, CANCELED)])
-def test_a_cancellation_behind_the_deadline_is_the_deadline(timeout_s: float | None, code: int) -> None:
+def test_a_cancellation_after_the_deadline_is_reported_as_deadline_exceeded(timeout_s: float | None, code: int) -> None:
     """A server resets a call whose time is over. Source: grpc-go http2Client.handleRSTStream."""
     channel = ScriptedChannel([EtcdError(CANCELED, "RST_STREAM")])
     with pytest.raises(EtcdError) as caught:
@@ -116,7 +116,7 @@ def test_a_cancellation_behind_the_deadline_is_the_deadline(timeout_s: float | N
 
 
 @pytest.mark.parametrize("kind", [InvalidAuthToken, AuthRevisionOld])
-def test_a_token_that_is_no_longer_good_is_renewed_once_also_for_writes(
+def test_an_invalid_token_is_renewed_once_also_for_writes(
     kind: type[InvalidAuthToken] | type[AuthRevisionOld],
 ) -> None:
     channel = ScriptedChannel([_token("one"), _error(kind), _token("two"), PUT_DONE])

@@ -1,4 +1,4 @@
-"""Files of certificates that somebody replaces while a client runs."""
+"""Reloading of certificate files that are replaced while a client runs."""
 
 import os
 from pathlib import Path
@@ -13,7 +13,7 @@ def _read(tls: ClientTls) -> bytes:
     return Path(tls.ca_file).read_bytes() if tls.ca_file else b"the system's"
 
 
-def test_new_files_are_loaded_once_they_are_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_files_are_loaded_once_they_are_complete(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(certificates, "FILE_CHECK_INTERVAL_S", 0.0)
     file = tmp_path / "ca.pem"
     file.write_bytes(b"old")
@@ -27,6 +27,6 @@ def test_new_files_are_loaded_once_they_are_whole(tmp_path: Path, monkeypatch: p
     assert held.loaded() == b"new"
 
 
-def test_without_files_the_systems_authorities_count() -> None:
+def test_without_files_the_systems_cas_are_trusted() -> None:
     held = Certificates(None, _read)
     assert held.loaded() == b"the system's" and not held.have_changed()

@@ -1,4 +1,4 @@
-"""What grpcio tells its callers becomes an error of ours, unless it is they who are cancelled."""
+"""grpcio's errors become EtcdError, unless the calling task itself is cancelled."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -16,7 +16,7 @@ USES: dict[str, Use] = {"send": lambda stream: stream.send(b"request"), "receive
 
 
 class StuckCall:
-    """As grpcio's, of a server that takes no message and sends none."""
+    """A fake grpcio call whose server neither reads nor sends messages."""
 
     def __init__(self) -> None:
         self.is_waiting = asyncio.Event()
@@ -35,12 +35,12 @@ class StuckCall:
         self._ending.cancel()
 
     def cancelled(self) -> bool:
-        """grpcio knows it only when its core has told the call's status, which is later."""
+        """grpcio reports a cancellation only later, when its core delivers the call's status."""
         return False
 
 
 class StuckChannel:
-    """As grpcio's, with one call."""
+    """A fake grpcio channel with one call."""
 
     def __init__(self, call: StuckCall) -> None:
         self._call = call
@@ -50,17 +50,17 @@ class StuckChannel:
 
 
 async def _end(monkeypatch: pytest.MonkeyPatch, use: Use, is_task_cancelled: bool) -> BaseException:
-    """What a task is told that waits for a call, when one of the two is cancelled."""
+    """Returns the exception of a task that waits for a call, when the task or the call is cancelled."""
     call = StuckCall()
     monkeypatch.setattr(grpc.aio, "insecure_channel", lambda *_: StuckChannel(call))
     stream = RemoteChannel(["http://somewhere"], None).stream("/a.Service/Method", {})
-    heard: list[BaseException] = []
+    raised: list[BaseException] = []
 
     async def wait() -> None:
         try:
             await use(stream)
         except (EtcdError, asyncio.CancelledError) as error:
-            heard.append(error)
+            raised.append(error)
 
     async with asyncio.TaskGroup() as group:
         task = group.create_task(wait())
@@ -69,23 +69,25 @@ async def _end(monkeypatch: pytest.MonkeyPatch, use: Use, is_task_cancelled: boo
             task.cancel()
         else:
             stream.cancel()
-    return heard[0]
+    return raised[0]
 
 
 @pytest.mark.parametrize("use", USES.values(), ids=USES)
-def test_who_waits_for_a_call_that_another_cancels_is_not_cancelled(monkeypatch: pytest.MonkeyPatch, use: Use) -> None:
-    """The proxy asks a watch how far it is, and ends it meanwhile: the client who wanted to know goes on."""
+def test_cancelling_a_call_does_not_cancel_the_task_that_waits_for_it(
+    monkeypatch: pytest.MonkeyPatch, use: Use
+) -> None:
+    """The proxy may close a watch during a progress request. The requesting client must keep running."""
     error = asyncio.run(_end(monkeypatch, use, is_task_cancelled=False))
     assert isinstance(error, EtcdError)
     assert error.text == "the call was cancelled"
 
 
 @pytest.mark.parametrize("use", USES.values(), ids=USES)
-def test_who_is_cancelled_himself_is_told_so(monkeypatch: pytest.MonkeyPatch, use: Use) -> None:
+def test_a_cancelled_task_gets_cancelled_error(monkeypatch: pytest.MonkeyPatch, use: Use) -> None:
     assert isinstance(asyncio.run(_end(monkeypatch, use, is_task_cancelled=True)), asyncio.CancelledError)
 
 
-def test_calls_that_fail_together_leave_their_endpoint_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_calls_that_fail_together_switch_the_endpoint_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """With two endpoints, a second step would lead back to the bad one."""
 
     async def dialed() -> list[str]:

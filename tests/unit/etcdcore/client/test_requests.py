@@ -1,4 +1,4 @@
-"""Requests say what was meant."""
+"""The builders of request messages."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from etcdcore.client.requests import delete, get, lease, put, txn, value, versio
 from etcdcore.pb import rpc_pb2
 
 
-def test_intervals() -> None:
+def test_range_options_become_key_and_range_end() -> None:
     for request in (get, delete, watch):
         assert (request("a", prefix=True).key, request("a", prefix=True).range_end) == (b"a", b"b")
         assert (request("", prefix=True).key, request("", prefix=True).range_end) == (b"\0", b"\0")
@@ -15,7 +15,7 @@ def test_intervals() -> None:
         assert request("a").range_end == b""
 
 
-def test_options_go_where_they_belong() -> None:
+def test_options_set_the_fields_of_the_request() -> None:
     found = get("a", limit=3, revision=7, sort_order="DESCEND", sort_target="MOD", serializable=True)
     assert (found.limit, found.revision, found.serializable) == (3, 7, True)
     assert found.sort_order == rpc_pb2.RangeRequest.DESCEND and found.sort_target == rpc_pb2.RangeRequest.MOD

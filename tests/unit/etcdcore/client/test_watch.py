@@ -1,4 +1,4 @@
-"""A watch goes on where it was: no event twice, none left out."""
+"""A watch resumes after a disconnect without repeating or skipping an event."""
 
 import asyncio
 
@@ -37,7 +37,7 @@ async def _revisions(watching: Watch, count: int) -> list[list[int]]:
     return [[event.kv.mod_revision for event in (await anext(watching)).events] for _ in range(count)]
 
 
-def test_after_a_break_it_goes_on_behind_the_last_event() -> None:
+def test_a_watch_resumes_after_the_last_event() -> None:
     first = ScriptedStream([_created(7), _events(8, 9), unavailable("gone")])
     second = ScriptedStream([unavailable("still gone")])
     third = ScriptedStream([_created(12), _events(10, 11)])
@@ -48,21 +48,21 @@ def test_after_a_break_it_goes_on_behind_the_last_event() -> None:
     assert first.is_cancelled and second.is_cancelled
 
 
-def test_a_break_before_any_event_goes_on_behind_the_revision_of_its_creation() -> None:
+def test_a_watch_without_events_resumes_after_the_revision_of_its_creation() -> None:
     first, second = ScriptedStream([_created(7), None]), ScriptedStream([_created(9), _events(8)])
     watching = Watch(Caller(ScriptedChannel(streams=[first, second])), watch("k"), False)
     assert asyncio.run(_revisions(watching, 1)) == [[8]]
     assert _started_at(second) == 8
 
 
-def test_progress_moves_the_place_to_go_on_from() -> None:
+def test_a_progress_notification_advances_the_resume_revision() -> None:
     first, second = ScriptedStream([_created(7), _progress(20), None]), ScriptedStream([_created(30), _events(25)])
     watching = Watch(Caller(ScriptedChannel(streams=[first, second])), watch("k"), False)
     assert asyncio.run(_revisions(watching, 2)) == [[], [25]]
     assert _started_at(second) == 21
 
 
-def test_it_leaves_a_learner_for_another_member() -> None:
+def test_a_watch_switches_from_a_learner_to_another_member() -> None:
     refusal = EtcdError(NotSupportedForLearner.grpc_code, NotSupportedForLearner.text)
     channel = ScriptedChannel(streams=[ScriptedStream([refusal]), ScriptedStream([_created(7), _events(8)])])
     assert asyncio.run(_revisions(Watch(Caller(channel), watch("k"), False), 1)) == [[8]]
@@ -75,7 +75,7 @@ def test_fragments_come_as_one_response() -> None:
     assert asyncio.run(_revisions(watching, 1)) == [[8, 8, 9]]
 
 
-def test_compaction_and_refusals_end_it() -> None:
+def test_compaction_and_refusals_end_the_watch() -> None:
     compacted = rpc_pb2.WatchResponse(canceled=True, compact_revision=5).SerializeToString()
     watching = Watch(Caller(ScriptedChannel(streams=[ScriptedStream([_created(7), compacted])])), watch("k"), False)
     with pytest.raises(WatchCompacted) as caught:
@@ -88,15 +88,15 @@ def test_compaction_and_refusals_end_it() -> None:
         asyncio.run(_revisions(watching, 1))
 
 
-def test_an_error_that_no_retry_can_mend_is_raised() -> None:
+def test_a_permanent_error_is_raised() -> None:
     stream = ScriptedStream([_created(7), EtcdError(3, "etcdserver: bad")])
     watching = Watch(Caller(ScriptedChannel(streams=[stream])), watch("k"), False)
     with pytest.raises(EtcdError, match="bad"):
         asyncio.run(_revisions(watching, 1))
 
 
-def test_who_asks_for_progress_while_it_is_created_waits_for_the_one_stream() -> None:
-    """On a second one the answer would come where nobody reads."""
+def test_a_progress_request_during_creation_uses_the_same_stream() -> None:
+    """The response on a second stream would never be read."""
 
     class Slow(ScriptedStream):
         async def receive(self) -> bytes | None:

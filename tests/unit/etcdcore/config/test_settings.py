@@ -49,7 +49,7 @@ def test_tls_settings_that_cannot_work_are_refused(settings: dict[str, str], err
         ("unix://", "names a socket's path"),
     ],
 )
-def test_a_url_says_what_is_wrong_with_it(text: str, error: str) -> None:
+def test_an_invalid_url_is_refused_with_the_reason(text: str, error: str) -> None:
     with pytest.raises(ConfigError, match=error):
         parse_url(text)
 
@@ -76,7 +76,7 @@ def test_retention_is_time_or_revisions(mode: str, retention: str, kept: tuple[i
 def test_settings_that_no_server_could_run_with_are_refused() -> None:
     for settings, error in (
         ({"auto_compaction_mode": "daily"}, "auto-compaction-mode must be one of"),
-        ({"auto_compaction_retention": "often"}, "no duration"),
+        ({"auto_compaction_retention": "often"}, "not a duration"),
         ({"auto_compaction_mode": "revision", "auto_compaction_retention": "1k"}, "number of revisions"),
         ({"election_timeout_ms": 400}, "5 or more heartbeats"),
         ({"listen_client_urls": ("http://example.net:1",)}, "IP address or localhost"),
@@ -86,7 +86,7 @@ def test_settings_that_no_server_could_run_with_are_refused() -> None:
             ServerConfig(**settings)
 
 
-def test_progress_intervals_that_make_no_sense_are_the_default_or_the_least() -> None:
+def test_an_invalid_progress_interval_becomes_the_default_or_the_minimum() -> None:
     """Observed on etcd 3.6: 0s and -1s start with the default, 10ms with 100ms and a warning."""
     for given, taken in ((0.0, 600.0), (-1.0, 600.0), (0.01, 0.1), (0.1, 0.1), (5.0, 5.0)):
         assert ServerConfig(watch_progress_notify_interval_s=given).progress_interval_s == taken

@@ -9,7 +9,7 @@ from etcdcore.logs.output import LogOutput
 
 
 class SmallDisk(io.StringIO):
-    """Has room or not, as the test says."""
+    """A file that the test can make full."""
 
     error: int = 0
 
@@ -20,7 +20,7 @@ class SmallDisk(io.StringIO):
         return super().write(text)
 
 
-def test_lines_without_room_are_lost_and_the_next_one_is_whole() -> None:
+def test_lines_are_dropped_on_a_full_disk_and_the_next_one_is_intact() -> None:
     disk = SmallDisk()
     output = LogOutput(disk)
     output.write("first\n")
@@ -34,17 +34,17 @@ def test_lines_without_room_are_lost_and_the_next_one_is_whole() -> None:
     assert disk.getvalue().splitlines()[-2:] == ["fourth", "fifth"]
 
 
-def test_a_real_device_without_room_raises_nothing() -> None:
-    file = open("/dev/full", "w", buffering=1, encoding="utf-8")  # noqa: SIM115  # its end raises, and is asked for that
+def test_a_real_full_device_raises_nothing() -> None:
+    file = open("/dev/full", "w", buffering=1, encoding="utf-8")  # noqa: SIM115  # The test expects close to raise.
     output = LogOutput(file)
     for _ in range(10_000):
-        output.write("a line that finds no room\n")
+        output.write("a line that does not fit\n")
         output.flush()
     with pytest.raises(OSError, match="No space left"):
         file.close()
 
 
-def test_a_reader_that_is_gone_is_told() -> None:
+def test_a_closed_pipe_raises() -> None:
     disk = SmallDisk()
     disk.error = errno.EPIPE
     with pytest.raises(BrokenPipeError):

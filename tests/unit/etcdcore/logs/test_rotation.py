@@ -1,4 +1,4 @@
-"""A full log file is set aside, and the oldest of those go."""
+"""A full log file is rotated, and the oldest backups are deleted."""
 
 import gzip
 from pathlib import Path
@@ -19,7 +19,7 @@ def _fill(path: Path, rules: RotationRules, megabytes: int) -> list[Path]:
     return sorted(other for other in path.parent.iterdir() if other != path)
 
 
-def test_a_full_file_is_set_aside_whole_and_writing_goes_on(tmp_path: Path) -> None:
+def test_a_full_file_is_rotated_without_splitting_a_line(tmp_path: Path) -> None:
     path = tmp_path / "etcd.log"
     aside = _fill(path, RotationRules(maxsize=1), 2)
     assert len(aside) == 1
@@ -27,7 +27,7 @@ def test_a_full_file_is_set_aside_whole_and_writing_goes_on(tmp_path: Path) -> N
     assert aside[0].stat().st_size == path.stat().st_size == 1 << 20
 
 
-def test_only_so_many_are_kept_and_they_may_be_compressed(tmp_path: Path) -> None:
+def test_backups_are_limited_in_number_and_can_be_compressed(tmp_path: Path) -> None:
     aside = _fill(tmp_path / "etcd.log", RotationRules(maxsize=1, maxbackups=2, compress=True), 5)
     assert 1 <= len(aside) <= 2
     assert all(path.name.endswith(".log.gz") for path in aside)
@@ -35,14 +35,14 @@ def test_only_so_many_are_kept_and_they_may_be_compressed(tmp_path: Path) -> Non
         assert text.readline() == LINE
 
 
-def test_what_a_former_process_left_is_counted(tmp_path: Path) -> None:
+def test_the_size_of_an_existing_file_is_counted(tmp_path: Path) -> None:
     path = tmp_path / "etcd.log"
     path.write_text(LINE * 1024)
     assert len(_fill(path, RotationRules(maxsize=1), 1)) == 1
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"maxsize": "big"}', '{"maxsiez": 1}', '{"maxage": -1}'])
-def test_rules_that_make_no_sense_are_refused(text: str) -> None:
+def test_invalid_rules_are_refused(text: str) -> None:
     with pytest.raises(ConfigError, match="--log-rotation-config-json"):
         read_rotation_rules(text)
 

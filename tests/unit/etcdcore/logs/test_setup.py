@@ -1,4 +1,4 @@
-"""Log lines have zap's keys, go where they are told, and leave out what is below the level."""
+"""Log lines have zap's keys, go to the configured outputs, and are filtered by level."""
 
 import json
 from pathlib import Path
@@ -32,7 +32,7 @@ def test_lines_for_the_console_are_separated_by_tabs(tmp_path: Path) -> None:
     assert first.read_text().split("\t")[1:] == ["INFO", first.read_text().split("\t")[2], "hello", '{"key":"v"}\n']
 
 
-def test_outputs_that_cannot_be_are_refused(tmp_path: Path) -> None:
+def test_unusable_outputs_are_refused(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="can't be opened"):
         set_up_logs(ServerConfig(log_outputs=(str(tmp_path / "none" / "x.log"),)))
     with pytest.raises(ConfigError, match="needs a file"):

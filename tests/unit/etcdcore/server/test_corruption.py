@@ -1,4 +1,4 @@
-"""Who is named when members' hashes differ."""
+"""Which members get a CORRUPT alarm when hashes differ."""
 
 import pytest
 
@@ -16,6 +16,6 @@ from etcdcore.server.corruption import mismatched_members
         ({1: 7, 2: 8, 3: 7, 4: 9, 5: 7}, [2, 4]),
     ],
 )
-def test_the_many_are_right_and_without_a_majority_nobody_is_named(hashes: dict[int, int], named: list[int]) -> None:
+def test_the_minority_is_reported_or_member_0_without_a_majority(hashes: dict[int, int], named: list[int]) -> None:
     """Source: etcd server/etcdserver/corrupt.go, CompactHashCheck."""
     assert mismatched_members(hashes) == named

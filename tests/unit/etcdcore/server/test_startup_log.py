@@ -26,7 +26,7 @@ def test_a_duration_is_written_as_in_go(seconds: float, text: str) -> None:
     assert duration(seconds) == text
 
 
-def test_what_was_set_is_shown_and_so_is_what_was_not() -> None:
+def test_the_event_shows_set_values_and_defaults() -> None:
     settings = build_settings({"name": "x", "max-wals": 7, "feature-gates": ("InitialCorruptCheck=true",)}, [])
     line = startup_fields(settings, "3.11.7", "x86_64", 2, False)
     assert (line["max-wals"], line["max-snapshots"], line["snapshot-catchup-entries"]) == (7, 5, 5000)

@@ -1,4 +1,4 @@
-"""What a port's TLS lets in, shown by handshakes in memory."""
+"""Which clients a port's TLS accepts, tested with in-memory handshakes."""
 
 import ssl
 from dataclasses import replace
@@ -75,7 +75,7 @@ def test_a_certificate_half_written_leaves_the_last_one_in_use(authority: Author
 
 
 @pytest.mark.parametrize("setting", ["client_cert_auth", "trusted_ca_file"])
-def test_a_client_shows_a_certificate_of_the_authority_or_is_sent_away(authority: Authority, setting: str) -> None:
+def test_a_client_shows_a_certificate_of_the_authority_or_is_refused(authority: Authority, setting: str) -> None:
     """As in etcd a CA file alone asks for certificates too; without one the system's authorities count."""
     config = replace(_config(authority.issue("server")), trusted_ca_file=authority.ca_file)
     tls = ServerTls(replace(config, client_cert_auth=setting == "client_cert_auth"))
@@ -101,7 +101,7 @@ def test_a_revoked_certificate_is_refused_as_soon_as_the_list_names_it(authority
         tls.check_client(_handshake(tls, _client(authority, alice))[1])
 
 
-def test_only_allowed_names_come_in(authority: Authority) -> None:
+def test_only_allowed_names_are_accepted(authority: Authority) -> None:
     config = replace(_config(authority.issue("server")), trusted_ca_file=authority.ca_file)
     by_cn = ServerTls(replace(config, allowed_cns=("alice", "carol")))
     by_host = ServerTls(replace(config, allowed_hostnames=("db.example.net",)))
@@ -115,7 +115,7 @@ def test_only_allowed_names_come_in(authority: Authority) -> None:
     assert by_address.check_client(_handshake(by_address, bob)[1]) == "bob"
 
 
-def test_versions_and_suites_are_held_to(authority: Authority) -> None:
+def test_versions_and_suites_are_enforced(authority: Authority) -> None:
     config = replace(
         _config(authority.issue("server")),
         max_version="TLS1.2",

@@ -1,4 +1,4 @@
-"""A refused client can be told why."""
+"""The TLS alert for a refused client is captured."""
 
 import ssl
 from pathlib import Path
@@ -11,7 +11,7 @@ from tests.certificates import Authority
 ALERT = 0x15
 
 
-def test_what_openssl_has_left_to_say_is_kept_when_a_handshake_fails(tmp_path: Path) -> None:
+def test_the_alert_is_captured_when_a_handshake_fails(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     pair = authority.issue("server")
     context = TellingContext(ssl.PROTOCOL_TLS_SERVER)

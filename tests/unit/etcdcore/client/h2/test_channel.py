@@ -1,4 +1,4 @@
-"""Calls over connections of our own, to a server that does what each test wants of it."""
+"""Calls over the client's own HTTP/2 transport, against a scripted server."""
 
 import asyncio
 import socket
@@ -94,7 +94,7 @@ class Served(ConnectionListener, asyncio.Protocol):
 
 
 class Server:
-    """What all connections have seen. `is_deaf`: it takes what comes and says nothing."""
+    """Records the requests of all connections. With `is_deaf`, it reads but never responds."""
 
     def __init__(self) -> None:
         self.connections: list[Served] = []
@@ -156,7 +156,7 @@ def test_a_refusal_has_its_code_and_text() -> None:
     run(story)
 
 
-def test_a_page_instead_of_an_answer_is_told_by_its_status() -> None:
+def test_an_http_error_is_mapped_to_a_grpc_code() -> None:
     async def story() -> None:
         async with serving() as (_, channel):
             with pytest.raises(EtcdError, match="HTTP 504") as caught:
@@ -166,7 +166,7 @@ def test_a_page_instead_of_an_answer_is_told_by_its_status() -> None:
     run(story)
 
 
-def test_whoever_gives_up_tells_the_server() -> None:
+def test_a_cancelled_call_resets_its_stream() -> None:
     async def story() -> None:
         async with serving() as (server, channel):
             async with asyncio.TaskGroup() as group:
@@ -180,20 +180,20 @@ def test_whoever_gives_up_tells_the_server() -> None:
     run(story)
 
 
-def test_a_call_that_was_cut_off_may_have_been_seen_and_one_that_was_refused_was_not() -> None:
+def test_a_disconnected_call_counts_as_sent_and_a_refused_one_does_not() -> None:
     async def story() -> None:
         async with serving() as (server, channel):
             with pytest.raises(EtcdError) as refused:
                 await channel.unary("/busy", b"", {}, None)
             assert (refused.value.code, refused.value.was_sent) == (UNAVAILABLE, False)
 
-            async def cut() -> None:
+            async def disconnect() -> None:
                 server.asked.clear()
                 await server.asked.wait()
                 server.connections[0].transport.abort()
 
             async with asyncio.TaskGroup() as group:
-                group.create_task(cut())
+                group.create_task(disconnect())
                 with pytest.raises(EtcdError) as lost:
                     await channel.unary("/mute", b"", {}, None)
             assert (lost.value.code, lost.value.was_sent) == (UNAVAILABLE, True)
@@ -203,7 +203,7 @@ def test_a_call_that_was_cut_off_may_have_been_seen_and_one_that_was_refused_was
     run(story)
 
 
-def test_a_server_that_goes_away_answers_what_it_has_and_gets_nothing_new() -> None:
+def test_after_goaway_open_calls_finish_and_no_new_call_is_sent() -> None:
     async def story() -> None:
         async with serving() as (server, channel):
             stream = channel.stream("/echo", {})
@@ -214,7 +214,7 @@ def test_a_server_that_goes_away_answers_what_it_has_and_gets_nothing_new() -> N
             try:
                 answer = await channel.unary("/echo", b"x", {}, None)
             except EtcdError as error:
-                assert not error.was_sent  # It was under way when the server said so.
+                assert not error.was_sent  # The call was in flight when the GOAWAY arrived.
                 answer = await channel.unary("/echo", b"x", {}, None)
             assert answer == b"x" and len(server.connections) == 2
             stream.end_input()
@@ -236,7 +236,7 @@ def test_a_call_without_a_server_was_never_sent_and_names_the_cause() -> None:
     run(story)
 
 
-def test_a_call_passes_over_endpoints_that_refuse_or_are_silent() -> None:
+def test_a_call_skips_endpoints_that_refuse_or_are_silent() -> None:
     """The silent one would take `LIMIT_S`, and the test ends before that."""
 
     async def story() -> None:
@@ -265,8 +265,8 @@ def test_endpoints_are_used_in_their_order(monkeypatch: pytest.MonkeyPatch) -> N
     run(story)
 
 
-def test_a_connection_that_is_left_is_replaced_and_its_name_is_resolved_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The name has two addresses at first, then a third in their place."""
+def test_an_abandoned_connection_is_replaced_and_its_name_is_resolved_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The name has two addresses at first, then only a third."""
     addresses = ["127.0.0.1", "127.0.0.2"]
 
     async def resolve(_: h2_dial.Endpoint) -> list[str]:
@@ -290,7 +290,7 @@ def test_a_connection_that_is_left_is_replaced_and_its_name_is_resolved_again(mo
     run(story)
 
 
-def test_what_is_no_name_is_told_like_one_that_nobody_has() -> None:
+def test_an_invalid_host_name_is_reported_like_an_unknown_one() -> None:
     async def story() -> None:
         for url in ("http://etcd..example:2379", f"http://{'a' * 64}:2379"):
             with pytest.raises(EtcdError, match="failed to connect"):
@@ -313,7 +313,7 @@ def test_a_channel_that_is_closed_while_it_connects_makes_no_calls() -> None:
     run(story)
 
 
-def test_a_server_that_falls_silent_is_given_up() -> None:
+def test_a_silent_server_is_disconnected() -> None:
     async def story() -> None:
         async with serving((0.1, 2.0)) as (server, channel):
             assert await channel.unary("/echo", b"x", {}, None) == b"x"
@@ -324,7 +324,7 @@ def test_a_server_that_falls_silent_is_given_up() -> None:
     run(story)
 
 
-def test_a_server_that_falls_silent_is_given_up_though_no_call_waits_that_long() -> None:
+def test_a_silent_server_is_disconnected_though_no_call_waits_that_long() -> None:
     async def story() -> None:
         async with serving((0.1, 2.0)) as (server, channel):
             assert await channel.unary("/echo", b"x", {}, None) == b"x"
@@ -337,7 +337,7 @@ def test_a_server_that_falls_silent_is_given_up_though_no_call_waits_that_long()
     run(story)
 
 
-def test_a_stream_that_nobody_reads_slows_the_server_down() -> None:
+def test_an_unread_stream_slows_the_server_down() -> None:
     async def story() -> None:
         async with serving() as (server, channel):
             stream = channel.stream("/mute", {})
@@ -362,7 +362,7 @@ def test_a_stream_that_nobody_reads_slows_the_server_down() -> None:
     run(story)
 
 
-def test_whoever_calls_like_this_loads_no_grpcio() -> None:
+def test_the_http2_client_does_not_import_grpcio() -> None:
     ask = "import sys; from etcdcore.client import connect_http2; print('grpc' in sys.modules)"
     done = subprocess.run([sys.executable, "-c", ask], capture_output=True, text=True, check=True)
     assert done.stdout == "False\n"

@@ -11,7 +11,7 @@ def test_one_dash_and_two_equals_sign_and_blank_are_the_same() -> None:
         assert parse_command_line(arguments).values == {"name": "x"}
 
 
-def test_a_switch_stands_alone_and_never_takes_the_next_word() -> None:
+def test_a_boolean_flag_never_consumes_the_next_argument() -> None:
     assert parse_command_line(["--pre-vote", "--name", "x"]).values == {"pre-vote": True, "name": "x"}
     assert parse_command_line(["--pre-vote=false"]).values == {"pre-vote": False}
     with pytest.raises(ConfigError, match="'false' is not a valid flag"):
@@ -34,13 +34,13 @@ def test_flag_and_environment_for_one_setting_are_a_conflict() -> None:
         merge_environment(line, {"ETCD_NAME": "y"}, [])
 
 
-def test_the_environment_sets_what_no_flag_does_and_warns_of_what_it_does_not_know() -> None:
+def test_variables_set_flags_and_unknown_variables_cause_a_warning() -> None:
     notes: list[str] = []
     values = merge_environment(
-        parse_command_line([]), {"ETCD_NAME": "y", "ETCD_NOBODY": "1", "ETCD_DATA_DIR": "", "PATH": "/"}, notes
+        parse_command_line([]), {"ETCD_NAME": "y", "ETCD_UNKNOWN": "1", "ETCD_DATA_DIR": "", "PATH": "/"}, notes
     )
     assert values == {"name": "y"}
-    assert notes == ["using environment variable ETCD_NAME=y", "unrecognized environment variable ETCD_NOBODY=1"]
+    assert notes == ["using environment variable ETCD_NAME=y", "unrecognized environment variable ETCD_UNKNOWN=1"]
 
 
 def test_a_bad_value_in_the_environment_names_its_variable() -> None:

@@ -62,12 +62,12 @@ def test_the_tls_sections_are_those_of_the_two_ports(tmp_path: Path) -> None:
     assert values == {"cert-file": "c", "client-cert-auth": True, "peer-cert-file": "p", "peer-cert-allowed-cn": ("x",)}
 
 
-def test_what_a_file_alone_can_say_of_clients_is_honoured(tmp_path: Path) -> None:
+def test_client_tls_settings_without_a_flag_are_applied(tmp_path: Path) -> None:
     values = _read(tmp_path, "client-transport-security:\n  allowed-cn: [x]\n")
     assert build_settings(values, []).config.client_tls.allowed_cns == ("x",)
 
 
-def test_what_is_unknown_is_passed_over_with_a_note(tmp_path: Path) -> None:
+def test_an_unknown_key_is_ignored_with_a_warning(tmp_path: Path) -> None:
     notes: list[str] = []
     values = _read(tmp_path, "nonsense-key: 1\ncert-file: x\nNAME: s1\nsocket-options: {other: 1}\n", notes)
     assert values["name"] == "s1" and "cert-file" not in values
@@ -80,7 +80,7 @@ def test_what_is_unknown_is_passed_over_with_a_note(tmp_path: Path) -> None:
     [
         ("heartbeat-interval: fast", "heartbeat-interval: expected a whole number"),
         ("grpc-keepalive-timeout: 20s", "number of nanoseconds"),
-        ("name: 5", "put quotes around it"),
+        ("name: 5", "put the value in quotes"),
         ("log-outputs: stderr", "expected a list"),
         ("pre-vote: 3", "pre-vote: expected true or false"),
         ("peer-transport-security: 5", "expected keys and values"),
@@ -88,7 +88,7 @@ def test_what_is_unknown_is_passed_over_with_a_note(tmp_path: Path) -> None:
         ("a: [", "not YAML"),
     ],
 )
-def test_what_is_wrong_is_said_with_the_files_name(tmp_path: Path, text: str, error: str) -> None:
+def test_an_error_names_the_file(tmp_path: Path, text: str, error: str) -> None:
     with pytest.raises(ConfigError, match=error) as caught:
         _read(tmp_path, text)
     assert "etcd.yaml" in str(caught.value)

@@ -16,5 +16,5 @@ def test_a_deprecated_flag_without_a_successor_is_said_to_have_no_effect() -> No
         assert deprecation(FLAGS[name]).startswith(f"--{name} is deprecated and has no effect")
 
 
-def test_a_flag_that_stays_says_nothing() -> None:
+def test_a_current_flag_causes_no_warning() -> None:
     assert [deprecation(FLAGS[name]) for name in ("name", "max-wals")] == ["", ""]

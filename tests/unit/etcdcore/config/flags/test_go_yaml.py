@@ -24,12 +24,12 @@ from etcdcore.config.flags.go_yaml import YamlError, read_yaml
         ("", None),
     ],
 )
-def test_forms_that_people_write(text: str, value: object) -> None:
+def test_common_forms_are_parsed_as_in_go(text: str, value: object) -> None:
     assert read_yaml(text) == value
 
 
 @pytest.mark.parametrize("text", ["\ta: 1", "a: 1\n\tb: 2", "a: [", 'a: "\x01"', "a: *b", "[" * 5000])
-def test_what_is_no_yaml_is_one_error(text: str) -> None:
+def test_invalid_yaml_raises_yaml_error(text: str) -> None:
     with pytest.raises(YamlError):
         read_yaml(text)
 

@@ -1,4 +1,4 @@
-"""Values become a configuration; what has no effect is said, what is not supported is refused."""
+"""Flag values become a configuration. Flags without effect cause a warning, and unsupported ones an error."""
 
 import dataclasses
 
@@ -36,7 +36,7 @@ def test_a_refused_flag_is_taken_with_its_default_and_refused_with_a_reason_othe
         build_settings({flag: other}, [])
 
 
-def test_discovery_takes_the_place_of_the_initial_cluster_and_its_token() -> None:
+def test_discovery_replaces_the_initial_cluster_and_its_token() -> None:
     discovery: dict[str, Value] = {"discovery-token": "t", "discovery-endpoints": ("a:1",)}
     config = build_settings(discovery | {"initial-cluster": "default=http://localhost:2380"}, []).config
     assert (config.initial_cluster, config.member().cluster_token) == ("", "t")
@@ -54,7 +54,7 @@ def test_a_flag_without_effect_says_why_in_the_log() -> None:
     assert settings.notes == ("--max-wals has no effect: no log file is kept longer than a restart may need it",)
 
 
-def test_every_renamed_flag_leads_to_one_that_is_there() -> None:
+def test_every_renamed_flag_has_an_existing_successor() -> None:
     for flag in FLAGS.values():
         if flag.renamed and not flag.renamed.startswith("feature-gates:"):
             assert FLAGS[flag.renamed].kind == flag.kind, flag.name
@@ -87,6 +87,6 @@ def test_tls_settings_of_both_ports_go_to_both() -> None:
     assert settings.config.client_tls.min_version == settings.config.peer_tls.min_version == "TLS1.3"
 
 
-def test_listening_elsewhere_without_saying_what_to_advertise_is_refused() -> None:
+def test_listen_client_urls_require_advertise_client_urls() -> None:
     with pytest.raises(ConfigError, match="needs --advertise-client-urls"):
         _build(listen_client_urls=("http://127.0.0.1:1",))

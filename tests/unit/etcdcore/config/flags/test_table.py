@@ -1,4 +1,4 @@
-"""The table holds together."""
+"""The flag table is consistent."""
 
 from etcdcore.config.flags.table import FLAGS, NO_EFFECT, REFUSED, SECTIONS
 from etcdcore.config.flags.values import parse_value
