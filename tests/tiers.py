@@ -66,7 +66,9 @@ COMPAT = (
         "etcd",
         [*_in("integration/etcd", "behaviour conformance etcdctl"), "integration/external/test_sharing.py"],
         # This test runs for a fixed minute and needs a steady rate.
-        without=["integration/etcd/etcdctl/test_maintenance.py::test_check_perf_reaches_its_throughput"],
+        without=[
+            "integration/etcd/etcdctl/test_maintenance.py::test_check_perf_runs_to_its_end_without_a_failed_request"
+        ],
         peers=["etcd", "etcd-next"],
         scale=SHORT,
     ),

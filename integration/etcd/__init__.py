@@ -1,1 +1,1 @@
-"""The core as an etcd server, beside the real one: real clients, real tools."""
+"""Tests etcdcore as an etcd server, with real clients and tools, and compares it with the real etcd."""

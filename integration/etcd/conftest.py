@@ -1,4 +1,4 @@
-"""Fixtures of the etcd suites: servers on free ports with their data in temporary folders on disk."""
+"""Fixtures of the etcd suites: servers on free ports, with their data in temporary folders on disk."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from integration.peers.etcd import TARGETS, EtcdServer, OurEtcd, RealEtcd, targe
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """A test that takes `etcd` runs on each target."""
+    """Runs a test that takes `etcd` on each target."""
     if "etcd" in metafunc.fixturenames:
         metafunc.parametrize("etcd", target_names(), indirect=True)
 

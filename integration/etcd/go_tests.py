@@ -1,4 +1,4 @@
-"""Runs test binaries of Go modules against a server under test, which they can ask to have killed and restarted."""
+"""Builds and runs Go test binaries against a server, and lets them kill and restart that server."""
 
 import os
 import re
@@ -22,43 +22,43 @@ _ENDING = re.compile(r"^--- (PASS|FAIL|SKIP): (\S+)", re.MULTILINE)
 
 
 def clientv3_binary() -> Path:
-    """Our tests of etcd's Go client."""
+    """Builds our tests that use etcd's Go client, and returns the binary."""
     return golang.build_test(CLIENTV3)
 
 
 def store_binary() -> Path:
-    """Our test of the apiserver's storage, through its public interface."""
+    """Builds our tests of the Kubernetes apiserver's storage interface, and returns the binary."""
     return golang.build_test(KUBERNETES)
 
 
 def apiserver_binary(suite: str) -> Path:
-    """The apiserver's own tests of its storage; the server that they start is whichever ETCD_COMMAND names."""
+    """Builds a suite of the apiserver's own storage tests, patched to start the server that ETCD_COMMAND names."""
     return golang.build_test(KUBERNETES, f"{APISERVER}/pkg/storage/{suite}", REPLACED)
 
 
 def kubernetes() -> Path:
-    """Kubernetes' API server and its controllers, of the published modules: the first word says which."""
+    """Builds one binary with Kubernetes' API server and controllers. Its first argument selects which one runs."""
     return golang.build_module(KUBERNETES / "apiserver")
 
 
 @dataclass(frozen=True, slots=True)
 class GoTests:
-    """How the top-level tests of a binary ended, by name; and all that it said."""
+    """The results of a Go test binary: the outcome of each top-level test by name, and the full output."""
 
     endings: Mapping[str, str]
     output: str
 
     def named(self, ending: str) -> set[str]:
-        """PASS, FAIL or SKIP."""
+        """Returns the names of the tests with this outcome: PASS, FAIL or SKIP."""
         return {name for name, found in self.endings.items() if found == ending}
 
     def check_all_pass(self) -> None:
-        """Fails with the words of what failed, or when nothing ran at all."""
+        """Fails with the output of the failed tests if there are any. Also fails if no test ran."""
         failed = self.named("FAIL")
         assert self.endings and not failed, f"{sorted(failed)} failed:\n{self._output_of(failed)[-12000:]}"
 
     def _output_of(self, names: set[str]) -> str:
-        """What these tests and their subtests printed; all output if they printed nothing, as after a panic."""
+        """Returns the output of these tests and their subtests, or all output if they have none, as after a panic."""
         sections = re.split(r"^(?==== )", self.output, flags=re.MULTILINE)
         owners = [re.match(r"=== \w+ +([^/\s]+)", section) for section in sections]
         own = [section for section, owner in zip(sections, owners, strict=True) if owner and owner[1] in names]
@@ -66,7 +66,7 @@ class GoTests:
 
 
 def run(binary: Path, environment: Mapping[str, str], timeout_s: int, *flags: str) -> GoTests:
-    """Runs the binary to its end. A panic or a timeout of the binary's own shows as a failed test of its name."""
+    """Runs the binary. A panic or a timeout is reported as a failed test that is named after the binary."""
     command = [str(binary), "-test.v", f"-test.timeout={timeout_s}s", *flags]
     done = subprocess.run(
         command,
@@ -86,7 +86,7 @@ def run(binary: Path, environment: Mapping[str, str], timeout_s: int, *flags: st
 
 @contextmanager
 def control(server: EtcdServer) -> Iterator[str]:
-    """The URL of a small HTTP server: POST /restart kills the server under test and starts it on its data."""
+    """Runs a small HTTP server and yields its URL. POST /restart kills `server` and starts it again on its data."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
@@ -101,7 +101,7 @@ def control(server: EtcdServer) -> Iterator[str]:
             self.wfile.write(text)
 
         def log_message(self, format: str, *args: object) -> None:
-            """Says nothing: the test that asked says what came of it."""
+            """Suppresses the access log. The calling test reports the outcome."""
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as listener:
         thread = Thread(target=listener.serve_forever, daemon=True)

@@ -1,4 +1,4 @@
-"""The etcd peers themselves: what the suites stand on starts, answers and stops."""
+"""Tests the fixtures of the etcd suites: the servers and Go programs build, start, answer and stop."""
 
 from __future__ import annotations
 
@@ -10,15 +10,13 @@ from integration.peers import golang
 from integration.peers.etcd import Etcdctl, EtcdServer, RealEtcd
 
 
-def test_the_oracle_is_really_etcd(real_etcd: RealEtcd) -> None:
-    """All comparisons are with the pinned etcd, through the etcdctl of the same version."""
+def test_the_real_etcd_and_etcdctl_have_the_pinned_version(real_etcd: RealEtcd) -> None:
     etcdctl = Etcdctl.of(real_etcd)
     assert f'"version":"{golang.ETCD_VERSION}"' in etcdctl("endpoint", "status", "-w", "json")
     assert f"etcdctl version: {golang.ETCD_VERSION}" in etcdctl("version")
 
 
 def test_a_server_keeps_its_data_over_a_kill_and_over_a_stop(etcd: EtcdServer) -> None:
-    """A crash and a restart on the same data and ports, as an operator sees it."""
     etcdctl = Etcdctl.of(etcd)
     etcdctl("put", "a", "1")
     etcd.kill()
@@ -31,6 +29,6 @@ def test_a_server_keeps_its_data_over_a_kill_and_over_a_stop(etcd: EtcdServer) -
 
 @pytest.mark.parametrize("program", golang.PROGRAMS, ids=lambda program: program.name)
 def test_every_go_program_is_built_and_runs(program: golang.GoProgram) -> None:
-    """A broken build shows here, not in the suite that needs it."""
+    """A broken build fails here, and not only in the suite that needs the program."""
     done = subprocess.run([golang.install(program), "--help"], capture_output=True, text=True, check=False)
     assert program.name in (done.stdout + done.stderr).lower()

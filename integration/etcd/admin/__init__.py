@@ -1,4 +1,4 @@
-"""What operators and users under authentication see: the same script on our server and on the real etcd.
+"""Tests administration and authentication by running the same script on etcdcore and on the real etcd.
 
-Each script is run on both, and what they answered must be the same, field by field, but for ids and tokens.
+The responses must be equal field by field, except for ids and tokens.
 """

@@ -1,4 +1,4 @@
-"""A client that writes down every answer in a form that is the same on every server."""
+"""A client that records every response as text, with the values that differ between servers masked."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ _ALARM = re.compile(r"memberID:\d+")
 
 
 class Recorder:
-    """`lines` is what was asked and answered. Ids are replaced by what they are: m1 is the first member seen."""
+    """Sends requests and records one line for each in `lines`. Ids are numbered in order of appearance, from #0."""
 
     def __init__(self, server: EtcdServer) -> None:
         self.server = server
@@ -66,7 +66,7 @@ class Recorder:
     def ask(
         self, method: str, request: Message, kind: type[AnswerMessage], *metadata: tuple[str, str]
     ) -> AnswerMessage:
-        """The answer, or an empty message after a refusal; both are written down."""
+        """Sends and records a unary call. Returns the response, or an empty message after an error."""
         given = [*metadata, *([("token", self.token)] if self.token else [])]
         call = self.channel.unary_unary(
             PATHS[method],
@@ -81,13 +81,13 @@ class Recorder:
             return kind()
         shown = kind.FromString(answer.SerializeToString())
         if (members := getattr(shown, "members", None)) is not None:
-            # They come in the order of their ids, and those are random.
+            # Members are listed in the order of their ids, which are random.
             members.sort(key=lambda member: (member.isLearner, list(member.peerURLs)))
         self.lines.append(f"{asked} -> {self._masked(_line(shown))}")
         return answer
 
     def login(self, name: str, password: str) -> None:
-        """From now on calls are made in this user's name; without a token if that fails."""
+        """Authenticates later calls as this user. If the login fails, they carry no token."""
         self.token = ""
         self.token = self.ask(
             "Authenticate", pb.AuthenticateRequest(name=name, password=password), pb.AuthenticateResponse
@@ -115,7 +115,7 @@ class Recorder:
         return f"{field}: {self._ids.setdefault(number, f'#{len(self._ids)}')}"
 
     def restart(self, is_kill: bool) -> None:
-        """The server, by SIGKILL or SIGTERM; the token is kept, whatever it is worth then."""
+        """Restarts the server after SIGKILL or SIGTERM. Keeps the token, which may no longer be valid."""
         self.channel.close()
         if is_kill:
             self.server.kill()
@@ -127,16 +127,16 @@ class Recorder:
     def close(self) -> None:
         self.channel.close()
 
-    # What scripts say often.
+    # Shortcuts for common requests.
 
     def put(self, key: bytes, value: bytes = b"v", **fields: int) -> pb.PutResponse:
-        return self.ask("Put", pb.PutRequest(key=key, value=value, **fields), pb.PutResponse)  # type: ignore[arg-type]  # bools among the ints
+        return self.ask("Put", pb.PutRequest(key=key, value=value, **fields), pb.PutResponse)
 
     def get(self, key: bytes, range_end: bytes = b"", **fields: int) -> pb.RangeResponse:
-        return self.ask("Range", pb.RangeRequest(key=key, range_end=range_end, **fields), pb.RangeResponse)  # type: ignore[arg-type]  # bools among the ints
+        return self.ask("Range", pb.RangeRequest(key=key, range_end=range_end, **fields), pb.RangeResponse)
 
     def delete(self, key: bytes, range_end: bytes = b"", **fields: int) -> pb.DeleteRangeResponse:
-        request = pb.DeleteRangeRequest(key=key, range_end=range_end, **fields)  # type: ignore[arg-type]  # bools among the ints
+        request = pb.DeleteRangeRequest(key=key, range_end=range_end, **fields)
         return self.ask("DeleteRange", request, pb.DeleteRangeResponse)
 
     def user(self, name: str, password: str, *roles: str) -> None:
@@ -150,12 +150,12 @@ class Recorder:
             self.permit(name, kind, key, range_end)
 
     def permit(self, role: str, kind: int, key: bytes, range_end: bytes = b"") -> None:
-        permission = auth.Permission(permType=kind, key=key, range_end=range_end)  # type: ignore[arg-type]  # an enum is an int
+        permission = auth.Permission(permType=kind, key=key, range_end=range_end)
         request = pb.AuthRoleGrantPermissionRequest(name=role, perm=permission)
         self.ask("RoleGrantPermission", request, pb.AuthRoleGrantPermissionResponse)
 
     def enable_auth(self) -> None:
-        """With a root user, whose name the calls after this are made in."""
+        """Creates the root user, enables authentication and logs in as root."""
         self.user("root", "root-secret", "root")
         self.ask("AuthEnable", pb.AuthEnableRequest(), pb.AuthEnableResponse)
         self.login("root", "root-secret")
@@ -171,7 +171,7 @@ Script = Callable[[Recorder], None]
 def run_on_both(
     script: Script, flags: Sequence[str] = (), certificates: Certificates | None = None
 ) -> tuple[list[str], list[str]]:
-    """What our server and the real etcd answered."""
+    """Runs the script on etcdcore and on the real etcd, and returns the two transcripts in that order."""
     answers: list[list[str]] = []
     for kind in (OurEtcd, RealEtcd):
         with tempfile.TemporaryDirectory() as folder, kind(Path(folder), flags, certificates=certificates) as server:

@@ -1,4 +1,4 @@
-"""Authentication as its users see it: docs/etcd-api.md#users, etcd's tests/common/auth_test.go and v3_auth_test.go."""
+"""Compares authentication with etcd's (docs/etcd-api.md#users, etcd's tests/common/auth_test.go, v3_auth_test.go)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ READ, WRITE, READ_WRITE = 0, 1, 2
 
 
 def users_and_roles(to: Recorder) -> None:
-    """Every call of user and role management, its refusals included, and the auth revision that it leaves."""
+    """Makes every user and role management call, valid and invalid, and reads the resulting auth revision."""
 
     def status() -> None:
         to.ask("AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
@@ -35,7 +35,7 @@ def users_and_roles(to: Recorder) -> None:
     to.role("r1")
     to.permit("r1", READ, b"", b"")
     to.permit("r1", READ, b"b", b"a")
-    to.permit("nobody", READ, b"b", b"")
+    to.permit("unknown", READ, b"b", b"")
     to.ask("RoleGrantPermission", pb.AuthRoleGrantPermissionRequest(name="r1"), pb.AuthRoleGrantPermissionResponse)
     to.ask("RoleGet", pb.AuthRoleGetRequest(role="r1"), pb.AuthRoleGetResponse)
     to.ask("RoleGet", pb.AuthRoleGetRequest(role="r3"), pb.AuthRoleGetResponse)
@@ -57,13 +57,13 @@ def users_and_roles(to: Recorder) -> None:
     )
     to.user("u", "secret", "r2", "r1", "r2", "r9")
     status()
-    to.ask("UserGrantRole", pb.AuthUserGrantRoleRequest(user="nobody", role="r1"), pb.AuthUserGrantRoleResponse)
+    to.ask("UserGrantRole", pb.AuthUserGrantRoleRequest(user="unknown", role="r1"), pb.AuthUserGrantRoleResponse)
     to.ask("UserGet", pb.AuthUserGetRequest(name="u"), pb.AuthUserGetResponse)
-    to.ask("UserGet", pb.AuthUserGetRequest(name="nobody"), pb.AuthUserGetResponse)
+    to.ask("UserGet", pb.AuthUserGetRequest(name="unknown"), pb.AuthUserGetResponse)
     to.ask("UserList", pb.AuthUserListRequest(), pb.AuthUserListResponse)
     to.ask("UserRevokeRole", pb.AuthUserRevokeRoleRequest(name="u", role="r2"), pb.AuthUserRevokeRoleResponse)
     to.ask("UserRevokeRole", pb.AuthUserRevokeRoleRequest(name="u", role="r2"), pb.AuthUserRevokeRoleResponse)
-    to.ask("UserRevokeRole", pb.AuthUserRevokeRoleRequest(name="nobody", role="r2"), pb.AuthUserRevokeRoleResponse)
+    to.ask("UserRevokeRole", pb.AuthUserRevokeRoleRequest(name="unknown", role="r2"), pb.AuthUserRevokeRoleResponse)
     to.ask("RoleDelete", pb.AuthRoleDeleteRequest(role="r1"), pb.AuthRoleDeleteResponse)
     to.ask("RoleDelete", pb.AuthRoleDeleteRequest(role="r1"), pb.AuthRoleDeleteResponse)
     to.ask("UserGet", pb.AuthUserGetRequest(name="u"), pb.AuthUserGetResponse)
@@ -92,7 +92,7 @@ def users_and_roles(to: Recorder) -> None:
 
 
 def logins(to: Recorder) -> None:
-    """Who gets a token, and what a wrong, missing or outlived one is told (V3AuthTokenWithDisable, V3AuthRevision)."""
+    """Logs in, and sends wrong, missing and outdated tokens (etcd's V3AuthTokenWithDisable, V3AuthRevision)."""
     no_password = pb.AuthUserAddRequest(name="certified")
     no_password.options.no_password = True
     to.ask("UserAdd", no_password, pb.AuthUserAddResponse)
@@ -101,19 +101,19 @@ def logins(to: Recorder) -> None:
     to.enable_auth()
     root = to.token
     to.login("u", "wrong")
-    to.login("nobody", "secret")
+    to.login("unknown", "secret")
     to.login("certified", "")
     to.login("", "")
-    to.note("nobody is named")
+    to.note("without a user")
     to.get(b"a")
     to.put(b"a")
-    to.note("a token of nobody")
+    to.note("an unknown token")
     to.token = "abcdefghijklmnop.3"
     to.get(b"a")
     to.put(b"a")
     to.token = "x"
     to.get(b"a")
-    to.note("the token, in the ways that it may come")
+    to.note("each way to send a token")
     to.login("u", "secret")
     token, to.token = to.token, ""
     for metadata in (("token", token), ("authorization", token), ("authorization", f"Bearer {token}")):
@@ -146,7 +146,7 @@ def logins(to: Recorder) -> None:
 
 
 def _each_call() -> list[tuple[str, Message, type[Message]]]:
-    """One request of every unary method that needs somebody."""
+    """Returns a request for every unary method that needs an authenticated user."""
     permission = pb.AuthRoleGrantPermissionRequest(name="r")
     permission.perm.key = b"a"
     return [
@@ -201,8 +201,8 @@ def _each_call() -> list[tuple[str, Message, type[Message]]]:
     ]
 
 
-def every_call_by_everybody(to: Recorder) -> None:
-    """Each method without a token, with a bad one, by a user without rights, and by root."""
+def every_call_by_each_user(to: Recorder) -> None:
+    """Calls each method without a token, with a bad token, as an unprivileged user and as root."""
     to.masks_hash = True
     to.role("r", (READ_WRITE, b"a", b"b"))
     to.user("u", "secret", "r")
@@ -210,7 +210,7 @@ def every_call_by_everybody(to: Recorder) -> None:
     to.enable_auth()
     for name, password in (("", ""), ("u", "secret"), ("root", "root-secret")):
         to.login(name, password)
-        to.note(f"by {name or 'nobody'}")
+        to.note(f"by {name or 'an anonymous client'}")
         for method, request, kind in _each_call():
             to.ask(method, request, kind)
     to.note("by a bad token")
@@ -222,7 +222,7 @@ def every_call_by_everybody(to: Recorder) -> None:
 
 
 def permissions(to: Recorder) -> None:
-    """Which keys, in which call, through which lease, in which branch (CVE-2026-33343)."""
+    """Exercises key permissions in ranges, leases and both branches of transactions (CVE-2026-33343)."""
     to.role("reader", (READ, b"a", b"c"), (READ, b"c", b"e"), (READ, b"x", b""))
     to.role("writer", (WRITE, b"b", b"d"), (WRITE, b"q", b"\0"))
     to.user("u", "secret", "reader", "writer")
@@ -253,7 +253,7 @@ def permissions(to: Recorder) -> None:
     to.put(b"q", prev_kv=True)
     to.delete(b"b", prev_kv=True)
     to.delete(b"q", prev_kv=True)
-    to.note("leases: WRITE on what hangs on them")
+    to.note("leases: WRITE on their attached keys")
     to.put(b"b2", lease=11)
     to.put(b"b3", lease=12)
     to.put(b"b3", lease=13)
@@ -286,8 +286,8 @@ def permissions(to: Recorder) -> None:
         to.ask("Txn", pb.TxnRequest(failure=[pb.RequestOp(request_txn=transaction)]), pb.TxnResponse)
 
 
-def intervals_that_hold_no_key(to: Recorder) -> None:
-    """An end that is not after its key: whoever may touch the key gets an answer, which tells of nothing."""
+def empty_intervals(to: Recorder) -> None:
+    """Uses intervals whose end is not after their key. A user with access to the key gets an empty result."""
     to.role("r", (READ_WRITE, b"m", b"p"))
     to.user("u", "secret", "r")
     to.enable_auth()
@@ -302,7 +302,7 @@ def intervals_that_hold_no_key(to: Recorder) -> None:
 
 
 def restarts(to: Recorder) -> None:
-    """What is kept over a stop and over a kill, and what is not: tokens."""
+    """Stops and kills the server. Users and roles survive, tokens do not."""
     to.role("r", (READ_WRITE, b"a", b"b"))
     to.user("u", "secret", "r")
     to.enable_auth()
@@ -312,7 +312,8 @@ def restarts(to: Recorder) -> None:
         to.restart(is_kill)
         to.note(f"after {'a kill' if is_kill else 'a stop'}")
         if not is_kill:
-            # After a kill etcd applies its log again, and a login is part of it: how far back is each server's own.
+            # After a kill etcd replays its log, logins included. How far back the replay starts differs between
+            # servers.
             to.put(b"a")
         to.login("u", "secret")
         to.put(b"a")
@@ -323,7 +324,7 @@ def restarts(to: Recorder) -> None:
 
 
 def signed_tokens(to: Recorder) -> None:
-    """JWT: a token is of an auth revision, and outlives a restart (V3AuthWithLeaseRevokeWithRootJWT)."""
+    """Uses JWTs, which are tied to an auth revision and survive a restart (etcd's V3AuthWithLeaseRevokeWithRootJWT)."""
     to.role("r", (READ_WRITE, b"a", b"b"))
     to.user("u", "secret", "r")
     to.enable_auth()
@@ -352,7 +353,7 @@ def signed_tokens(to: Recorder) -> None:
 
 
 def certificate_names(to: Recorder) -> None:
-    """The name in the client's certificate is its user, unless it sends a token."""
+    """Authenticates by the common name of the client's certificate. A token takes precedence over it."""
     to.role("r", (READ_WRITE, b"a", b"b"))
     to.user("certified", "secret", "r")
     to.enable_auth()
@@ -371,20 +372,20 @@ def certificate_names(to: Recorder) -> None:
 SCRIPTS: list[Script] = [
     users_and_roles,
     logins,
-    every_call_by_everybody,
+    every_call_by_each_user,
     permissions,
-    intervals_that_hold_no_key,
+    empty_intervals,
     restarts,
 ]
 
 
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.__name__)
-def test_both_servers_answer_alike(script: Script) -> None:
+def test_both_servers_answer_auth_requests_alike(script: Script) -> None:
     ours, theirs = run_on_both(script)
     assert ours == theirs
 
 
-def test_both_servers_know_the_same_signed_tokens(tmp_path: Path) -> None:
+def test_both_servers_accept_the_same_signed_tokens(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     pair = authority.issue("token")
     options = f"jwt,pub-key={pair.cert_file},priv-key={pair.key_file},sign-method=ES256,ttl=5m"
@@ -392,7 +393,7 @@ def test_both_servers_know_the_same_signed_tokens(tmp_path: Path) -> None:
     assert ours == theirs
 
 
-def test_both_servers_know_the_same_certificates(tmp_path: Path) -> None:
+def test_both_servers_authenticate_by_certificate_alike(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     server, client = authority.issue("server"), authority.issue("client", "certified")
     files = Certificates(

@@ -1,4 +1,4 @@
-"""The members of a cluster as operators see them (docs/etcd-api.md#members)."""
+"""Compares the Cluster service with etcd's (docs/etcd-api.md#members)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ LEARNER = "http://127.0.0.1:1"
 
 
 def members(to: Recorder) -> None:
-    """What a member alone says of itself, of a learner that never comes, and of what cannot be."""
+    """Lists and changes the members of a one-member cluster, with invalid requests and a learner that never starts."""
 
     def listed() -> None:
         to.ask("MemberList", pb.MemberListRequest(linearizable=True), pb.MemberListResponse)
@@ -32,7 +32,8 @@ def members(to: Recorder) -> None:
     to.ask("MemberUpdate", pb.MemberUpdateRequest(ID=5, peerURLs=[LEARNER]), pb.MemberUpdateResponse)
     learner = add(LEARNER)
     listed()
-    time.sleep(1.1)  # an id is made of the URLs and the second: within one, both servers say that the id exists
+    # An id derives from the URLs and the current second, so within one second both servers report a duplicate id.
+    time.sleep(1.1)
     add(LEARNER)
     add("http://127.0.0.1:2")
     to.ask("MemberPromote", pb.MemberPromoteRequest(ID=learner), pb.MemberPromoteResponse)
@@ -48,6 +49,6 @@ def members(to: Recorder) -> None:
     to.get(b"a")
 
 
-def test_both_servers_answer_alike() -> None:
+def test_both_servers_answer_membership_requests_alike() -> None:
     ours, theirs = run_on_both(members)
     assert ours == theirs

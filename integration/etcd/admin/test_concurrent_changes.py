@@ -1,4 +1,4 @@
-"""Rights taken away while others write (V3AuthOldRevConcurrent): never wrong data, only refusals."""
+"""Revokes permissions during writes, which must then be refused (etcd's V3AuthOldRevConcurrent)."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from integration.peers.etcd import EtcdServer
 WRITERS = 6
 ROUNDS = 15
 READ_WRITE = 2
-MAY_BE_TOLD = {"etcdserver: permission denied", "etcdserver: revision of auth store is old"}
+EXPECTED_ERRORS = {"etcdserver: permission denied", "etcdserver: revision of auth store is old"}
 
 
 class Writer(threading.Thread):
-    """Puts without a pause, and notes when those that were taken began and ended."""
+    """Puts in a loop, and records the start and end time of each accepted put."""
 
     def __init__(self, server: EtcdServer, token: str, number: int) -> None:
         super().__init__(name=f"writer {number}", daemon=True)
-        self.taken: list[tuple[float, float]] = []
+        self.accepted: list[tuple[float, float]] = []
         self.errors: list[str] = []
         self.stop = threading.Event()
         self._key = b"a%d" % number
@@ -37,13 +37,13 @@ class Writer(threading.Thread):
             begun = time.monotonic()
             try:
                 self._put(request, metadata=self._metadata, timeout=60)
-                self.taken.append((begun, time.monotonic()))
+                self.accepted.append((begun, time.monotonic()))
             except grpc.RpcError as error:
                 self.errors.append(error.details())
         self._channel.close()
 
 
-def test_no_write_is_taken_that_was_begun_after_the_right_to_it_was_gone(etcd: EtcdServer) -> None:
+def test_a_write_that_starts_after_its_permission_was_revoked_is_refused(etcd: EtcdServer) -> None:
     to = Recorder(etcd)
     to.role("r", (READ_WRITE, b"a", b"b"))
     to.user("u", "secret", "r")
@@ -59,31 +59,30 @@ def test_no_write_is_taken_that_was_begun_after_the_right_to_it_was_gone(etcd: E
         time.sleep(0.05)
         revoke = pb.AuthRoleRevokePermissionRequest(role="r", key=b"a", range_end=b"b")
         to.ask("RoleRevokePermission", revoke, pb.AuthRoleRevokePermissionResponse)
-        gone = time.monotonic()
+        revoked = time.monotonic()
         time.sleep(0.05)
         begun = time.monotonic()
         to.permit("r", READ_WRITE, b"a", b"b")
-        forbidden.append((gone, begun))
+        forbidden.append((revoked, begun))
     for writer in writers:
         writer.stop.set()
     for writer in writers:
         writer.join(60)
     assert all(" -> header" in line for line in to.lines[-2 * ROUNDS :]), to.lines[-2 * ROUNDS :]
     to.close()
-    taken = [put for writer in writers for put in writer.taken]
-    assert len(taken) > ROUNDS
-    wrong = [put for put in taken if any(gone < put[0] and put[1] < until for gone, until in forbidden)]
+    accepted = [put for writer in writers for put in writer.accepted]
+    assert len(accepted) > ROUNDS
+    wrong = [put for put in accepted if any(revoked < put[0] and put[1] < until for revoked, until in forbidden)]
     assert wrong == []
-    assert {error for writer in writers for error in writer.errors} <= MAY_BE_TOLD
+    assert {error for writer in writers for error in writer.errors} <= EXPECTED_ERRORS
     assert any(writer.errors for writer in writers)
 
 
-def test_a_permission_type_of_no_kind_gives_no_right(etcd: EtcdServer) -> None:
-    """A number that no version of etcd knows is stored, and allows nothing."""
+def test_an_unknown_permission_type_is_stored_and_allows_nothing(etcd: EtcdServer) -> None:
     to = Recorder(etcd)
     to.role("r")
     permission = auth.Permission(key=b"a")
-    permission.permType = 7  # type: ignore[assignment]  # of no kind
+    permission.permType = 7
     grant = pb.AuthRoleGrantPermissionRequest(name="r", perm=permission)
     to.ask("RoleGrantPermission", grant, pb.AuthRoleGrantPermissionResponse)
     assert " -> header" in to.lines[-1]

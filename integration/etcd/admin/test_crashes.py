@@ -1,4 +1,4 @@
-"""kill -9 in the middle of a defragmentation (etcd #14685) and of membership changes: nothing acknowledged is lost."""
+"""Kills the server during a defragmentation (etcd issue 14685) and after membership changes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.scale import scaled
 
 ROUNDS = scaled(5, minimum=2)
 PUTS_MIN = 12
-"""In each round, however long they wait for the defragmentation."""
+"""The minimum number of puts in each round, however long they wait for the defragmentation."""
 VALUE = b"x" * 4000
 
 
@@ -29,7 +29,7 @@ def _defragment_until_it_dies(server: OurEtcd) -> None:
                 return
 
 
-def test_what_was_acknowledged_survives_a_kill_while_the_file_is_rewritten(our_etcd: OurEtcd) -> None:
+def test_acknowledged_writes_survive_a_kill_during_defragmentation(our_etcd: OurEtcd) -> None:
     random = Random(20)
     acknowledged: dict[bytes, int] = {}
     number = 0
@@ -56,7 +56,7 @@ def test_what_was_acknowledged_survives_a_kill_while_the_file_is_rewritten(our_e
         assert all(pair.value == VALUE for pair in found.kvs)
 
 
-def test_members_are_those_that_were_acknowledged_before_a_kill(our_etcd: OurEtcd) -> None:
+def test_acknowledged_membership_changes_survive_a_kill(our_etcd: OurEtcd) -> None:
     to = Recorder(our_etcd)
     for number in range(4):
         added = to.ask(

@@ -1,4 +1,4 @@
-"""Alarms, quota, status, hashes and downgrades as operators see them (docs/etcd-api.md#maintenance)."""
+"""Compares alarms, quota, status, hashes and downgrades with etcd's (docs/etcd-api.md#maintenance)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def _own_id(to: Recorder) -> int:
 
 
 def _alarm(to: Recorder, action: int, alarm: int, member_id: int) -> None:
-    request = pb.AlarmRequest(action=action, alarm=alarm, memberID=member_id)  # type: ignore[arg-type]  # enums are ints
+    request = pb.AlarmRequest(action=action, alarm=alarm, memberID=member_id)
     to.ask("Alarm", request, pb.AlarmResponse)
 
 
@@ -43,7 +43,7 @@ def _each_kind_of_command(to: Recorder) -> None:
 
 
 def alarms(to: Recorder) -> None:
-    """Raised, listed, taken back, and what each refuses meanwhile."""
+    """Raises, lists and disarms each alarm, and sends each kind of command while it is active."""
     to.masks_hash = True
     to.put(b"p")
     to.put(b"p")
@@ -56,7 +56,7 @@ def alarms(to: Recorder) -> None:
         _alarm(to, pb.AlarmRequest.GET, pb.NONE, 0)
         _alarm(to, pb.AlarmRequest.GET, kind, 0)
         _alarm(to, pb.AlarmRequest.GET, pb.NOSPACE, own)
-        to.note("taking back names it exactly")
+        to.note("disarming needs the exact member and alarm")
         _alarm(to, pb.AlarmRequest.DEACTIVATE, kind, 0)
         _alarm(to, pb.AlarmRequest.DEACTIVATE, pb.NONE, own)
         _alarm(to, pb.AlarmRequest.DEACTIVATE, kind, own)
@@ -68,10 +68,10 @@ def alarms(to: Recorder) -> None:
 
 
 def quota(to: Recorder) -> None:
-    """Puts until there is no room, over a restart, and the way out: delete, compact, defragment, disarm."""
+    """Exceeds the quota, restarts the server, and recovers with delete, compact, defragment and disarm."""
     own = _own_id(to)
     to.lines.clear()
-    to.masks_revision = True  # how many puts fit is each server's own
+    to.masks_revision = True  # The number of puts that fit differs between servers.
     for _ in range(100):
         to.put(b"big", VALUE)
         if "RESOURCE_EXHAUSTED" in to.lines[-1]:
@@ -91,7 +91,7 @@ def quota(to: Recorder) -> None:
     to.ask("Defragment", pb.DefragmentRequest(), pb.DefragmentResponse)
     size = to.ask("Status", pb.StatusRequest(), pb.StatusResponse)
     to.lines.pop()
-    to.note(f"room again: {size.dbSize < SMALL_QUOTA // 2}, quota {size.dbSizeQuota}, errors {len(size.errors)}")
+    to.note(f"space freed: {size.dbSize < SMALL_QUOTA // 2}, quota {size.dbSizeQuota}, errors {len(size.errors)}")
     to.put(b"small")
     _alarm(to, pb.AlarmRequest.DEACTIVATE, pb.NOSPACE, own)
     answer = to.put(b"small")
@@ -99,8 +99,8 @@ def quota(to: Recorder) -> None:
     to.note(f"taken: {answer.header.revision == deleted.header.revision + 1}")
 
 
-def past_the_quota(to: Recorder) -> None:
-    """A store that was never within its quota: what wants it to grow raises the alarm, and nothing else does."""
+def above_the_quota(to: Recorder) -> None:
+    """Runs on a store that starts above its quota. Only requests that would grow the store raise the alarm."""
     own = _own_id(to)
     put = pb.RequestOp(request_put=pb.PutRequest(key=b"p"))
     nested = pb.RequestOp(request_txn=pb.TxnRequest(failure=[put]))
@@ -134,14 +134,14 @@ def past_the_quota(to: Recorder) -> None:
     ]
     for method, request, kind in others:
         to.ask(method, request, kind)
-        time.sleep(0.15)  # a commit to the file, which once raised the alarm by itself
+        time.sleep(0.15)  # Lets a backend commit happen, which must not raise the alarm.
         _alarm(to, pb.AlarmRequest.GET, pb.NONE, 0)
     to.restart(is_kill=False)
     _alarm(to, pb.AlarmRequest.GET, pb.NONE, 0)
 
 
 def hashes(to: Recorder) -> None:
-    """HashKV at every revision, before and after compactions: the same numbers on both servers."""
+    """Calls HashKV at every revision, before and after compactions."""
     for number in range(5):
         to.put(b"k%d" % number, b"v%d" % number)
     to.ask("LeaseGrant", pb.LeaseGrantRequest(TTL=1000, ID=77), pb.LeaseGrantResponse)
@@ -179,7 +179,7 @@ def hashes(to: Recorder) -> None:
 
 
 def downgrades(to: Recorder) -> None:
-    """Which targets are versions, and which of them a cluster of 3.6 can go down to; and moving a leader alone."""
+    """Sends valid and invalid downgrade targets to a 3.6 cluster, and moves the leader of a one-member cluster."""
     for action in (pb.DowngradeRequest.VALIDATE, pb.DowngradeRequest.ENABLE):
         for version in ("", "x", "3", "3.6.0", "3.4.0", "3.4", "3.7.0", "2.5.0", "3.5.0-rc.1.x y" if action else "3.5"):
             if action == pb.DowngradeRequest.ENABLE and version.startswith("3.5"):
@@ -192,11 +192,11 @@ def downgrades(to: Recorder) -> None:
     to.ask("MoveLeader", pb.MoveLeaderRequest(targetID=1), pb.MoveLeaderResponse)
 
 
-def a_downgrade_begun_and_given_up(to: Recorder) -> None:
-    """The versions that the leader decides on within some seconds, and what may be asked for then."""
+def cancelled_downgrade(to: Recorder) -> None:
+    """Enables and cancels a downgrade, and waits each time until the leader has changed the storage version."""
 
     def ask(action: int, version: str = "") -> None:
-        request = pb.DowngradeRequest(action=action, version=version)  # type: ignore[arg-type]  # enums are ints
+        request = pb.DowngradeRequest(action=action, version=version)
         to.ask("Downgrade", request, pb.DowngradeResponse)
 
     def wait_until_storage_is(version: str) -> None:
@@ -219,14 +219,14 @@ def a_downgrade_begun_and_given_up(to: Recorder) -> None:
 SCRIPTS: list[tuple[Script, tuple[str, ...]]] = [
     (alarms, ()),
     (quota, (f"--quota-backend-bytes={SMALL_QUOTA}",)),
-    (past_the_quota, ("--quota-backend-bytes=1000",)),
+    (above_the_quota, ("--quota-backend-bytes=1000",)),
     (hashes, ()),
     (downgrades, ()),
-    (a_downgrade_begun_and_given_up, ()),
+    (cancelled_downgrade, ()),
 ]
 
 
 @pytest.mark.parametrize(("script", "flags"), SCRIPTS, ids=lambda case: getattr(case, "__name__", ""))
-def test_both_servers_answer_alike(script: Script, flags: tuple[str, ...]) -> None:
+def test_both_servers_answer_maintenance_requests_alike(script: Script, flags: tuple[str, ...]) -> None:
     ours, theirs = run_on_both(script, flags)
     assert ours == theirs

@@ -1,4 +1,4 @@
-"""Users, roles, alarms and leases that were made here are etcd's own: a snapshot of ours becomes a real etcd."""
+"""Restores an etcdcore snapshot with users, roles and alarms into a real etcd."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from integration.peers.etcd import EtcdServer, OurEtcd, RealEtcd
 READ, WRITE, READ_WRITE = 0, 1, 2
 
 
-def _make(to: Recorder) -> None:
+def _populate(to: Recorder) -> None:
     to.role("r", (READ, b"a", b"c"), (WRITE, b"b", b"\0"), (READ_WRITE, b"x", b""))
     to.role("empty")
     to.user("u", "secret", "r", "empty")
@@ -25,8 +25,8 @@ def _make(to: Recorder) -> None:
     to.enable_auth()
 
 
-def _look(to: Recorder) -> list[str]:
-    """Everything that a client can see of it, and none of it what differs between two runs of one server."""
+def _inspect(to: Recorder) -> list[str]:
+    """Records the users, roles and alarms that a client can see, without values that differ between runs."""
     to.lines.clear()
     to.login("u", "wrong")
     to.login("certified", "")
@@ -53,15 +53,15 @@ def _look(to: Recorder) -> list[str]:
 def _recorded(server: EtcdServer) -> list[str]:
     recorder = Recorder(server)
     try:
-        return _look(recorder)
+        return _inspect(recorder)
     finally:
         recorder.close()
 
 
-def test_a_real_etcd_goes_on_with_users_roles_and_alarms_of_ours(tmp_path: Path) -> None:
+def test_a_real_etcd_restores_our_users_roles_and_alarms(tmp_path: Path) -> None:
     with OurEtcd(tmp_path / "ours") as ours:
         recorder = Recorder(ours)
-        _make(recorder)
+        _populate(recorder)
         recorder.close()
         snapshot = save(ours, tmp_path / "snapshot.db", "--user=root:root-secret")
         here = _recorded(ours)

@@ -1,5 +1,5 @@
-"""What a client sees of KV, Watch and Lease: each script runs on our server and on the real etcd, and both must pass.
+"""Tests the KV, Watch and Lease services. Each test runs on etcdcore and on the real etcd, and must pass on both.
 
-The client speaks plain grpcio with our generated classes, so that every field is seen as it came. Names
-beginning with V3 in docstrings are etcd's own integration tests.
+The client is plain grpcio with our generated classes, so that tests see every field as it was sent. Names such as
+V3PutOverwrite refer to etcd's own integration tests.
 """

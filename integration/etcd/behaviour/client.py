@@ -1,4 +1,4 @@
-"""A client for scripts: unary calls that give a message or raise `Refused`, and streams read with a time limit."""
+"""A blocking test client. Unary calls return a message or raise `Refused`, and stream reads have a timeout."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ PREFIX_END: Final = b"\xff"
 
 
 class Refused(Exception):
-    """A status other than OK: its number and text."""
+    """A gRPC status other than OK, with its code and text."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(code, text)
@@ -35,7 +35,7 @@ def _refused(error: grpc.RpcError) -> Refused:
 
 
 class Stream:
-    """A call with messages both ways. Its answers are read by a thread of its own."""
+    """A bidirectional streaming call. A background thread reads its responses."""
 
     def __init__(self, channel: grpc.Channel, path: str, kind: type[Message], metadata: Metadata = ()) -> None:
         self._kind = kind
@@ -67,7 +67,7 @@ class Stream:
         self._requests.put(None)
 
     def read(self, kind: type[AnswerMessage], timeout_s: float = CALL_TIMEOUT_S) -> AnswerMessage:
-        """The next message; raises Refused, EOFError at the end, or queue.Empty when nothing comes."""
+        """Returns the next message. Raises Refused on an error, EOFError at the end and queue.Empty on a timeout."""
         answer = self._answers.get(timeout=timeout_s)
         if isinstance(answer, Exception):
             raise answer
@@ -75,7 +75,7 @@ class Stream:
         return answer
 
     def is_silent(self, seconds: float = SILENCE_S) -> bool:
-        """Whether nothing comes for so long."""
+        """Returns True if nothing arrives within `seconds`, and raises AssertionError otherwise."""
         try:
             answer = self._answers.get(timeout=seconds)
         except queue.Empty:
@@ -89,7 +89,7 @@ class Stream:
 
 
 class Watch(Stream):
-    """A stream of watchers."""
+    """A Watch stream, which can carry many watchers."""
 
     def __init__(self, channel: grpc.Channel, metadata: Metadata = ()) -> None:
         super().__init__(channel, "/etcdserverpb.Watch/Watch", pb.WatchResponse, metadata)
@@ -98,7 +98,7 @@ class Watch(Stream):
         self.write(pb.WatchRequest(create_request=request))
 
     def create(self, request: pb.WatchCreateRequest) -> pb.WatchResponse:
-        """Asks, and reads the answer, which must be the next that comes."""
+        """Creates a watcher and returns its created response, which must be the next one on the stream."""
         self.ask(request)
         response = self.next()
         assert response.created, f"expected a created response, got {response}"
@@ -114,19 +114,19 @@ class Watch(Stream):
         return self.read(pb.WatchResponse, timeout_s)
 
     def raw_events(self, count: int) -> list[kv_pb2.Event]:
-        """So many events at least, whatever the watchers and responses they come in."""
-        heard: list[kv_pb2.Event] = []
-        while len(heard) < count:
-            heard += self.next().events
-        return heard
+        """Reads until at least `count` events have arrived, from any watchers, and returns them."""
+        received: list[kv_pb2.Event] = []
+        while len(received) < count:
+            received += self.next().events
+        return received
 
     def events(self, count: int) -> list[tuple[str, bytes, bytes]]:
-        """The same as kind, key, value."""
+        """Like `raw_events`, but returns each event as (kind, key, value)."""
         return [("delete" if event.type else "put", event.kv.key, event.kv.value) for event in self.raw_events(count)]
 
 
 class Client:
-    """One connection."""
+    """A client with its own connection to one server."""
 
     def __init__(self, server: EtcdServer) -> None:
         self.channel: Final = server.channel()
@@ -140,7 +140,7 @@ class Client:
     def call(
         self, path: str, request: Message | bytes, kind: type[AnswerMessage], metadata: Metadata = ()
     ) -> AnswerMessage:
-        """Raises Refused."""
+        """Makes a unary call and returns the response. Raises Refused on an error status."""
         method = self.channel.unary_unary(path, response_deserializer=kind.FromString)
         data = request if isinstance(request, bytes) else request.SerializeToString()
         try:
@@ -154,13 +154,13 @@ class Client:
         return self.call("/etcdserverpb.KV/Range", request, pb.RangeResponse)
 
     def get(self, key: bytes, **fields: int) -> list[tuple[bytes, bytes]]:
-        """Pairs of the key, or of all keys that begin with it and a slash when it ends in one."""
+        """Returns the matching (key, value) pairs. A key that ends in a slash is read as a prefix."""
         end = key + PREFIX_END if key.endswith(b"/") else b""
-        found = self.range(pb.RangeRequest(key=key, range_end=end, **fields))  # type: ignore[arg-type]  # bools too
+        found = self.range(pb.RangeRequest(key=key, range_end=end, **fields))
         return [(pair.key, pair.value) for pair in found.kvs]
 
     def put(self, key: bytes, value: bytes = b"v", **fields: int) -> pb.PutResponse:
-        request = pb.PutRequest(key=key, value=value, **fields)  # type: ignore[arg-type]  # bools too
+        request = pb.PutRequest(key=key, value=value, **fields)
         return self.call("/etcdserverpb.KV/Put", request, pb.PutResponse)
 
     def delete(self, key: bytes, range_end: bytes = b"", prev_kv: bool = False) -> pb.DeleteRangeResponse:
@@ -211,11 +211,11 @@ class Client:
 
 
 def put_op(key: bytes, value: bytes = b"v", **fields: int) -> pb.RequestOp:
-    return pb.RequestOp(request_put=pb.PutRequest(key=key, value=value, **fields))  # type: ignore[arg-type]  # bools too
+    return pb.RequestOp(request_put=pb.PutRequest(key=key, value=value, **fields))
 
 
 def range_op(key: bytes, range_end: bytes = b"", **fields: int) -> pb.RequestOp:
-    request = pb.RangeRequest(key=key, range_end=range_end, **fields)  # type: ignore[arg-type]  # bools too
+    request = pb.RangeRequest(key=key, range_end=range_end, **fields)
     return pb.RequestOp(request_range=request)
 
 

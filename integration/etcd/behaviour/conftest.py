@@ -1,4 +1,4 @@
-"""One server of each kind for all scripts of a file, each script under its own prefix; `fresh` ones where needed."""
+"""Fixtures: a shared server of each kind per file, a key prefix per test, and `fresh` for a private server."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ GRPCIO = "etcdcore on grpcio"
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """A script that takes `shared` (by `client`) runs on each kind of server, and on our second gRPC server."""
+    """Runs a test that uses `shared`, usually through `client`, on each target and on etcdcore with grpcio."""
     if "shared" in metafunc.fixturenames:
         names = target_names()
         if OurEtcd.kind in names:
@@ -24,7 +24,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.fixture(scope="module")
 def shared(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdServer]:
-    """A server for all scripts of a file."""
+    """A server that all tests of a file share."""
     flags = ["--watch-progress-notify-interval", "300ms"]
     folder: Path = tmp_path_factory.mktemp("shared")
     kind = TARGETS.get(request.param, OurEtcd)
@@ -36,7 +36,7 @@ def shared(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 @pytest.fixture
 def client(shared: EtcdServer) -> Iterator[Client]:
-    """A connection of this script's own to the shared server."""
+    """This test's own connection to the shared server."""
     client = Client(shared)
     yield client
     client.close()
@@ -44,13 +44,13 @@ def client(shared: EtcdServer) -> Iterator[Client]:
 
 @pytest.fixture
 def prefix(request: pytest.FixtureRequest) -> bytes:
-    """A folder of keys that no other script uses, with its slash."""
+    """A key prefix that no other test uses. It ends in a slash."""
     return f"/{request.node.name}/".encode()
 
 
 @pytest.fixture
 def fresh(etcd: EtcdServer) -> Iterator[Client]:
-    """A connection to a server that only this script uses: revisions count from 1."""
+    """A client of a new server that only this test uses, so revisions start at 1."""
     client = Client(etcd)
     yield client
     client.close()

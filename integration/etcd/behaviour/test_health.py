@@ -1,4 +1,4 @@
-"""gRPC's own health service, on ours and on etcd."""
+"""Tests the standard gRPC health service on etcdcore and on etcd."""
 
 from __future__ import annotations
 
@@ -20,4 +20,4 @@ def test_all_services_are_listed_with_their_status(client: Client) -> None:
     except Refused as refused:
         assert refused.code == grpc.StatusCode.NOT_FOUND.value[0]
     else:
-        raise AssertionError("nobody has named it")
+        raise AssertionError("an unknown service was not refused")

@@ -1,4 +1,4 @@
-"""Range, Put, DeleteRange and Compact (docs/etcd-api.md)."""
+"""Tests Range, Put, DeleteRange and Compact (docs/etcd-api.md)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def refusal(refused: pytest.ExceptionInfo[Refused]) -> tuple[int, str]:
     return refused.value.code, refused.value.text
 
 
-def test_a_fresh_store_is_at_revision_one_and_each_write_is_the_next(fresh: Client) -> None:
+def test_a_fresh_store_is_at_revision_one_and_each_write_increments_it(fresh: Client) -> None:
     assert fresh.revision() == 1
     assert fresh.put(b"a").header.revision == 2
     assert fresh.put(b"a").header.revision == 3
@@ -25,8 +25,8 @@ def test_a_fresh_store_is_at_revision_one_and_each_write_is_the_next(fresh: Clie
     assert fresh.delete(b"a").header.revision == 4
 
 
-def test_a_key_has_its_lives(client: Client, prefix: bytes) -> None:
-    """V3PutOverwrite."""
+def test_a_recreated_key_starts_again_at_version_one(client: Client, prefix: bytes) -> None:
+    """See etcd's V3PutOverwrite."""
     key = prefix + b"k"
     first = client.put(key, b"1").header.revision
     second = client.put(key, b"2").header.revision
@@ -38,13 +38,13 @@ def test_a_key_has_its_lives(client: Client, prefix: bytes) -> None:
     assert (pair.create_revision, pair.mod_revision, pair.version) == (third, third, 1)
 
 
-def test_an_empty_value_is_a_value(client: Client, prefix: bytes) -> None:
-    """KVWithEmptyValue."""
+def test_an_empty_value_is_stored(client: Client, prefix: bytes) -> None:
+    """See etcd's KVWithEmptyValue."""
     client.put(prefix + b"k", b"")
     assert client.get(prefix + b"k") == [(prefix + b"k", b"")]
 
 
-def test_the_previous_pair_comes_if_asked_for(client: Client, prefix: bytes) -> None:
+def test_the_previous_pair_is_returned_on_request(client: Client, prefix: bytes) -> None:
     key = prefix + b"k"
     assert not client.put(key, b"1", prev_kv=True).HasField("prev_kv")
     assert client.put(key, b"2", prev_kv=True).prev_kv.value == b"1"
@@ -53,7 +53,7 @@ def test_the_previous_pair_comes_if_asked_for(client: Client, prefix: bytes) -> 
 
 
 def test_ignore_value_keeps_the_value(client: Client, prefix: bytes) -> None:
-    """V3PutIgnoreValue."""
+    """See etcd's V3PutIgnoreValue."""
     key = prefix + b"k"
     lease = client.grant(100).ID
     with pytest.raises(Refused) as refused:
@@ -69,7 +69,7 @@ def test_ignore_value_keeps_the_value(client: Client, prefix: bytes) -> None:
 
 
 def test_ignore_lease_keeps_the_lease(client: Client, prefix: bytes) -> None:
-    """V3PutIgnoreLease."""
+    """See etcd's V3PutIgnoreLease."""
     key = prefix + b"k"
     lease = client.grant(100).ID
     with pytest.raises(Refused) as refused:
@@ -91,8 +91,8 @@ def test_a_key_must_be_given(client: Client, path: str) -> None:
     assert refusal(refused) == KEY_NOT_PROVIDED
 
 
-def test_a_put_on_a_lease_that_is_not_there_leaves_no_trace(client: Client, prefix: bytes) -> None:
-    """V3PutOnNonExistLease."""
+def test_a_put_with_an_unknown_lease_changes_nothing(client: Client, prefix: bytes) -> None:
+    """See etcd's V3PutOnNonExistLease."""
     before = client.revision()
     with pytest.raises(Refused) as refused:
         client.put(prefix + b"k", lease=123456)
@@ -163,7 +163,7 @@ def test_ranges_are_sorted_limited_and_counted(
 ) -> None:
     for name, value in ((b"a", b"5"), (b"c", b"6"), (b"d", b"7"), (b"e", b"8"), (b"d", b"7"), (b"b", b"1")):
         client.put(prefix + name, value)
-    request = pb.RangeRequest(key=prefix, range_end=prefix + b"\xff", **options)  # type: ignore[arg-type]  # bools too
+    request = pb.RangeRequest(key=prefix, range_end=prefix + b"\xff", **options)
     found = client.range(request)
     assert [pair.key for pair in found.kvs] == [prefix + bytes([name]) for name in names]
     assert (found.more, found.count) == (more, count)
@@ -180,7 +180,7 @@ def test_filters_by_revision_are_inclusive_and_do_not_change_the_count(client: C
         ({"max_create_revision": revisions[1], "limit": 1}, b"a", True),
         ({"min_mod_revision": revisions[2], "limit": 2}, b"ac", False),
     ):
-        request = pb.RangeRequest(key=prefix, range_end=prefix + b"\xff", **options)  # type: ignore[arg-type]  # as above
+        request = pb.RangeRequest(key=prefix, range_end=prefix + b"\xff", **options)
         found = client.range(request)
         assert [pair.key for pair in found.kvs] == [prefix + bytes([name]) for name in names]
         assert (found.more, found.count) == (more, 3)
@@ -197,11 +197,11 @@ def test_keys_only_leaves_out_nothing_but_the_value(client: Client, prefix: byte
 @pytest.mark.parametrize("options", [{"sort_order": 7}, {"sort_target": 9}, {"sort_order": -1}])
 def test_unknown_sort_options_are_refused(client: Client, options: dict[str, int]) -> None:
     with pytest.raises(Refused) as refused:
-        client.range(pb.RangeRequest(key=b"a", **options))  # type: ignore[arg-type]  # numbers that are no enums
+        client.range(pb.RangeRequest(key=b"a", **options))
     assert refusal(refused) == (3, "etcdserver: invalid sort option")
 
 
-def test_old_revisions_are_read_and_the_header_tells_the_present_one(client: Client, prefix: bytes) -> None:
+def test_a_read_of_an_old_revision_has_the_current_revision_in_its_header(client: Client, prefix: bytes) -> None:
     key = prefix + b"k"
     first = client.put(key, b"1").header.revision
     second = client.put(key, b"2").header.revision
@@ -224,8 +224,8 @@ def test_reads_see_what_was_acknowledged_before(client: Client, prefix: bytes, s
         assert (found.kvs[0].value, found.header.revision >= revision) == (b"%d" % number, True)
 
 
-def test_compaction_has_its_bounds(fresh: Client) -> None:
-    """V3CompactCurrentRev; docs/etcd-api.md#compaction."""
+def test_compaction_refuses_future_and_compacted_revisions(fresh: Client) -> None:
+    """See etcd's V3CompactCurrentRev and docs/etcd-api.md#compaction."""
     for number in range(5):
         fresh.put(b"k", b"%d" % number)
     with pytest.raises(Refused) as refused:
@@ -251,7 +251,7 @@ def test_revision_zero_compacts_once(fresh: Client) -> None:
     assert refusal(refused) == COMPACTED
 
 
-def test_deleted_and_overwritten_keys_survive_compaction_as_they_should(fresh: Client) -> None:
+def test_compaction_keeps_the_state_at_the_compacted_revision(fresh: Client) -> None:
     fresh.put(b"gone")
     fresh.put(b"kept", b"1")
     deleted = fresh.delete(b"gone").header.revision
@@ -262,7 +262,7 @@ def test_deleted_and_overwritten_keys_survive_compaction_as_they_should(fresh: C
 
 
 def test_the_revision_survives_a_restart_after_compaction_of_everything(etcd: EtcdServer) -> None:
-    """V3PutRestart."""
+    """See etcd's V3PutRestart."""
     client = Client(etcd)
     client.put(b"k", b"1")
     client.put(b"k", b"2")
@@ -282,7 +282,7 @@ def test_the_revision_survives_a_restart_after_compaction_of_everything(etcd: Et
 
 @pytest.mark.parametrize("size", [1_572_864 - 100, 1_000_000])
 def test_large_values_are_kept(client: Client, prefix: bytes, size: int) -> None:
-    """V3LargeRequests."""
+    """See etcd's V3LargeRequests."""
     size -= len(prefix)
     value = b"x" * size
     client.put(prefix + b"k", value)
@@ -290,7 +290,7 @@ def test_large_values_are_kept(client: Client, prefix: bytes, size: int) -> None
 
 
 def test_a_request_past_the_limit_is_refused(client: Client, prefix: bytes) -> None:
-    """V3TooLargeRequest: by etcd up to gRPC's own limit, past that by gRPC."""
+    """etcd refuses a request up to gRPC's size limit, and gRPC refuses a larger one (etcd's V3TooLargeRequest)."""
     with pytest.raises(Refused) as refused:
         client.put(prefix + b"k", b"x" * 1_572_864)
     assert refusal(refused) == (3, "etcdserver: request is too large")
@@ -306,21 +306,21 @@ def test_headers_name_the_cluster_the_member_and_the_term(client: Client, prefix
     assert first.cluster_id and first.member_id and first.raft_term
 
 
-def test_unknown_fields_are_passed_over(client: Client, prefix: bytes) -> None:
+def test_unknown_fields_are_ignored(client: Client, prefix: bytes) -> None:
     request = pb.PutRequest(key=prefix + b"k", value=b"v").SerializeToString() + b"\xfa\x3e\x03abc"
     client.call("/etcdserverpb.KV/Put", request, pb.PutResponse)
     assert client.get(prefix + b"k") == [(prefix + b"k", b"v")]
 
 
 @pytest.mark.parametrize("path", ["/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Txn"])
-def test_what_is_no_message_is_an_internal_error(client: Client, path: str) -> None:
+def test_a_malformed_message_is_an_internal_error(client: Client, path: str) -> None:
     with pytest.raises(Refused) as refused:
         client.call(path, b"\x0a\xff", pb.PutResponse)
     assert refused.value.code == 13
     assert refused.value.text.startswith("grpc: error unmarshalling request: ")
 
 
-def test_a_client_that_wants_a_leader_is_served_by_one(client: Client) -> None:
-    """GRPCRequireLeader, the half of it that one member can show."""
+def test_a_request_that_requires_a_leader_is_served(client: Client) -> None:
+    """The part of etcd's GRPCRequireLeader that applies to a single member."""
     metadata = [("hasleader", "true"), ("client-api-version", "3.6.0")]
     client.call("/etcdserverpb.KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse, metadata)

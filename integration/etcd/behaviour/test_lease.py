@@ -1,4 +1,4 @@
-"""Leases (docs/etcd-api.md#leases)."""
+"""Tests the Lease service (docs/etcd-api.md#leases)."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ def renew(stream: Stream, *lease_ids: int) -> list[tuple[int, int]]:
     return [(answer.ID, answer.TTL) for answer in answers]
 
 
-def test_ids_are_the_clients_or_chosen_and_positive(client: Client) -> None:
-    """V3LeaseGrantByID, V3LeaseNegativeID."""
+def test_a_lease_gets_the_requested_id_or_a_positive_generated_one(client: Client) -> None:
+    """See etcd's V3LeaseGrantByID, V3LeaseNegativeID."""
     chosen = client.grant(100)
     assert chosen.ID > 0 and chosen.TTL == 100 and not chosen.error
     for lease_id in (4242, -4242, (1 << 63) - 1, -(1 << 63)):
@@ -32,8 +32,8 @@ def test_ids_are_the_clients_or_chosen_and_positive(client: Client) -> None:
         client.revoke(lease_id)
 
 
-def test_a_lease_is_granted_once(client: Client) -> None:
-    """V3LeaseExists."""
+def test_an_existing_lease_id_is_refused(client: Client) -> None:
+    """See etcd's V3LeaseExists."""
     lease_id = client.grant(100).ID
     with pytest.raises(Refused) as refused:
         client.grant(100, lease_id)
@@ -41,14 +41,14 @@ def test_a_lease_is_granted_once(client: Client) -> None:
 
 
 @pytest.mark.parametrize(("wanted", "granted"), [(-1, 2), (0, 2), (1, 2), (3, 3), (9_000_000_000, 9_000_000_000)])
-def test_times_are_raised_to_the_minimum(client: Client, wanted: int, granted: int) -> None:
+def test_a_short_ttl_is_raised_to_the_minimum(client: Client, wanted: int, granted: int) -> None:
     answer = client.grant(wanted)
     ttl_s = answer.TTL
     assert ttl_s == granted
     client.revoke(answer.ID)
 
 
-def test_a_time_past_the_maximum_is_refused(client: Client) -> None:
+def test_a_ttl_above_the_maximum_is_refused(client: Client) -> None:
     with pytest.raises(Refused) as refused:
         client.grant(9_000_000_001)
     assert (refused.value.code, refused.value.text) == (11, "etcdserver: too large lease TTL")
@@ -62,7 +62,7 @@ def test_grants_and_empty_revocations_take_no_revision(client: Client) -> None:
 
 
 def test_a_revocation_deletes_its_keys_in_order_in_one_revision(client: Client, prefix: bytes) -> None:
-    """V3LeaseRevoke."""
+    """See etcd's V3LeaseRevoke."""
     lease_id = client.grant(100).ID
     for name in (b"b", b"a", b"c"):
         client.put(prefix + name, lease=lease_id)
@@ -81,8 +81,8 @@ def test_a_revocation_deletes_its_keys_in_order_in_one_revision(client: Client, 
     assert (refused.value.code, refused.value.text) == NOT_FOUND
 
 
-def test_a_key_hangs_on_the_lease_of_its_last_put(client: Client, prefix: bytes) -> None:
-    """V3LeaseSwitch, RecoverKeyWithDetachedLease."""
+def test_a_key_is_attached_to_the_lease_of_its_last_put(client: Client, prefix: bytes) -> None:
+    """See etcd's V3LeaseSwitch, RecoverKeyWithDetachedLease."""
     first, second = client.grant(100).ID, client.grant(100).ID
     client.put(prefix + b"moved", lease=first)
     client.put(prefix + b"moved", lease=second)
@@ -96,7 +96,7 @@ def test_a_key_hangs_on_the_lease_of_its_last_put(client: Client, prefix: bytes)
     assert [key for key, _ in client.get(prefix)] == [prefix + b"freed"]
 
 
-def test_a_deleted_key_hangs_on_nothing(client: Client, prefix: bytes) -> None:
+def test_a_deleted_key_is_detached_from_its_lease(client: Client, prefix: bytes) -> None:
     lease_id = client.grant(100).ID
     client.put(prefix + b"k", lease=lease_id)
     client.delete(prefix + b"k")
@@ -106,7 +106,7 @@ def test_a_deleted_key_hangs_on_nothing(client: Client, prefix: bytes) -> None:
     assert client.get(prefix + b"k") == [(prefix + b"k", b"v")]
 
 
-def test_transactions_attach_too(client: Client, prefix: bytes) -> None:
+def test_a_put_in_a_transaction_attaches_its_key_to_the_lease(client: Client, prefix: bytes) -> None:
     lease_id = client.grant(100).ID
     client.txn(success=[put_op(prefix + b"k", lease=lease_id)])
     assert list(client.time_to_live(lease_id, keys=True).keys) == [prefix + b"k"]
@@ -114,8 +114,8 @@ def test_transactions_attach_too(client: Client, prefix: bytes) -> None:
     assert client.get(prefix) == []
 
 
-def test_time_to_live_of_a_lease_and_of_none(client: Client, prefix: bytes) -> None:
-    """V3GetNonExistLease."""
+def test_time_to_live_describes_existing_and_missing_leases(client: Client, prefix: bytes) -> None:
+    """See etcd's V3GetNonExistLease."""
     lease_id = client.grant(100).ID
     client.put(prefix + b"k", lease=lease_id)
     answer = client.time_to_live(lease_id)
@@ -126,8 +126,8 @@ def test_time_to_live_of_a_lease_and_of_none(client: Client, prefix: bytes) -> N
     assert missing.HasField("header")
 
 
-def test_leases_are_listed_those_first_that_run_out_first(fresh: Client) -> None:
-    """V3LeaseLeases."""
+def test_leases_are_listed_in_order_of_expiry(fresh: Client) -> None:
+    """See etcd's V3LeaseLeases."""
     assert fresh.leases() == []
     ids = [fresh.grant(ttl_s).ID for ttl_s in (300, 100, 200)]
     assert fresh.leases() == [ids[1], ids[2], ids[0]]
@@ -136,7 +136,7 @@ def test_leases_are_listed_those_first_that_run_out_first(fresh: Client) -> None
 
 
 def test_renewals_are_answered_one_by_one_in_order(client: Client) -> None:
-    """V3LeaseKeepAlive."""
+    """See etcd's V3LeaseKeepAlive."""
     one, other = client.grant(100).ID, client.grant(50).ID
     stream = client.keep_alive()
     assert renew(stream, one, 777, other, one) == [(one, 100), (777, 0), (other, 50), (one, 100)]
@@ -147,8 +147,8 @@ def test_renewals_are_answered_one_by_one_in_order(client: Client) -> None:
         stream.read(pb.LeaseKeepAliveResponse)
 
 
-def test_a_lease_lives_as_long_as_it_is_renewed_and_then_takes_its_keys(client: Client, prefix: bytes) -> None:
-    """V3LeaseExpire."""
+def test_a_lease_expires_with_its_keys_once_renewals_stop(client: Client, prefix: bytes) -> None:
+    """See etcd's V3LeaseExpire."""
     lease_id = client.grant(4).ID
     client.put(prefix + b"k", lease=lease_id)
     watch = client.watch()
@@ -156,7 +156,7 @@ def test_a_lease_lives_as_long_as_it_is_renewed_and_then_takes_its_keys(client: 
     stream = client.keep_alive()
     for _ in range(10):
         time.sleep(0.5)
-        renewed = time.monotonic()  # before it is asked for: the answer may come late
+        renewed = time.monotonic()  # Taken before the request, because the response may be late.
         assert renew(stream, lease_id) == [(lease_id, 4)]
     event = watch.next().events[0]
     lived_s = time.monotonic() - renewed
@@ -166,8 +166,8 @@ def test_a_lease_lives_as_long_as_it_is_renewed_and_then_takes_its_keys(client: 
     assert client.time_to_live(lease_id).TTL == -1
 
 
-def test_leases_and_what_hangs_on_them_survive_a_restart(etcd: EtcdServer) -> None:
-    """V3LeaseRevokeAndRecover, RecoverAndRevoke, RecoverKeyWithMultipleLease."""
+def test_leases_and_their_attached_keys_survive_a_restart(etcd: EtcdServer) -> None:
+    """See etcd's V3LeaseRevokeAndRecover, RecoverAndRevoke, RecoverKeyWithMultipleLease."""
     client = Client(etcd)
     kept, gone, later = client.grant(100).ID, client.grant(100).ID, client.grant(200).ID
     client.put(b"kept", lease=kept)
@@ -189,8 +189,8 @@ def test_leases_and_what_hangs_on_them_survive_a_restart(etcd: EtcdServer) -> No
     client.close()
 
 
-def test_many_leases_run_out_together_each_in_its_revision(client: Client, prefix: bytes) -> None:
-    leases = [client.grant(8).ID for _ in range(40)]  # the first is to live until the last has its key
+def test_many_leases_that_expire_together_delete_all_their_keys(client: Client, prefix: bytes) -> None:
+    leases = [client.grant(8).ID for _ in range(40)]  # The first lease must last until the last key is put.
     watch = client.watch()
     watch.create(pb.WatchCreateRequest(key=prefix, range_end=prefix + b"\xff"))
     for number, lease_id in enumerate(leases):

@@ -1,6 +1,6 @@
-"""Requests that are no messages of their method: both servers find the same wrong with the same bytes, and say so.
+"""Sends malformed protobuf messages to every method. Both servers must report the same error for the same bytes.
 
-etcd 3.6 refuses more than protobuf's libraries do: a known field in another wire type is an error there.
+etcd 3.6 is stricter than the protobuf libraries: it refuses a known field that has the wrong wire type.
 """
 
 from __future__ import annotations
@@ -22,16 +22,16 @@ from integration.peers.etcd import EtcdServer, OurEtcd, RealEtcd
 SEED = 11
 RANDOM_BODIES = 20
 ANSWER_TIMEOUT_S = 0.2
-"""What is well formed may wait for long (Lock, Campaign, Watch): only what is not matters here."""
-PATIENCE_S = 10
-"""For a second look at what seems to differ."""
+"""A well-formed request may block (Lock, Campaign, Watch), and only malformed ones matter here."""
+RETRY_TIMEOUT_S = 10
+"""The timeout for repeating a request whose results seem to differ."""
 WELL_FORMED_MAX = 8
-"""So many are sent to each method: some of them wait."""
+"""The number of well-formed requests that etcdcore gets for each method. It is small because some of them block."""
 MALFORMED = ("grpc: error unmarshalling request: ", "grpc: failed to unmarshal the received message: ")
-ETCD_ITSELF = "etcdserver: "
-"""So begins what etcd says in the state UNAVAILABLE; anything else is grpcio's word for a connection that broke."""
+ETCD_ERROR_PREFIX = "etcdserver: "
+"""The prefix of etcd's own UNAVAILABLE errors. Any other text is grpcio's report of a broken connection."""
 NO_UTF8 = "string field contains invalid UTF-8"
-"""etcd 3.6 takes such texts, ours refuses them in the words of etcd 3.7."""
+"""etcd 3.6 accepts such strings. etcdcore refuses them with the error text of etcd 3.7."""
 SERVICES = (
     "etcdserverpb.KV",
     "etcdserverpb.Watch",
@@ -50,8 +50,8 @@ METHODS = [
     for method in service.methods
     if method.name != "RangeStream"  # of etcd 3.7
 ]
-# Well-formed requests of these change what the others meet.
-TOUCHY = ("AuthEnable", "Snapshot", "Defragment", "MoveLeader", "Downgrade")
+# Well-formed requests to these methods would affect the other tests.
+DISRUPTIVE = ("AuthEnable", "Snapshot", "Defragment", "MoveLeader", "Downgrade")
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +104,7 @@ ODD_BODIES = (
 
 
 def _bodies(kind: Descriptor, depth: int = 0) -> Iterator[bytes]:
-    """Each field in each wire type, also inside of its messages."""
+    """Yields a body for each field in each wire type, including the fields of nested messages."""
     for field in kind.fields:
         for wire_type, body in BODIES_BY_WIRE_TYPE.items():
             yield _field(field.number, wire_type, body)
@@ -129,13 +129,13 @@ def _random_bodies(kind: Descriptor, rng: Random) -> Iterator[bytes]:
 
 
 class Unanswered(Exception):
-    """The connection broke, or nobody listens: that says nothing of the request."""
+    """The connection broke or was refused, so it is unknown whether the request is well formed."""
 
 
-def _complaint(
+def _parse_error(
     channel: grpc.Channel, method: MethodDescriptor, body: bytes, timeout_s: float = ANSWER_TIMEOUT_S
 ) -> str:
-    """The code and text of a request that is no message; empty for one that is. Raises Unanswered."""
+    """Returns the status code and text for a malformed request, and "" for a well-formed one. Raises Unanswered."""
     path = f"/{method.containing_service.full_name}/{method.name}"
     try:
         if method.client_streaming:
@@ -148,53 +148,55 @@ def _complaint(
         text = str(error.details())
         if text.startswith(MALFORMED):
             return f"{error.code().name} {text}"
-        if error.code() is grpc.StatusCode.UNAVAILABLE and not text.startswith(ETCD_ITSELF):
+        if error.code() is grpc.StatusCode.UNAVAILABLE and not text.startswith(ETCD_ERROR_PREFIX):
             raise Unanswered(text) from error
     return ""
 
 
-class Judge:
-    """The real etcd, started again when it dies: an alarm with an unknown action is a panic of 3.6.16."""
+class Reference:
+    """The real etcd, restarted whenever it crashes. An alarm with an unknown action makes etcd 3.6.16 panic."""
 
     def __init__(self, server: EtcdServer) -> None:
         self._server: Final = server
         self._channel = server.channel()
 
-    def complaint(self, method: MethodDescriptor, body: bytes, timeout_s: float = ANSWER_TIMEOUT_S) -> str:
-        """As `_complaint`. What a dying server leaves unanswered is asked again of a new one."""
+    def parse_error(self, method: MethodDescriptor, body: bytes, timeout_s: float = ANSWER_TIMEOUT_S) -> str:
+        """Like `_parse_error`, but restarts a crashed server and repeats the request."""
         for _ in range(2):
             try:
-                return _complaint(self._channel, method, body, timeout_s)
+                return _parse_error(self._channel, method, body, timeout_s)
             except Unanswered:
                 self.close()
-                # Its connections end before its process does.
+                # A crashing server closes its connections before its process exits.
                 self._server.kill()
                 self._server.start()
                 self._channel = self._server.channel()
-        return ""  # the new one has died of this very request, so it took it for a message
+        return ""  # This request crashed the restarted server too, so the server parsed it.
 
     def close(self) -> None:
         self._channel.close()
 
 
 @pytest.mark.parametrize("method", METHODS, ids=lambda method: f"{method.containing_service.name}-{method.name}")
-def test_what_is_no_message_is_refused_alike(method: MethodDescriptor, both: tuple[EtcdServer, EtcdServer]) -> None:
+def test_both_servers_refuse_malformed_messages_alike(
+    method: MethodDescriptor, both: tuple[EtcdServer, EtcdServer]
+) -> None:
     kind = method.input_type
     rng = Random(f"{SEED} {method.full_name}")
     bodies = dict.fromkeys([*ODD_BODIES, *_bodies(kind), *_random_bodies(kind, rng)])
     found: dict[bytes, tuple[str, str]] = {}
-    with both[0].channel() as ours, closing(Judge(both[1])) as judge:
+    with both[0].channel() as ours, closing(Reference(both[1])) as reference:
         well_formed_count = 0
         for body in bodies:
-            expected = judge.complaint(method, body)
+            expected = reference.parse_error(method, body)
             if not expected:
                 well_formed_count += 1
-                if method.name in TOUCHY or well_formed_count > WELL_FORMED_MAX:
+                if method.name in DISRUPTIVE or well_formed_count > WELL_FORMED_MAX:
                     continue
-            got = _complaint(ours, method, body)
+            got = _parse_error(ours, method, body)
             if got != expected:
-                expected = judge.complaint(method, body, PATIENCE_S)
-                got = _complaint(ours, method, body, PATIENCE_S)
+                expected = reference.parse_error(method, body, RETRY_TIMEOUT_S)
+                got = _parse_error(ours, method, body, RETRY_TIMEOUT_S)
             if got != expected and not (expected == "" and got.endswith(NO_UTF8)):
                 found[body] = (got, expected)
     assert found == {}

@@ -1,4 +1,4 @@
-"""What clients of etcd 3.7 ask for, on ours and on etcd 3.7: RangeStream, and its etcdctl."""
+"""Compares etcdcore with etcd 3.7 on what 3.7's clients use: RangeStream and etcdctl 3.7."""
 
 from __future__ import annotations
 
@@ -39,8 +39,9 @@ REQUESTS = [
     pb.RangeRequest(key=b"big", range_end=b"bih"),
     pb.RangeRequest(key=b"a", range_end=b"b", sort_order=pb.RangeRequest.ASCEND),
 ]
-# A limit below 0 is none, and etcd 3.7.3 tells all in one piece; of a target without an order it tells pairs twice.
-OURS_ALONE = [
+# Not compared with etcd 3.7.3. It sends everything in one chunk for a negative limit, which means no limit, and it
+# sends pairs twice for a sort target without an order.
+ETCDCORE_ONLY = [
     pb.RangeRequest(key=b"a", range_end=b"b", limit=-3),
     pb.RangeRequest(key=b"a", range_end=b"b", sort_target=pb.RangeRequest.MOD),
 ]
@@ -52,13 +53,13 @@ REFUSED = [
     pb.RangeRequest(key=b"a", max_create_revision=1),
     pb.RangeRequest(key=b"a", revision=100_000),
     pb.RangeRequest(key=b"a", revision=1),
-    pb.RangeRequest(key=b"a", sort_order=7),  # type: ignore[arg-type]  # no such order
+    pb.RangeRequest(key=b"a", sort_order=7),
 ]
 
 
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[EtcdServer, EtcdServer]]:
-    """With the same history, and revisions 1 to 20 compacted."""
+    """etcdcore and etcd 3.7 with the same history, compacted at revision 20."""
     folder: Path = tmp_path_factory.mktemp("next")
     with OurEtcd(folder / "ours") as ours, NextEtcd(folder / "next") as later:
         for server in (ours, later):
@@ -75,7 +76,7 @@ def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[EtcdServer,
 
 
 def _ask(server: EtcdServer, request: pb.RangeRequest) -> list[pb.RangeResponse] | str:
-    """The pieces, without what is each server's own; or the refusal."""
+    """Returns the chunks of a RangeStream without ids and terms, or the error as text."""
     with server.channel() as channel:
         call = channel.unary_stream(
             RANGE_STREAM,
@@ -83,42 +84,44 @@ def _ask(server: EtcdServer, request: pb.RangeRequest) -> list[pb.RangeResponse]
             response_deserializer=pb.RangeStreamResponse.FromString,
         )
         try:
-            pieces = [answer.range_response for answer in call(request, timeout=TIMEOUT_S)]
+            chunks = [answer.range_response for answer in call(request, timeout=TIMEOUT_S)]
         except grpc.RpcError as error:
             return f"{error.code().name} {error.details()}"
-    for piece in pieces:
-        if piece.HasField("header"):
-            assert piece.header.cluster_id and piece.header.member_id and piece.header.raft_term
-            piece.header.ClearField("cluster_id")
-            piece.header.ClearField("member_id")
-            piece.header.ClearField("raft_term")
-    return pieces
+    for chunk in chunks:
+        if chunk.HasField("header"):
+            assert chunk.header.cluster_id and chunk.header.member_id and chunk.header.raft_term
+            chunk.header.ClearField("cluster_id")
+            chunk.header.ClearField("member_id")
+            chunk.header.ClearField("raft_term")
+    return chunks
 
 
 @pytest.mark.parametrize("request_", REQUESTS, ids=str)
-def test_the_pieces_are_those_of_etcd_and_merge_to_the_range(
+def test_the_chunks_equal_etcds_and_merge_into_the_range_response(
     request_: pb.RangeRequest, both: tuple[EtcdServer, EtcdServer]
 ) -> None:
     ours, theirs = (_ask(server, request_) for server in both)
     assert ours == theirs
-    _check_whole(both[0], request_, ours)
+    _check_merged(both[0], request_, ours)
 
 
-@pytest.mark.parametrize("request_", OURS_ALONE, ids=str)
-def test_odd_requests_are_told_in_pieces_too(request_: pb.RangeRequest, both: tuple[EtcdServer, EtcdServer]) -> None:
-    _check_whole(both[0], request_, _ask(both[0], request_))
+@pytest.mark.parametrize("request_", ETCDCORE_ONLY, ids=str)
+def test_a_negative_limit_or_a_sort_target_without_an_order_is_streamed(
+    request_: pb.RangeRequest, both: tuple[EtcdServer, EtcdServer]
+) -> None:
+    _check_merged(both[0], request_, _ask(both[0], request_))
 
 
-def _check_whole(server: EtcdServer, request_: pb.RangeRequest, pieces: list[pb.RangeResponse] | str) -> None:
+def _check_merged(server: EtcdServer, request_: pb.RangeRequest, chunks: list[pb.RangeResponse] | str) -> None:
     merged = pb.RangeResponse()
-    for piece in pieces:
-        assert isinstance(piece, pb.RangeResponse)
-        merged.MergeFrom(piece)
+    for chunk in chunks:
+        assert isinstance(chunk, pb.RangeResponse)
+        merged.MergeFrom(chunk)
     client = Client(server)
     whole = client.range(request_)
     client.close()
     if request_.keys_only:
-        # etcd 3.7 reads keys alone from its index, which knows no leases; 3.6's Range, and ours, tells them.
+        # etcd 3.7 serves keys_only from its index, which has no leases. Range in 3.6 and in etcdcore returns them.
         for pair in whole.kvs:
             pair.lease = 0
     if request_.sort_target:
@@ -128,26 +131,26 @@ def _check_whole(server: EtcdServer, request_: pb.RangeRequest, pieces: list[pb.
 
 
 @pytest.mark.parametrize("request_", REFUSED, ids=str)
-def test_what_cannot_be_told_in_pieces_is_refused_as_by_etcd(
+def test_a_request_that_cannot_be_streamed_is_refused_as_by_etcd(
     request_: pb.RangeRequest, both: tuple[EtcdServer, EtcdServer]
 ) -> None:
     ours, theirs = (_ask(server, request_) for server in both)
     assert isinstance(ours, str) and ours == theirs
 
 
-def test_pieces_are_of_one_revision_whatever_is_written_meanwhile(both: tuple[EtcdServer, EtcdServer]) -> None:
+def test_all_chunks_have_one_revision_despite_concurrent_writes(both: tuple[EtcdServer, EtcdServer]) -> None:
     client = Client(both[0])
     with both[0].channel() as channel:
         call = channel.unary_stream(RANGE_STREAM, response_deserializer=pb.RangeStreamResponse.FromString)
         request = pb.RangeRequest(key=b"big", range_end=b"bih")
-        pieces = iter(call(request.SerializeToString(), timeout=TIMEOUT_S))
-        first = next(pieces).range_response
+        chunks = iter(call(request.SerializeToString(), timeout=TIMEOUT_S))
+        first = next(chunks).range_response
         revision = client.put(b"big99", b"late").header.revision
-        rest = [answer.range_response for answer in pieces]
+        rest = [answer.range_response for answer in chunks]
     client.delete(b"big99")
     client.close()
     assert len(first.kvs) == 10 and rest[-1].header.revision < revision
-    assert sum(len(piece.kvs) for piece in [first, *rest]) == rest[-1].count == 40
+    assert sum(len(chunk.kvs) for chunk in [first, *rest]) == rest[-1].count == 40
 
 
 def _etcdctl(endpoint: str, *words: str) -> str:
@@ -193,7 +196,7 @@ def test_etcdctl_of_3_7_is_answered_alike(both: tuple[EtcdServer, EtcdServer]) -
 
 
 def _mask(text: str) -> str:
-    """Ids, times and addresses out."""
+    """Removes the lines with ids, terms, revisions and addresses."""
     return "\n".join(
         line
         for line in text.splitlines()
@@ -202,7 +205,7 @@ def _mask(text: str) -> str:
 
 
 def test_the_proxy_streams_ranges_within_its_namespace(both: tuple[EtcdServer, EtcdServer], tmp_path: Path) -> None:
-    """etcd's own proxy refuses the method; ours must not let it see what lies outside."""
+    """etcd's own proxy refuses RangeStream. Ours serves it, and must not expose keys outside the namespace."""
     with front(tmp_path, "grpc-proxy", [both[0]], "--namespace=a00") as proxy:
         shown = _etcdctl(proxy.address, "get", "", "--prefix", "--stream", "--keys-only").split()
         assert shown[1:4] == ["00", "01", "02"] and len(shown) == 97

@@ -1,4 +1,4 @@
-"""A client that never reads its watch stream: the server's memory is bounded, and others do not notice."""
+"""Tests that clients that do not read their watch streams use bounded memory and do not block other clients."""
 
 from __future__ import annotations
 
@@ -23,34 +23,34 @@ def resident_bytes(server: EtcdServer) -> int:
     raise AssertionError("the process has no resident memory")
 
 
-def test_clients_that_do_not_read_hold_nobody_up_and_hear_everything_later(etcd: EtcdServer) -> None:
+def test_stalled_watchers_block_no_other_client_and_get_all_events_later(etcd: EtcdServer) -> None:
     client = Client(etcd)
-    deaf_channel = etcd.channel()
+    stalled_channel = etcd.channel()
     quick = client.watch()
     quick.create(pb.WatchCreateRequest(key=b"k"))
-    open_deaf = deaf_channel.stream_stream("/etcdserverpb.Watch/Watch")
+    open_stalled = stalled_channel.stream_stream("/etcdserverpb.Watch/Watch")
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k")).SerializeToString()
-    deaf = [open_deaf(iter([request])) for _ in range(5)]
-    assert all(pb.WatchResponse.FromString(next(call)).created for call in deaf)
+    stalled = [open_stalled(iter([request])) for _ in range(5)]
+    assert all(pb.WatchResponse.FromString(next(call)).created for call in stalled)
     before = resident_bytes(etcd)
     for number in range(PUTS):
         client.put(b"k", bytes(VALUE_BYTES))
         assert quick.next().events[0].kv.version == number + 1
-    # What is behind is 120 MB for each of them.
+    # Each stalled watcher is now 120 MB behind.
     growth = resident_bytes(etcd) - before
     versions: list[int] = []
     while len(versions) < PUTS:
-        versions += [event.kv.version for event in pb.WatchResponse.FromString(next(deaf[0])).events]
+        versions += [event.kv.version for event in pb.WatchResponse.FromString(next(stalled[0])).events]
     assert versions == list(range(1, PUTS + 1))
-    for call in deaf:
+    for call in stalled:
         call.cancel()
-    deaf_channel.close()
+    stalled_channel.close()
     client.close()
     if etcd.kind == "etcdcore":
         assert growth < GROWTH_BYTES_MAX + PUTS * VALUE_BYTES, f"grew by {growth >> 20} MiB"
 
 
-def test_a_connection_whose_unread_streams_hold_all_its_memory_is_closed_instead_of_hanging(tmp_path):
+def test_a_connection_whose_unread_streams_fill_its_memory_limit_is_closed(tmp_path):
     with OurEtcd(tmp_path, [f"--max-response-bytes={16 << 20}"]) as etcd, etcd.channel() as channel:
         client = Client(etcd)
         for _ in range(PUTS // 3):

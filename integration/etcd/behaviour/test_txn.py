@@ -1,4 +1,4 @@
-"""Transactions: checks, compares, nesting, revisions (docs/etcd-api.md#transactions)."""
+"""Tests the validation, compares, nesting and revisions of transactions (docs/etcd-api.md#transactions)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ FUTURE = (11, "etcdserver: mvcc: required revision is a future revision")
 
 
 def run(client: Client, branch: str, ops: list[pb.RequestOp]) -> pb.TxnResponse:
-    """With the operations on one of the two branches."""
+    """Runs a transaction that has the operations in the named branch."""
     return client.txn(success=ops) if branch == "success" else client.txn(failure=ops)
 
 
@@ -27,12 +27,12 @@ def refused_txn(client: Client, success: list[pb.RequestOp], branch: str = "succ
     return refused.value.code, refused.value.text
 
 
-@pytest.mark.parametrize(("count", "is_fine"), [(128, True), (129, False)])
+@pytest.mark.parametrize(("count", "is_accepted"), [(128, True), (129, False)])
 @pytest.mark.parametrize("kind", ["compare", "success", "failure"])
 def test_a_branch_has_at_most_128_operations(
-    client: Client, prefix: bytes, kind: str, count: int, is_fine: bool
+    client: Client, prefix: bytes, kind: str, count: int, is_accepted: bool
 ) -> None:
-    """V3TxnTooManyOps."""
+    """See etcd's V3TxnTooManyOps."""
     puts = [put_op(prefix + b"%d" % number) for number in range(count)]
     compares = [C(key=prefix + b"%d" % number) for number in range(count)]
 
@@ -42,7 +42,7 @@ def test_a_branch_has_at_most_128_operations(
         else:
             run(client, kind, puts)
 
-    if is_fine:
+    if is_accepted:
         ask()
         return
     with pytest.raises(Refused) as refused:
@@ -50,7 +50,7 @@ def test_a_branch_has_at_most_128_operations(
     assert (refused.value.code, refused.value.text) == TOO_MANY
 
 
-def test_nested_transactions_share_the_bound(client: Client, prefix: bytes) -> None:
+def test_nested_transactions_share_the_limit_on_operations(client: Client, prefix: bytes) -> None:
     def nested(depth: int) -> pb.RequestOp:
         return put_op(prefix + b"k") if depth == 0 else txn_op(success=[nested(depth - 1)])
 
@@ -61,7 +61,7 @@ def test_nested_transactions_share_the_bound(client: Client, prefix: bytes) -> N
 
 
 @pytest.mark.parametrize(
-    ("success", "is_fine"),
+    ("success", "is_accepted"),
     [
         # V3TxnDuplicateKeys
         ([put_op(b"%a"), put_op(b"%a")], False),
@@ -77,7 +77,7 @@ def test_nested_transactions_share_the_bound(client: Client, prefix: bytes) -> N
         ([txn_op(success=[put_op(b"%a")]), txn_op(success=[put_op(b"%a")])], False),
         ([txn_op(success=[delete_op(b"%a", b"%b")]), put_op(b"%a")], False),
         ([put_op(b"%a"), txn_op(success=[delete_op(b"%a", b"%b")])], False),
-        # A delete in an earlier sibling is held against a put, one in a later sibling is not.
+        # A put conflicts with a delete in an earlier sibling, but not with one in a later sibling.
         ([txn_op(success=[delete_op(b"%a", b"%b")]), txn_op(success=[put_op(b"%a")])], False),
         ([txn_op(success=[put_op(b"%a")]), txn_op(success=[delete_op(b"%a", b"%b")])], True),
         ([txn_op(failure=[txn_op(success=[put_op(b"%a"), put_op(b"%a")])])], False),
@@ -85,9 +85,9 @@ def test_nested_transactions_share_the_bound(client: Client, prefix: bytes) -> N
 )
 @pytest.mark.parametrize("branch", ["success", "failure"])
 def test_a_key_is_written_once_in_a_branch(
-    client: Client, success: list[pb.RequestOp], is_fine: bool, branch: str
+    client: Client, success: list[pb.RequestOp], is_accepted: bool, branch: str
 ) -> None:
-    if is_fine:
+    if is_accepted:
         run(client, branch, success)
     else:
         assert refused_txn(client, success, branch) == DUPLICATE
@@ -114,7 +114,7 @@ def test_each_operation_is_checked_on_both_branches(
     assert refused_txn(client, [put_op(b"fine"), op], branch) == refusal
 
 
-def test_the_number_of_operations_is_looked_at_first_then_keys_then_duplicates(client: Client) -> None:
+def test_validation_checks_the_number_of_operations_then_keys_then_duplicates(client: Client) -> None:
     many = [put_op(b"") for _ in range(129)]
     assert refused_txn(client, many) == TOO_MANY
     assert refused_txn(client, [put_op(b"a"), put_op(b"a"), put_op(b"")]) == NO_KEY
@@ -124,7 +124,7 @@ def test_the_number_of_operations_is_looked_at_first_then_keys_then_duplicates(c
 
 
 def _compares(key: bytes, revision: int) -> list[tuple[pb.Compare, bool]]:
-    """On a key put twice, first at the revision, value b"m", no lease."""
+    """Returns compares with their results, for a key created at `revision`, at version 2, with value b"m", unleased."""
     return [
         (C(target=C.VERSION, result=C.EQUAL, key=key, version=2), True),
         (C(target=C.VERSION, result=C.GREATER, key=key, version=2), False),
@@ -139,14 +139,14 @@ def _compares(key: bytes, revision: int) -> list[tuple[pb.Compare, bool]]:
         (C(target=C.VALUE, result=C.NOT_EQUAL, key=key, value=b"m"), False),
         (C(target=C.LEASE, result=C.EQUAL, key=key, lease=0), True),
         (C(target=C.LEASE, result=C.NOT_EQUAL, key=key, lease=7), True),
-        # The operand of another target counts as nothing.
+        # An operand for a different target counts as zero or empty.
         (C(target=C.VERSION, result=C.GREATER, key=key, mod_revision=1 << 40), True),
         (C(target=C.VALUE, result=C.GREATER, key=key, version=5), True),
         (C(target=C.VERSION, result=C.EQUAL, key=key), False),
     ]
 
 
-def test_compares_of_each_target_and_result(client: Client, prefix: bytes) -> None:
+def test_each_compare_target_and_result_is_evaluated(client: Client, prefix: bytes) -> None:
     key = prefix + b"k"
     revision = client.put(key, b"x").header.revision
     client.put(key, b"m")
@@ -155,7 +155,9 @@ def test_compares_of_each_target_and_result(client: Client, prefix: bytes) -> No
 
 
 @pytest.mark.parametrize("result", [C.EQUAL, C.GREATER, C.LESS, C.NOT_EQUAL])
-def test_a_missing_key_compares_as_zero_but_its_value_never(client: Client, prefix: bytes, result: int) -> None:
+def test_a_missing_key_compares_as_zero_and_fails_every_value_compare(
+    client: Client, prefix: bytes, result: int
+) -> None:
     key = prefix + b"missing"
     for target, operand in (
         (C.VERSION, {"version": 0}),
@@ -163,16 +165,16 @@ def test_a_missing_key_compares_as_zero_but_its_value_never(client: Client, pref
         (C.MOD, {"mod_revision": 0}),
         (C.LEASE, {"lease": 0}),
     ):
-        compare = C(target=target, result=result, key=key, **operand)  # type: ignore[arg-type]  # enums by number
+        compare = C(target=target, result=result, key=key, **operand)
         assert client.txn(compare=[compare]).succeeded is (result == C.EQUAL)
-    value = C(target=C.VALUE, result=result, key=key, value=b"x")  # type: ignore[arg-type]  # an enum by number
+    value = C(target=C.VALUE, result=result, key=key, value=b"x")
     assert not client.txn(compare=[value]).succeeded
-    interval = C(target=C.VALUE, result=result, key=key, value=b"x", range_end=key + b"z")  # type: ignore[arg-type]
+    interval = C(target=C.VALUE, result=result, key=key, value=b"x", range_end=key + b"z")
     assert not client.txn(compare=[interval]).succeeded
 
 
 def test_a_compare_over_an_interval_holds_for_every_key(client: Client, prefix: bytes) -> None:
-    """V3TxnRangeCompare."""
+    """See etcd's V3TxnRangeCompare."""
     end = prefix + b"\xff"
     client.put(prefix + b"a", b"1")
     client.put(prefix + b"b", b"2")
@@ -185,14 +187,14 @@ def test_a_compare_over_an_interval_holds_for_every_key(client: Client, prefix: 
     assert client.txn(compare=[C(target=C.VALUE, key=prefix, range_end=end, value=b"2")]).succeeded
 
 
-def test_all_compares_must_hold_and_none_always_do(client: Client, prefix: bytes) -> None:
+def test_a_transaction_succeeds_if_all_its_compares_hold_or_it_has_none(client: Client, prefix: bytes) -> None:
     missing, present = C(key=prefix + b"x", version=0), C(key=prefix + b"x", version=1)
     assert client.txn().succeeded
     assert client.txn(compare=[missing, missing]).succeeded
     assert not client.txn(compare=[missing, present]).succeeded
 
 
-def test_the_branch_that_ran_answers_operation_by_operation(client: Client, prefix: bytes) -> None:
+def test_the_executed_branch_returns_one_response_for_each_operation(client: Client, prefix: bytes) -> None:
     client.put(prefix + b"old", b"1")
     answer = client.txn(
         success=[
@@ -225,8 +227,8 @@ def test_the_branch_that_ran_answers_operation_by_operation(client: Client, pref
     ]
 
 
-def test_ranges_before_the_first_write_tell_the_revision_before(client: Client, prefix: bytes) -> None:
-    """V3TxnCmpHeaderRev, and the headers inside."""
+def test_operations_before_the_first_write_report_the_previous_revision(client: Client, prefix: bytes) -> None:
+    """See etcd's V3TxnCmpHeaderRev. This test also checks the headers of the inner responses."""
     before = client.revision()
     answer = client.txn(
         success=[range_op(prefix + b"k"), delete_op(prefix + b"x"), put_op(prefix + b"k"), range_op(prefix + b"k")]
@@ -242,7 +244,7 @@ def test_ranges_before_the_first_write_tell_the_revision_before(client: Client, 
 
 
 def test_a_transaction_that_changes_nothing_takes_no_revision(client: Client, prefix: bytes) -> None:
-    """V3TxnRevision."""
+    """See etcd's V3TxnRevision."""
     before = client.put(prefix + b"k").header.revision
     for success in ([delete_op(prefix + b"none")], [range_op(prefix + b"k")], [txn_op()], []):
         assert client.txn(success=success).header.revision == before
@@ -253,7 +255,7 @@ def test_a_transaction_that_changes_nothing_takes_no_revision(client: Client, pr
 
 
 def test_nested_compares_see_the_state_before_the_transaction(client: Client, prefix: bytes) -> None:
-    """V3TxnNestedPath."""
+    """See etcd's V3TxnNestedPath."""
     key = prefix + b"k"
     answer = client.txn(
         success=[
@@ -273,15 +275,17 @@ def test_nested_compares_see_the_state_before_the_transaction(client: Client, pr
     assert [name for name, _ in client.get(prefix)] == [prefix + b"inner", key]
 
 
-def test_nested_headers_are_as_etcds(client: Client, prefix: bytes) -> None:
+def test_a_nested_transaction_has_an_empty_header(client: Client, prefix: bytes) -> None:
     answer = client.txn(success=[txn_op(success=[put_op(prefix + b"k")])])
     nested = answer.responses[0].response_txn
     assert nested.HasField("header") and nested.header == pb.ResponseHeader()
     assert nested.responses[0].response_put.header == pb.ResponseHeader(revision=answer.header.revision)
 
 
-def test_what_fails_on_the_chosen_path_fails_all_and_leaves_no_trace(client: Client, prefix: bytes) -> None:
-    """V3TxnInvalidRange, V3PutMissingLease."""
+def test_an_error_in_the_executed_branch_fails_the_transaction_and_changes_nothing(
+    client: Client, prefix: bytes
+) -> None:
+    """See etcd's V3TxnInvalidRange, V3PutMissingLease."""
     lease = client.grant(100).ID
     before = client.put(prefix + b"k").header.revision
     for op, refusal in (
@@ -298,7 +302,7 @@ def test_what_fails_on_the_chosen_path_fails_all_and_leaves_no_trace(client: Cli
     assert list(client.time_to_live(lease, keys=True).keys) == []
 
 
-def test_transactions_that_only_read_are_checked_as_others(client: Client, prefix: bytes) -> None:
+def test_read_only_transactions_are_validated_like_others(client: Client, prefix: bytes) -> None:
     revision = client.put(prefix + b"k", b"1").header.revision
     client.put(prefix + b"k", b"2")
     for serializable in (False, True):
@@ -310,7 +314,7 @@ def test_transactions_that_only_read_are_checked_as_others(client: Client, prefi
     assert refused_txn(client, [range_op(prefix + b"k", revision=-2)]) == COMPACTED
 
 
-def test_a_put_after_a_delete_in_another_transaction_begins_a_new_life(client: Client, prefix: bytes) -> None:
+def test_a_put_after_a_delete_in_an_earlier_transaction_starts_at_version_one(client: Client, prefix: bytes) -> None:
     client.put(prefix + b"k")
     client.txn(success=[delete_op(prefix + b"k")])
     answer = client.txn(
@@ -321,7 +325,7 @@ def test_a_put_after_a_delete_in_another_transaction_begins_a_new_life(client: C
 
 
 def test_a_range_below_the_compacted_revision_fails_the_transaction(fresh: Client) -> None:
-    """#18667: members must not differ over it."""
+    """Members must not diverge over such a transaction (etcd issue 18667)."""
     for _ in range(4):
         fresh.put(b"k")
     fresh.compact(4)

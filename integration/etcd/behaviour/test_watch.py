@@ -1,4 +1,4 @@
-"""Watches (docs/etcd-api.md#watches)."""
+"""Tests the Watch service (docs/etcd-api.md#watches)."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ LIMIT_BYTES = 1_572_864 + 524_288
 
 
 def collect(watch: Watch, count: int) -> list[tuple[int, str, bytes, int]]:
-    """So many events at least: watch id, kind, key, revision."""
-    heard: list[tuple[int, str, bytes, int]] = []
-    while len(heard) < count:
+    """Reads at least `count` events and returns each as (watch id, kind, key, revision)."""
+    received: list[tuple[int, str, bytes, int]] = []
+    while len(received) < count:
         response = watch.next()
         for event in response.events:
             assert event.kv.mod_revision <= response.header.revision
-            heard.append((response.watch_id, "delete" if event.type else "put", event.kv.key, event.kv.mod_revision))
-    return heard
+            received.append((response.watch_id, "delete" if event.type else "put", event.kv.key, event.kv.mod_revision))
+    return received
 
 
-def test_a_watcher_hears_of_what_comes_after_it(client: Client, prefix: bytes) -> None:
-    """V3WatchFromCurrentRevision."""
+def test_a_watcher_receives_the_changes_made_after_its_creation(client: Client, prefix: bytes) -> None:
+    """See etcd's V3WatchFromCurrentRevision."""
     client.put(prefix + b"k")
     watch = client.watch()
     created = watch.create(R(key=prefix + b"k"))
@@ -46,7 +46,7 @@ def test_a_watcher_hears_of_what_comes_after_it(client: Client, prefix: bytes) -
 
 
 @pytest.mark.parametrize(
-    ("key", "end", "heard"),
+    ("key", "end", "expected"),
     [
         (b"b", b"", [b"b"]),
         (b"b", b"d", [b"b", b"c"]),
@@ -55,8 +55,8 @@ def test_a_watcher_hears_of_what_comes_after_it(client: Client, prefix: bytes) -
     ],
 )
 @pytest.mark.parametrize("is_synced", [True, False])
-def test_intervals_are_those_of_a_range(
-    client: Client, prefix: bytes, key: bytes, end: bytes, heard: list[bytes], is_synced: bool
+def test_a_watcher_receives_only_the_events_in_its_interval(
+    client: Client, prefix: bytes, key: bytes, end: bytes, expected: list[bytes], is_synced: bool
 ) -> None:
     watch = client.watch()
     request = R(key=prefix + key, range_end=prefix + end if end else b"")
@@ -68,12 +68,12 @@ def test_intervals_are_those_of_a_range(
         client.put(prefix + name)
     if not is_synced:
         watch.create(request)
-    assert [name for _, _, name, _ in collect(watch, len(heard))] == [prefix + name for name in heard]
+    assert [name for _, _, name, _ in collect(watch, len(expected))] == [prefix + name for name in expected]
     assert watch.is_silent()
 
 
 def test_an_empty_key_is_the_zero_byte(fresh: Client) -> None:
-    """V3WatchEmptyKey."""
+    """See etcd's V3WatchEmptyKey."""
     watch = fresh.watch()
     watch.create(R(key=b""))
     watch.create(R(key=b"", range_end=b"\0"))
@@ -82,8 +82,8 @@ def test_an_empty_key_is_the_zero_byte(fresh: Client) -> None:
     assert sorted(collect(watch, 3)) == [(0, "put", b"\0", 3), (1, "put", b"\0", 3), (1, "put", b"a", 2)]
 
 
-def test_a_start_in_the_future_is_waited_for(client: Client, prefix: bytes) -> None:
-    """V3WatchFutureRevision."""
+def test_a_watcher_with_a_future_start_revision_waits_for_it(client: Client, prefix: bytes) -> None:
+    """See etcd's V3WatchFutureRevision."""
     watch = client.watch()
     start = client.revision() + 4
     watch.create(R(key=prefix + b"k", start_revision=start))
@@ -101,7 +101,7 @@ def test_a_start_in_the_future_is_waited_for(client: Client, prefix: bytes) -> N
         (R(key=b"b", watch_id=9), "mvcc: duplicate watch ID provided on the WatchStream"),
     ],
 )
-def test_what_cannot_be_watched_is_created_and_cancelled(client: Client, request_: R, reason: str) -> None:
+def test_an_invalid_watch_is_created_and_cancelled_in_one_response(client: Client, request_: R, reason: str) -> None:
     watch = client.watch()
     assert watch.create(R(key=b"a", watch_id=9)).watch_id == 9
     answer = watch.create(request_)
@@ -109,14 +109,14 @@ def test_what_cannot_be_watched_is_created_and_cancelled(client: Client, request
     assert answer.header.revision > 0
 
 
-def test_ids_are_counted_or_chosen(client: Client) -> None:
+def test_watch_ids_are_sequential_unless_the_client_chooses_them(client: Client) -> None:
     watch = client.watch()
     asked = [0, 0, 2, 0, 0, -7, 0]
     assert [watch.create(R(key=b"k", watch_id=watch_id)).watch_id for watch_id in asked] == [0, 1, 2, 3, 4, -7, 5]
 
 
-def test_a_cancelled_watcher_hears_nothing_more(client: Client, prefix: bytes) -> None:
-    """V3WatchCancelSynced, CancelUnsynced, Cancellation."""
+def test_a_cancelled_watcher_receives_no_more_events(client: Client, prefix: bytes) -> None:
+    """See etcd's V3WatchCancelSynced, CancelUnsynced, Cancellation."""
     for start in (0, 1):
         watch = client.watch()
         none = prefix + b"none%d" % start
@@ -132,13 +132,13 @@ def test_a_cancelled_watcher_hears_nothing_more(client: Client, prefix: bytes) -
         client.put(prefix + b"k")
         assert [key for _, _, key, _ in collect(watch, 1)] == [prefix + b"k"]
         assert watch.is_silent()
-        # The id of a cancelled watcher is not given again.
+        # The id of a cancelled watcher is not reused.
         assert watch.create(R(key=prefix + b"k")).watch_id == 2
 
 
 @pytest.mark.parametrize("is_synced", [True, False])
 def test_many_watchers_on_one_stream_each_get_their_events(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """V3WatchMultipleWatchersSynced and Unsynced."""
+    """See etcd's V3WatchMultipleWatchersSynced and Unsynced."""
     watch = client.watch()
     start = client.revision() + 1
     requests = [R(key=prefix + b"k", start_revision=start) for _ in range(5)]
@@ -148,24 +148,24 @@ def test_many_watchers_on_one_stream_each_get_their_events(client: Client, prefi
     for request in requests:
         watch.ask(request)
     created: set[int] = set()
-    heard: list[int] = []
+    received: list[int] = []
     if is_synced:
         while len(created) < 6:
             created.add(watch.next().watch_id)
         revision = client.put(prefix + b"k").header.revision
-    while len(heard) < 6:
+    while len(received) < 6:
         response = watch.next()
         if response.created:
             created.add(response.watch_id)
             continue
         assert response.watch_id in created
-        heard += [response.watch_id for event in response.events if event.kv.mod_revision == revision]
-    assert sorted(heard) == [0, 1, 2, 3, 4, 5]
+        received += [response.watch_id for event in response.events if event.kv.mod_revision == revision]
+    assert sorted(received) == [0, 1, 2, 3, 4, 5]
 
 
 @pytest.mark.parametrize("is_synced", [True, False])
-def test_all_of_a_revision_comes_in_one_response(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """V3WatchMultipleEventsTxnSynced and Unsynced."""
+def test_all_events_of_a_revision_arrive_in_one_response(client: Client, prefix: bytes, is_synced: bool) -> None:
+    """See etcd's V3WatchMultipleEventsTxnSynced and Unsynced."""
     watch = client.watch()
     request = R(key=prefix, range_end=prefix + b"\xff", start_revision=client.revision() + 1)
     if is_synced:
@@ -175,17 +175,17 @@ def test_all_of_a_revision_comes_in_one_response(client: Client, prefix: bytes, 
     if not is_synced:
         watch.create(request)
     revisions: list[set[int]] = []
-    heard: list[tuple[int, bytes]] = []
-    while len(heard) < 9:
+    received: list[tuple[int, bytes]] = []
+    while len(received) < 9:
         response = watch.next()
         revisions.append({event.kv.mod_revision for event in response.events})
-        heard += [(event.type, event.kv.key.removeprefix(prefix)) for event in response.events]
-    assert heard == [(0, b"%d" % number) for number in range(5)] + [(1, b"2"), (0, b"7"), (1, b"3"), (1, b"4")]
+        received += [(event.type, event.kv.key.removeprefix(prefix)) for event in response.events]
+    assert received == [(0, b"%d" % number) for number in range(5)] + [(1, b"2"), (0, b"7"), (1, b"3"), (1, b"4")]
     assert all(not one & other for at, one in enumerate(revisions) for other in revisions[at + 1 :])
 
 
-def test_history_and_present_come_in_order_without_gap(client: Client, prefix: bytes) -> None:
-    """V3WatchCurrentPutOverlap, MultipleEventsPutUnsynced."""
+def test_past_and_live_events_arrive_in_order_without_a_gap(client: Client, prefix: bytes) -> None:
+    """See etcd's V3WatchCurrentPutOverlap, MultipleEventsPutUnsynced."""
     revisions = [client.put(prefix + b"k").header.revision for _ in range(50)]
     watches = [client.watch() for _ in range(3)]
     for at, watch in enumerate(watches):
@@ -196,20 +196,20 @@ def test_history_and_present_come_in_order_without_gap(client: Client, prefix: b
         assert [revision for _, _, _, revision in collect(watch, len(expected))] == expected
 
 
-def test_more_history_than_a_batch_is_caught_up(client: Client, prefix: bytes) -> None:
+def test_a_watcher_catches_up_on_more_history_than_one_batch(client: Client, prefix: bytes) -> None:
     first = client.put(prefix + b"0").header.revision
     for at in range(0, 2500, 100):
         calls = [client.put(prefix + b"%d" % (at + number)) for number in range(100)]
         assert calls
     watch = client.watch()
     watch.create(R(key=prefix, range_end=prefix + b"\xff", start_revision=first))
-    heard = [revision for _, _, _, revision in collect(watch, 2501)]
-    assert heard == list(range(first, first + 2501))
+    received = [revision for _, _, _, revision in collect(watch, 2501)]
+    assert received == list(range(first, first + 2501))
 
 
 @pytest.mark.parametrize("is_synced", [True, False])
 def test_filters_drop_kinds_of_events(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """V3WatchWithFilter."""
+    """See etcd's V3WatchWithFilter."""
     watch = client.watch()
     start = client.revision() + 1
     requests = [
@@ -224,13 +224,13 @@ def test_filters_drop_kinds_of_events(client: Client, prefix: bytes, is_synced: 
     if not is_synced:
         for request in requests:
             watch.ask(request)
-    heard = sorted((watch_id, kind) for watch_id, kind, _, _ in collect(watch, 2))
-    assert heard == [(0, "delete"), (1, "put")]
+    received = sorted((watch_id, kind) for watch_id, kind, _, _ in collect(watch, 2))
+    assert received == [(0, "delete"), (1, "put")]
 
 
 @pytest.mark.parametrize("is_synced", [True, False])
-def test_previous_pairs_come_to_those_who_asked(client: Client, prefix: bytes, is_synced: bool) -> None:
-    """V3WatchWithPrevKV, WatchMixedPrevKVOnSameKeySeparateStreams."""
+def test_only_watchers_with_prev_kv_get_previous_pairs(client: Client, prefix: bytes, is_synced: bool) -> None:
+    """See etcd's V3WatchWithPrevKV, WatchMixedPrevKVOnSameKeySeparateStreams."""
     key = prefix + b"k"
     with_it, without = client.watch(), client.watch()
     start = client.revision() + 1
@@ -250,8 +250,8 @@ def test_previous_pairs_come_to_those_who_asked(client: Client, prefix: bytes, i
     assert not any(event.HasField("prev_kv") for event in without.raw_events(4))
 
 
-def test_progress_on_demand_is_one_answer_for_all_watchers(client: Client, prefix: bytes) -> None:
-    """WatchRequestProgress."""
+def test_a_progress_request_gets_one_response_for_all_watchers(client: Client, prefix: bytes) -> None:
+    """See etcd's WatchRequestProgress."""
     watch = client.watch()
     watch.ask_progress()
     assert watch.is_silent()
@@ -268,26 +268,26 @@ def test_progress_on_demand_is_one_answer_for_all_watchers(client: Client, prefi
 
 
 def test_progress_does_not_overtake_events(client: Client, prefix: bytes) -> None:
-    """V3WatchProgressWaitsForSync, #15220."""
+    """See etcd's V3WatchProgressWaitsForSync and etcd issue 15220."""
     watch = client.watch()
     first = client.put(prefix + b"k").header.revision
     for _ in range(300):
         client.put(prefix + b"k")
     watch.ask(R(key=prefix + b"k", start_revision=first))
-    heard = first - 1
+    received = first - 1
     last = first + 300
-    while heard < last:
+    while received < last:
         watch.ask_progress()
         response = watch.next()
         if response.watch_id == -1:
-            assert response.header.revision <= heard or response.header.revision == last == heard
+            assert response.header.revision <= received or response.header.revision == last == received
         for event in response.events:
-            assert event.kv.mod_revision == heard + 1
-            heard = event.kv.mod_revision
+            assert event.kv.mod_revision == received + 1
+            received = event.kv.mod_revision
 
 
-def test_quiet_watchers_are_told_the_revision_by_time(client: Client, prefix: bytes) -> None:
-    """WatchWithProgressNotify, ConfigurableWatchProgressNotifyInterval: the server's is 300 ms."""
+def test_idle_watchers_get_periodic_progress_notifications(client: Client, prefix: bytes) -> None:
+    """See etcd's WatchWithProgressNotify and ConfigurableWatchProgressNotifyInterval. The interval is 300 ms."""
     watch = client.watch()
     watch.create(R(key=prefix + b"k", watch_id=4, progress_notify=True))
     watch.create(R(key=prefix + b"k"))
@@ -300,8 +300,8 @@ def test_quiet_watchers_are_told_the_revision_by_time(client: Client, prefix: by
     assert watch.next().watch_id == 4
 
 
-def test_large_responses_are_cut_for_those_who_asked(client: Client, prefix: bytes) -> None:
-    """WatchFragmentEnable, WatchFragmentDisable."""
+def test_large_responses_are_fragmented_on_request(client: Client, prefix: bytes) -> None:
+    """See etcd's WatchFragmentEnable, WatchFragmentDisable."""
     value = b"x" * 1_000_000
     first = client.revision() + 1
     for number in range(5):
@@ -317,8 +317,8 @@ def test_large_responses_are_cut_for_those_who_asked(client: Client, prefix: byt
         assert responses == ([(True, 2), (True, 2), (False, 1)] if fragment else [(False, 5)])
 
 
-def test_watches_at_and_below_the_compacted_revision(fresh: Client) -> None:
-    """WatchCompactRevision, WatchResumeCompacted."""
+def test_a_watch_may_start_at_the_compacted_revision_but_not_below_it(fresh: Client) -> None:
+    """See etcd's WatchCompactRevision, WatchResumeCompacted."""
     for number in range(9):
         fresh.put(b"k", b"%d" % number)
     fresh.compact(6)
@@ -332,8 +332,8 @@ def test_watches_at_and_below_the_compacted_revision(fresh: Client) -> None:
     assert [revision for _, _, _, revision in collect(watch, 5)] == [6, 7, 8, 9, 10]
 
 
-def test_a_delete_at_the_compacted_revision_is_still_told(fresh: Client) -> None:
-    """#18089, #19179."""
+def test_a_delete_at_the_compacted_revision_is_still_delivered(fresh: Client) -> None:
+    """See etcd issues 18089 and 19179."""
     fresh.put(b"k")
     deleted = fresh.delete(b"k").header.revision
     fresh.put(b"x")
@@ -344,7 +344,7 @@ def test_a_delete_at_the_compacted_revision_is_still_told(fresh: Client) -> None
 
 
 def test_a_synced_watcher_survives_compaction(fresh: Client) -> None:
-    """WatchNoEventLossOnCompact."""
+    """See etcd's WatchNoEventLossOnCompact."""
     watch = fresh.watch()
     watch.create(R(key=b"k"))
     for _ in range(5):
@@ -353,8 +353,8 @@ def test_a_synced_watcher_survives_compaction(fresh: Client) -> None:
     assert [revision for _, _, _, revision in collect(watch, 5)] == [2, 3, 4, 5, 6]
 
 
-def test_streams_are_resumed_after_a_restart(etcd: EtcdServer) -> None:
-    """V3WatchProgressOnMemberRestart; the history is in the store, not in the process."""
+def test_a_watch_resumes_from_stored_history_after_a_restart(etcd: EtcdServer) -> None:
+    """See etcd's V3WatchProgressOnMemberRestart."""
     client = Client(etcd)
     watch = client.watch()
     watch.create(R(key=b"k"))
@@ -374,7 +374,7 @@ def test_streams_are_resumed_after_a_restart(etcd: EtcdServer) -> None:
     client.close()
 
 
-def test_a_half_closed_stream_is_told_on(client: Client, prefix: bytes) -> None:
+def test_a_half_closed_stream_still_receives_events(client: Client, prefix: bytes) -> None:
     watch = client.watch()
     watch.create(R(key=prefix + b"k"))
     watch.done_writing()
@@ -383,15 +383,15 @@ def test_a_half_closed_stream_is_told_on(client: Client, prefix: bytes) -> None:
     assert collect(watch, 1)
 
 
-def test_a_client_that_wants_a_leader_is_served_by_one(client: Client, prefix: bytes) -> None:
-    """GRPCStreamRequireLeader, the half of it that one member can show."""
+def test_a_stream_that_requires_a_leader_is_served(client: Client, prefix: bytes) -> None:
+    """The part of etcd's GRPCStreamRequireLeader that applies to a single member."""
     watch = client.watch([("hasleader", "true")])
     watch.create(R(key=prefix + b"k"))
     client.put(prefix + b"k")
     assert collect(watch, 1)
 
 
-def test_a_thousand_watchers_on_one_stream(client: Client, prefix: bytes) -> None:
+def test_one_stream_serves_a_thousand_watchers(client: Client, prefix: bytes) -> None:
     watch = client.watch()
     for number in range(1000):
         watch.ask(R(key=prefix + b"%03d" % (number % 500), range_end=prefix + b"%03d~" % (number % 500)))

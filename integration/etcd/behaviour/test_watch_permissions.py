@@ -1,4 +1,4 @@
-"""A watcher hears of what its user may read, and of nothing else. Advisories of 2026 are among what is asked here."""
+"""Tests that a user can watch only the keys that it may read. Some cases come from etcd's 2026 security advisories."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ DENIED = "rpc error: code = PermissionDenied desc = etcdserver: permission denie
 
 
 def _enable_auth(client: Client) -> tuple[tuple[str, str], ...]:
-    """The metadata of a user who may read the key `m` and [p, s), and nothing else."""
+    """Enables authentication and returns the metadata of a user who may read only the key `m` and [p, s)."""
     for name in ("root", "u"):
         client.call(AUTH + "UserAdd", pb.AuthUserAddRequest(name=name, password=name), pb.AuthUserAddResponse)
         client.call(AUTH + "RoleAdd", pb.AuthRoleAddRequest(name=name), pb.AuthRoleAddResponse)
@@ -26,7 +26,7 @@ def _enable_auth(client: Client) -> tuple[tuple[str, str], ...]:
     return (("token", client.call(AUTH + "Authenticate", login, pb.AuthenticateResponse).token),)
 
 
-def test_a_watch_that_reaches_beyond_what_may_be_read_is_refused(fresh: Client) -> None:
+def test_a_watch_beyond_the_readable_keys_is_refused(fresh: Client) -> None:
     metadata = _enable_auth(fresh)
     watch = fresh.watch(metadata)
     for key, end in (

@@ -1,1 +1,1 @@
-"""The client of `etcdcore.client`: one suite over the channel in this process, over gRPC to ours, and to real etcd."""
+"""Tests `etcdcore.client` in process, over gRPC against etcdcore, and over gRPC against the real etcd."""

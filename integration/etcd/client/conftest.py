@@ -1,4 +1,4 @@
-"""`play` runs a story, an async function of a client, once for each way to a server."""
+"""Provides `play`, which runs a scenario (an async function of a client) once for each transport and server."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -14,27 +14,30 @@ from integration.peers.etcd import TARGETS, target_names
 
 IN_PROCESS = "in-process"
 OVER_HTTP2 = " over connections of our own"
-Story = Callable[[Client], Awaitable[None]]
-Play = Callable[[Story], None]
-STORY_TIMEOUT_S = 120
+Scenario = Callable[[Client], Awaitable[None]]
+Play = Callable[[Scenario], None]
+SCENARIO_TIMEOUT_S = 120
 
 
 @asynccontextmanager
 async def embedded(folder: Path) -> AsyncIterator[Client]:
-    """A client of a server in this process that listens nowhere."""
+    """Yields a client of an in-process server that has no client listener."""
     async with start_etcd(ServerConfig(data_dir=str(folder), listen_client_urls=())) as etcd:
         yield etcd.client
 
 
-def ways() -> list[str]:
+def transports() -> list[str]:
     return [IN_PROCESS, *target_names(), *[name + OVER_HTTP2 for name in target_names()]]
 
 
-@pytest.fixture(scope="session", params=ways())
-def way(
+@pytest.fixture(scope="session", params=transports())
+def open_client(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Callable[[Path], AbstractAsyncContextManager[Client]]]:
-    """What gives a client of a server that is there for all stories, who keep to keys of their own; or of a new one."""
+    """Yields a function that opens a client.
+
+    In process, each scenario gets a new server. Otherwise all scenarios share one server and use separate keys.
+    """
     if request.param == IN_PROCESS:
         yield embedded
         return
@@ -47,8 +50,8 @@ def way(
 
 
 async def until_renewed(client: Client, lease_id: int) -> None:
-    """Until a lease has more time left than a moment before."""
-    async with asyncio.timeout(STORY_TIMEOUT_S):
+    """Waits until the remaining TTL of a lease increases."""
+    async with asyncio.timeout(SCENARIO_TIMEOUT_S):
         left_s = (await client.lease_time_to_live(lease_id)).TTL
         while (now_s := (await client.lease_time_to_live(lease_id)).TTL) <= left_s:
             left_s = now_s
@@ -56,11 +59,11 @@ async def until_renewed(client: Client, lease_id: int) -> None:
 
 
 @pytest.fixture
-def play(way: Callable[[Path], AbstractAsyncContextManager[Client]], tmp_path: Path) -> Play:
-    def run(story: Story) -> None:
+def play(open_client: Callable[[Path], AbstractAsyncContextManager[Client]], tmp_path: Path) -> Play:
+    def run(scenario: Scenario) -> None:
         async def act() -> None:
-            async with asyncio.timeout(STORY_TIMEOUT_S), way(tmp_path) as ready:
-                await story(ready)
+            async with asyncio.timeout(SCENARIO_TIMEOUT_S), open_client(tmp_path) as ready:
+                await scenario(ready)
 
         asyncio.run(act())
 

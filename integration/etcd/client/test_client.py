@@ -1,4 +1,4 @@
-"""What the client offers does on every channel what it says; the same stories run against real etcd."""
+"""Tests the client's API on every transport, against etcdcore and against the real etcd."""
 
 import asyncio
 import uuid
@@ -11,37 +11,37 @@ from etcdcore.errors import KeyNotProvided, LeaseNotFound, RevisionCompacted, Re
 from integration.etcd.client.conftest import Play, until_renewed
 
 
-def _room() -> str:
-    """A prefix that no other story uses."""
+def _unique_prefix() -> str:
+    """Returns a key prefix that no other test uses."""
     return f"{uuid.uuid4().hex}/"
 
 
 def test_put_get_and_delete_answer_with_revisions_and_pairs(play: Play) -> None:
-    async def story(client: Client) -> None:
-        room = _room()
-        first = await client.put(room + "a", b"\x00\xff")
-        second = await client.put(room + "a", "2", prev_kv=True)
+    async def scenario(client: Client) -> None:
+        prefix = _unique_prefix()
+        first = await client.put(prefix + "a", b"\x00\xff")
+        second = await client.put(prefix + "a", "2", prev_kv=True)
         assert second.header.revision == first.header.revision + 1
         assert second.prev_kv.value == b"\x00\xff"
         for number in range(5):
-            await client.put(f"{room}b{number}", str(number))
-        found = await client.get(room, prefix=True, limit=2, sort_order="DESCEND")
-        assert [pair.key.decode() for pair in found.kvs] == [room + "b4", room + "b3"]
+            await client.put(f"{prefix}b{number}", str(number))
+        found = await client.get(prefix, prefix=True, limit=2, sort_order="DESCEND")
+        assert [pair.key.decode() for pair in found.kvs] == [prefix + "b4", prefix + "b3"]
         assert (found.count, found.more) == (6, True)
-        old = (await client.get(room + "a", revision=first.header.revision)).kvs[0]
+        old = (await client.get(prefix + "a", revision=first.header.revision)).kvs[0]
         assert (old.value, old.version) == (b"\x00\xff", 1)
-        assert (await client.get(room + "b3", from_key=True, count_only=True)).count >= 2
-        assert (await client.get(room + "b1", range_end=room + "b3", keys_only=True)).kvs[0].value == b""
-        gone = await client.delete(room + "b", prefix=True, prev_kv=True)
+        assert (await client.get(prefix + "b3", from_key=True, count_only=True)).count >= 2
+        assert (await client.get(prefix + "b1", range_end=prefix + "b3", keys_only=True)).kvs[0].value == b""
+        gone = await client.delete(prefix + "b", prefix=True, prev_kv=True)
         assert gone.deleted == 5 and gone.prev_kvs[4].value == b"4"
-        assert (await client.get(room, prefix=True)).count == 1
+        assert (await client.get(prefix, prefix=True)).count == 1
 
-    play(story)
+    play(scenario)
 
 
 def test_a_transaction_takes_the_branch_that_its_compares_choose(play: Play) -> None:
-    async def story(client: Client) -> None:
-        key = _room() + "k"
+    async def scenario(client: Client) -> None:
+        key = _unique_prefix() + "k"
         created = await client.txn([version(key, "==", 0)], [put(key, "1")], [get(key)])
         assert created.succeeded
         revision = created.header.revision
@@ -56,11 +56,11 @@ def test_a_transaction_takes_the_branch_that_its_compares_choose(play: Play) -> 
         assert nested.responses[1].response_txn.responses[0].response_range.kvs[0].value == b"2"
         assert nested.responses[2].response_delete_range.deleted == 0
 
-    play(story)
+    play(scenario)
 
 
 def test_a_refusal_is_an_error_with_etcds_text_and_code(play: Play) -> None:
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         for call, kind in (
             (client.put("", "x"), KeyNotProvided),
             (client.put("k", "x", lease=4711), LeaseNotFound),
@@ -71,16 +71,16 @@ def test_a_refusal_is_an_error_with_etcds_text_and_code(play: Play) -> None:
             assert caught.value.is_(kind)
             assert caught.value.code == kind.grpc_code
 
-    play(story)
+    play(scenario)
 
 
 def test_a_watch_sees_every_change_after_it_was_entered(play: Play) -> None:
-    async def story(client: Client) -> None:
-        room = _room()
-        async with client.watch(room, prefix=True, prev_kv=True) as watch:
-            await client.put(room + "a", "1")
-            await client.put(room + "a", "2")
-            await client.delete(room + "a")
+    async def scenario(client: Client) -> None:
+        prefix = _unique_prefix()
+        async with client.watch(prefix, prefix=True, prev_kv=True) as watch:
+            await client.put(prefix + "a", "1")
+            await client.put(prefix + "a", "2")
+            await client.delete(prefix + "a")
             seen = []
             async for response in watch:
                 seen += [(event.type, event.kv.value, event.prev_kv.value) for event in response.events]
@@ -88,15 +88,15 @@ def test_a_watch_sees_every_change_after_it_was_entered(play: Play) -> None:
                     break
         assert seen == [(0, b"1", b""), (0, b"2", b"1"), (1, b"", b"2")]
 
-    play(story)
+    play(scenario)
 
 
-def test_a_watch_from_a_revision_sees_what_was_before_and_stops_when_closed(play: Play) -> None:
-    async def story(client: Client) -> None:
-        room = _room()
-        first = (await client.put(room + "a", "1")).header.revision
-        await client.put(room + "b", "2")
-        async with client.watch(room, prefix=True, start_revision=first, filters=["NODELETE"]) as watch:
+def test_a_watch_from_a_revision_sees_past_events_and_stops_when_closed(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        prefix = _unique_prefix()
+        first = (await client.put(prefix + "a", "1")).header.revision
+        await client.put(prefix + "b", "2")
+        async with client.watch(prefix, prefix=True, start_revision=first, filters=["NODELETE"]) as watch:
             values = [event.kv.value for event in (await anext(watch)).events]
             while len(values) < 2:
                 values += [event.kv.value for event in (await anext(watch)).events]
@@ -104,52 +104,52 @@ def test_a_watch_from_a_revision_sees_what_was_before_and_stops_when_closed(play
             watch.close()
             assert [response async for response in watch] == []
 
-    play(story)
+    play(scenario)
 
 
-def test_a_watch_whose_history_is_gone_says_from_where_it_can_go_on(play: Play) -> None:
-    async def story(client: Client) -> None:
-        room = _room()
-        first = (await client.put(room + "a", "1")).header.revision
-        last = (await client.put(room + "a", "2")).header.revision
+def test_a_watch_of_compacted_history_raises_with_the_compacted_revision(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        prefix = _unique_prefix()
+        first = (await client.put(prefix + "a", "1")).header.revision
+        last = (await client.put(prefix + "a", "2")).header.revision
         await client.compact(last)
         with pytest.raises(WatchCompacted) as caught:
-            async with client.watch(room, prefix=True, start_revision=first) as watch:
+            async with client.watch(prefix, prefix=True, start_revision=first) as watch:
                 await anext(watch)
         assert caught.value.compact_revision == last
         with pytest.raises(EtcdError) as refused:
-            await client.get(room + "a", revision=first)
+            await client.get(prefix + "a", revision=first)
         assert refused.value.is_(RevisionCompacted)
 
-    play(story)
+    play(scenario)
 
 
-def test_progress_on_request_comes_when_all_is_seen(play: Play) -> None:
-    async def story(client: Client) -> None:
-        room = _room()
-        async with client.watch(room, prefix=True) as watch:
-            revision = (await client.put(room + "other", "")).header.revision
+def test_requested_progress_arrives_after_all_events(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        prefix = _unique_prefix()
+        async with client.watch(prefix, prefix=True) as watch:
+            revision = (await client.put(prefix + "other", "")).header.revision
             while not (response := await anext(watch)).events:
                 pass
             await watch.request_progress()
             response = await anext(watch)
             assert not response.events and response.header.revision >= revision
 
-    play(story)
+    play(scenario)
 
 
 def test_many_tasks_may_ask_one_watch_for_progress_at_once(play: Play) -> None:
-    async def story(client: Client) -> None:
-        async with client.watch(_room()) as watch:
+    async def scenario(client: Client) -> None:
+        async with client.watch(_unique_prefix()) as watch:
             await asyncio.gather(*[watch.request_progress() for _ in range(50)])
             assert not (await anext(watch)).events
 
-    play(story)
+    play(scenario)
 
 
-def test_a_lease_takes_its_keys_along_and_is_kept_while_somebody_keeps_it(play: Play) -> None:
-    async def story(client: Client) -> None:
-        key = _room() + "k"
+def test_a_lease_is_renewed_inside_its_block_and_revoked_with_its_keys_afterwards(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        key = _unique_prefix() + "k"
         async with client.lease(12) as kept:
             await client.put(key, "x", lease=kept.lease_id)
             await until_renewed(client, kept.lease_id)
@@ -161,22 +161,22 @@ def test_a_lease_takes_its_keys_along_and_is_kept_while_somebody_keeps_it(play: 
         with pytest.raises(LeaseLost):
             await client.lease_keep_alive_once(kept.lease_id)
 
-    play(story)
+    play(scenario)
 
 
-def test_losing_a_kept_lease_cancels_the_body_that_relies_on_it(play: Play) -> None:
-    async def story(client: Client) -> None:
+def test_losing_a_lease_cancels_the_block_that_holds_it(play: Play) -> None:
+    async def scenario(client: Client) -> None:
         with pytest.raises(LeaseLost):
             async with client.lease(2) as kept:
                 await client.lease_revoke(kept.lease_id)
                 await asyncio.sleep(30)
 
-    play(story)
+    play(scenario)
 
 
-def test_a_lock_is_held_by_one_at_a_time(play: Play) -> None:
-    async def story(client: Client) -> None:
-        name = _room() + "lock"
+def test_a_lock_has_one_holder_at_a_time(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        name = _unique_prefix() + "lock"
         inside: list[int] = []
         order: list[int] = []
 
@@ -195,12 +195,12 @@ def test_a_lock_is_held_by_one_at_a_time(play: Play) -> None:
         assert sorted(order) == [0, 1, 2, 3]
         assert (await client.get(name, prefix=True)).count == 0
 
-    play(story)
+    play(scenario)
 
 
-def test_an_election_has_one_leader_whom_everybody_sees(play: Play) -> None:
-    async def story(client: Client) -> None:
-        election = client.election(_room() + "office")
+def test_an_election_has_one_leader_that_observers_see(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        election = client.election(_unique_prefix() + "office")
         with pytest.raises(EtcdError, match="election: no leader"):
             await election.leader()
         async with client.lease(10) as first, client.lease(10) as second:
@@ -216,12 +216,12 @@ def test_an_election_has_one_leader_whom_everybody_sees(play: Play) -> None:
                 assert (await anext(seen)).value == b"bob"
                 await seen.aclose()
 
-    play(story)
+    play(scenario)
 
 
-def test_the_member_tells_of_itself(play: Play) -> None:
-    async def story(client: Client) -> None:
-        await client.put(_room(), "x")
+def test_the_member_reports_its_status_members_hash_and_alarms(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        await client.put(_unique_prefix(), "x")
         status = await client.maintenance.status()
         assert status.version.startswith("3.6.") and status.leader == status.header.member_id
         members = await client.members.list()
@@ -231,23 +231,23 @@ def test_the_member_tells_of_itself(play: Play) -> None:
         assert not (await client.maintenance.alarms()).alarms
         await client.maintenance.defragment()
 
-    play(story)
+    play(scenario)
 
 
 def test_a_snapshot_ends_with_its_digest(play: Play) -> None:
     import hashlib
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         data = b"".join([piece async for piece in client.maintenance.snapshot()])
         assert len(data) % 512 == 32
         assert hashlib.sha256(data[:-32]).digest() == data[-32:]
 
-    play(story)
+    play(scenario)
 
 
-def test_a_deadline_is_kept(play: Play) -> None:
-    async def story(client: Client) -> None:
-        name = _room() + "lock"
+def test_a_call_fails_when_its_deadline_passes(play: Play) -> None:
+    async def scenario(client: Client) -> None:
+        name = _unique_prefix() + "lock"
         async with client.lease(20) as first, client.lease(20) as second:
             election = client.election(name)
             await election.campaign("a", first.lease_id)
@@ -255,4 +255,4 @@ def test_a_deadline_is_kept(play: Play) -> None:
                 await election.campaign("b", second.lease_id, timeout_s=0.3)
             assert caught.value.code == 4
 
-    play(story)
+    play(scenario)

@@ -1,4 +1,4 @@
-"""A server inside of a program: any loop, several at once, failures that surface, an end that may come twice."""
+"""Tests the embedded server: event loops, several servers in one process, error propagation and shutdown."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -18,7 +18,7 @@ RUNNERS: dict[str, Callable[[Coroutine[object, object, None]], None]] = {"asynci
 
 @pytest.mark.parametrize("loop", list(RUNNERS))
 def test_in_process_and_remote_clients_see_one_store_on_any_loop(loop: str, tmp_path: Path) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         config = ServerConfig(data_dir=str(tmp_path), listen_client_urls=ANY_PORT)
         async with start_etcd(config) as etcd, connect(etcd.client_urls) as remote:
             await etcd.client.put("a", "1")
@@ -27,11 +27,11 @@ def test_in_process_and_remote_clients_see_one_store_on_any_loop(loop: str, tmp_
                 await remote.put("b", "2")
                 assert (await anext(watch)).events[0].kv.value == b"2"
 
-    RUNNERS[loop](story())
+    RUNNERS[loop](scenario())
 
 
-def test_several_servers_live_in_one_process_each_with_its_own_data(tmp_path: Path) -> None:
-    async def story() -> None:
+def test_several_servers_in_one_process_have_separate_data(tmp_path: Path) -> None:
+    async def scenario() -> None:
         configs = [ServerConfig(data_dir=str(tmp_path / name), listen_client_urls=ANY_PORT) for name in "abc"]
         async with start_etcd(configs[0]) as a, start_etcd(configs[1]) as b, start_etcd(configs[2]) as c:
             assert len({a.client_urls, b.client_urls, c.client_urls}) == 3
@@ -39,10 +39,10 @@ def test_several_servers_live_in_one_process_each_with_its_own_data(tmp_path: Pa
                 await etcd.client.put("k", value)
             assert [(await one.client.get("k")).kvs[0].value for one in (a, b, c)] == [b"1", b"2", b"3"]
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
-def test_closing_twice_is_closing_once_and_what_was_written_is_there_again(tmp_path: Path) -> None:
+def test_closing_twice_is_harmless_and_the_data_survives(tmp_path: Path) -> None:
     config = ServerConfig(data_dir=str(tmp_path), listen_client_urls=())
 
     async def first() -> None:
@@ -62,7 +62,7 @@ def test_closing_twice_is_closing_once_and_what_was_written_is_there_again(tmp_p
 
 
 def test_a_start_that_fails_raises_the_reason_and_leaves_nothing_behind(tmp_path: Path) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         config = ServerConfig(data_dir=str(tmp_path / "a"), listen_client_urls=ANY_PORT)
         async with start_etcd(config) as etcd:
             with pytest.raises(StartError, match="in use by process"):
@@ -75,32 +75,32 @@ def test_a_start_that_fails_raises_the_reason_and_leaves_nothing_behind(tmp_path
             async with start_etcd(ServerConfig(data_dir=str(tmp_path / "b"), listen_client_urls=())) as other:
                 await other.client.put("k", "v")
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
-def test_a_server_that_fails_cancels_the_body_and_raises_what_made_it_fail(tmp_path: Path) -> None:
-    async def story() -> None:
+def test_a_server_failure_cancels_the_block_and_is_raised(tmp_path: Path) -> None:
+    async def scenario() -> None:
         async with start_etcd(ServerConfig(data_dir=str(tmp_path), listen_client_urls=())) as etcd:
             etcd.server.member.fail(EngineError("the disk is gone"))
             await asyncio.sleep(30)
 
     with pytest.raises(EngineError, match="the disk is gone"):
-        asyncio.run(story())
+        asyncio.run(scenario())
 
 
-def test_an_error_of_the_body_comes_out_as_it_is(tmp_path: Path) -> None:
-    async def story() -> None:
+def test_an_error_in_the_block_propagates_unchanged(tmp_path: Path) -> None:
+    async def scenario() -> None:
         async with start_etcd(ServerConfig(data_dir=str(tmp_path), listen_client_urls=())):
             raise KeyError("mine")
 
     with pytest.raises(KeyError, match="mine"):
-        asyncio.run(story())
+        asyncio.run(scenario())
 
 
-def test_a_client_with_a_user_gets_a_token_and_a_new_one_when_it_is_no_longer_good(tmp_path: Path) -> None:
-    """Both channels; after a restart simple tokens are gone, so the client has to ask again."""
+def test_a_client_with_credentials_replaces_an_outdated_token(tmp_path: Path) -> None:
+    """Covers in-process and gRPC clients. A restart invalidates simple tokens, so the client must log in again."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         config = ServerConfig(data_dir=str(tmp_path), listen_client_urls=ANY_PORT, bcrypt_cost=4)
         async with start_etcd(config) as etcd:
             auth = etcd.client.auth
@@ -112,9 +112,9 @@ def test_a_client_with_a_user_gets_a_token_and_a_new_one_when_it_is_no_longer_go
             await auth.role_grant_permission("reader", "READ", "pub/", prefix=True)
             await auth.user_grant_role("ann", "reader")
             await auth.enable()
-            with pytest.raises(EtcdError) as nobody:
+            with pytest.raises(EtcdError) as anonymous:
                 await etcd.client.get("pub/a")
-            assert nobody.value.is_(UserNameEmpty)
+            assert anonymous.value.is_(UserNameEmpty)
             root, ann = etcd.new_client("root", "secret"), etcd.new_client("ann", "pass")
             await root.put("pub/a", "1")
             assert (await ann.get("pub/", prefix=True)).count == 1
@@ -123,7 +123,7 @@ def test_a_client_with_a_user_gets_a_token_and_a_new_one_when_it_is_no_longer_go
             assert refused.value.is_(PermissionDenied)
             async with connect(etcd.client_urls, user="ann", password="pass") as remote:
                 assert (await remote.get("pub/a")).count == 1
-                # Every change of users moves the auth revision, which makes tokens old.
+                # Every change of users increments the auth revision, which makes existing tokens outdated.
                 await root.auth.user_add("bob", "x")
                 assert (await remote.get("pub/a")).count == 1
                 async with remote.watch("pub/", prefix=True) as watch:
@@ -133,4 +133,4 @@ def test_a_client_with_a_user_gets_a_token_and_a_new_one_when_it_is_no_longer_go
             restarted = again.new_client("ann", "pass")
             assert (await restarted.get("pub/", prefix=True)).count == 2
 
-    asyncio.run(story())
+    asyncio.run(scenario())

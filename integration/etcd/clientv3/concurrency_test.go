@@ -22,7 +22,7 @@ func session(t *testing.T, client *clientv3.Client, options ...concurrency.Sessi
 	return s
 }
 
-func TestMutexLetsOneInAtATime(t *testing.T) {
+func TestMutexHasOneHolderAtATime(t *testing.T) {
 	client, prefix, ctx := setup(t)
 	var inside, entered atomic.Int32
 	var group sync.WaitGroup
@@ -38,7 +38,7 @@ func TestMutexLetsOneInAtATime(t *testing.T) {
 					return
 				}
 				if inside.Add(1) != 1 {
-					t.Error("two are in")
+					t.Error("two holders at once")
 				}
 				entered.Add(1)
 				inside.Add(-1)
@@ -65,7 +65,7 @@ func TestTryLockAndALostSession(t *testing.T) {
 	guarded, err := client.Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut(prefix+"guarded", "v")).Commit()
 	must(t, err)
 	equal(t, "owner writes", guarded.Succeeded, true)
-	holder.Orphan() // nobody renews it any more: it expires
+	holder.Orphan() // The session is no longer renewed, so it expires.
 	must(t, other.Lock(ctx))
 	late, err := client.Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut(prefix+"guarded", "late")).Commit()
 	must(t, err)

@@ -135,11 +135,11 @@ func TestErrorsAreTheOnesClientsMatch(t *testing.T) {
 	check("compacted again", err, rpctypes.ErrCompacted)
 	_, err = client.MemberRemove(ctx, 0x1234)
 	check("unknown member", err, rpctypes.ErrMemberNotFound)
-	_, err = client.UserGet(ctx, "nobody")
+	_, err = client.UserGet(ctx, "unknown")
 	check("unknown user", err, rpctypes.ErrUserNotFound)
 }
 
-func TestALargeAnswerComesWhole(t *testing.T) {
+func TestALargeResponseArrivesComplete(t *testing.T) {
 	client, prefix, ctx := setup(t)
 	value := strings.Repeat("v", 1<<20)
 	for i := range 20 {

@@ -9,11 +9,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-func TestALeaseTakesItsKeysAlong(t *testing.T) {
+func TestAnExpiredLeaseDeletesItsKeys(t *testing.T) {
 	client, prefix, ctx := setup(t)
 	lease, err := client.Grant(ctx, 1)
 	must(t, err)
-	equal(t, "raised to the least", lease.TTL, 2)
+	equal(t, "raised to the minimum", lease.TTL, 2)
 	for _, name := range []string{"b", "a"} {
 		_, err = client.Put(ctx, prefix+name, "v", clientv3.WithLease(lease.ID))
 		must(t, err)
@@ -29,10 +29,10 @@ func TestALeaseTakesItsKeysAlong(t *testing.T) {
 	equal(t, "at one revision", expiry.Events[0].Kv.ModRevision, expiry.Events[1].Kv.ModRevision)
 	gone, err := client.TimeToLive(ctx, lease.ID)
 	must(t, err)
-	equal(t, "time left of a lease that is no more", gone.TTL, -1)
+	equal(t, "time left of an expired lease", gone.TTL, -1)
 }
 
-func TestKeptAliveLeasesLiveOn(t *testing.T) {
+func TestARenewedLeaseDoesNotExpire(t *testing.T) {
 	client, prefix, ctx := setup(t)
 	lease, err := client.Grant(ctx, 4)
 	must(t, err)
@@ -58,10 +58,10 @@ func TestKeptAliveLeasesLiveOn(t *testing.T) {
 	equal(t, "revoke of a revoked lease", err, error(rpctypes.ErrLeaseNotFound))
 }
 
-func TestKeepaliveGoesOnOverCutConnectionsAndARestart(t *testing.T) {
+func TestKeepaliveSurvivesDisconnectsAndARestart(t *testing.T) {
 	_, prefix, ctx := setup(t)
-	way := newCutter(t)
-	client := connect(t, way.address())
+	proxy := newRelay(t)
+	client := connect(t, proxy.address())
 	lease, err := client.Grant(ctx, 8)
 	must(t, err)
 	_, err = client.Put(ctx, prefix+"k", "v", clientv3.WithLease(lease.ID))
@@ -69,7 +69,7 @@ func TestKeepaliveGoesOnOverCutConnectionsAndARestart(t *testing.T) {
 	alive, err := client.KeepAlive(ctx, lease.ID)
 	must(t, err)
 	for range 4 {
-		way.cut()
+		proxy.disconnect()
 		if _, open := <-alive; !open {
 			t.Fatal("the keepalive ended")
 		}

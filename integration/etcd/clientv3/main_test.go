@@ -1,6 +1,6 @@
-// Package clientv3 drives a server by etcd's own Go client: the same tests on ours and on a real etcd.
+// Package clientv3 tests a server, etcdcore or the real etcd, with etcd's own Go client.
 //
-// ETCD_ENDPOINT is where it listens; CONTROL_URL is the runner's: POST /restart kills the server (SIGKILL) and
+// ETCD_ENDPOINT is the server's address. POST CONTROL_URL/restart kills the server (SIGKILL) and
 // starts it again on its data. Each test works under a prefix of its own, so that they may share one server.
 package clientv3
 
@@ -20,7 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 func endpoint(t *testing.T) string {
 	t.Helper()
@@ -39,7 +39,7 @@ func connect(t *testing.T, address string) *clientv3.Client {
 	return client
 }
 
-// setup gives a client, a prefix that nobody else uses, and a context that ends a test that hangs.
+// setup returns a client, a unique key prefix, and a context that times out if the test hangs.
 func setup(t *testing.T) (*clientv3.Client, string, context.Context) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 120*time.Second)
@@ -63,7 +63,7 @@ func equal[T comparable](t *testing.T, what string, got, want T) {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if holds() {
 			return
 		}
@@ -82,10 +82,10 @@ func restartServer(t *testing.T) {
 	}
 }
 
-// next takes responses off a watch until one has events; it fails when the watch ends.
+// next returns the next watch response that has events. It fails the test if the watch ends.
 func next(t *testing.T, channel clientv3.WatchChan) clientv3.WatchResponse {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		select {
 		case response, open := <-channel:
@@ -102,7 +102,7 @@ func next(t *testing.T, channel clientv3.WatchChan) clientv3.WatchResponse {
 	}
 }
 
-// collect reads a watch until it has so many events, one string each: what happened to which key at which revision.
+// collect reads a watch until it has count events, and returns the type, key and revision of each as a string.
 func collect(t *testing.T, channel clientv3.WatchChan, count int) []string {
 	t.Helper()
 	var seen []string
@@ -114,8 +114,8 @@ func collect(t *testing.T, channel clientv3.WatchChan, count int) []string {
 	return seen
 }
 
-// cutter forwards connections to the server until it is told to cut them all.
-type cutter struct {
+// relay forwards connections to the server and can drop or refuse them.
+type relay struct {
 	listener net.Listener
 	target   string
 	lock     sync.Mutex
@@ -123,7 +123,7 @@ type cutter struct {
 	refusing bool
 }
 
-func newCutter(t *testing.T) *cutter {
+func newRelay(t *testing.T) *relay {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -131,15 +131,15 @@ func newCutter(t *testing.T) *cutter {
 	if parsed, err := url.Parse(target); err == nil && parsed.Host != "" {
 		target = parsed.Host
 	}
-	c := &cutter{listener: listener, target: target}
-	t.Cleanup(func() { listener.Close(); c.cut() })
+	c := &relay{listener: listener, target: target}
+	t.Cleanup(func() { listener.Close(); c.disconnect() })
 	go c.serve()
 	return c
 }
 
-func (c *cutter) address() string { return "http://" + c.listener.Addr().String() }
+func (c *relay) address() string { return "http://" + c.listener.Addr().String() }
 
-func (c *cutter) serve() {
+func (c *relay) serve() {
 	for {
 		near, err := c.listener.Accept()
 		if err != nil {
@@ -161,7 +161,7 @@ func (c *cutter) serve() {
 	}
 }
 
-func (c *cutter) cut() {
+func (c *relay) disconnect() {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	for _, connection := range c.open {
@@ -170,12 +170,12 @@ func (c *cutter) cut() {
 	c.open = nil
 }
 
-func (c *cutter) refuse(refusing bool) {
+func (c *relay) refuse(refusing bool) {
 	c.lock.Lock()
 	c.refusing = refusing
 	c.lock.Unlock()
 	if refusing {
-		c.cut()
+		c.disconnect()
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-func TestWatchFromARevisionTellsHistoryAndThenThePresent(t *testing.T) {
+func TestWatchFromARevisionDeliversPastAndThenLiveEvents(t *testing.T) {
 	client, prefix, ctx := setup(t)
 	first, err := client.Put(ctx, prefix+"a", "1")
 	must(t, err)
@@ -37,8 +37,8 @@ func TestWatchFromARevisionTellsHistoryAndThenThePresent(t *testing.T) {
 
 func TestWatchesOverReconnectsMissNothingAndRepeatNothing(t *testing.T) {
 	writer, prefix, ctx := setup(t)
-	way := newCutter(t)
-	reader := connect(t, way.address())
+	proxy := newRelay(t)
+	reader := connect(t, proxy.address())
 	ready := reader.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	<-ready
 	const count = 300
@@ -48,19 +48,19 @@ func TestWatchesOverReconnectsMissNothingAndRepeatNothing(t *testing.T) {
 		must(t, err)
 		want = append(want, fmt.Sprintf("PUT %s%03d@%d", prefix, i, put.Header.Revision))
 		if i%60 == 30 {
-			way.cut()
+			proxy.disconnect()
 		}
 		if i == 150 {
-			way.refuse(true)
+			proxy.refuse(true)
 		}
 		if i == 200 {
-			way.refuse(false)
+			proxy.refuse(false)
 		}
 	}
 	equal(t, "events", strings.Join(collect(t, ready, count), "\n"), strings.Join(want, "\n"))
 }
 
-func TestWatchesGoOnOverAKillOfTheServer(t *testing.T) {
+func TestWatchesSurviveAKillOfTheServer(t *testing.T) {
 	client, prefix, ctx := setup(t)
 	watch := client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	<-watch
@@ -93,19 +93,19 @@ func TestAWatchBelowTheCompactedRevisionIsCanceledWithIt(t *testing.T) {
 		t.Fatalf("got %v", response.Err())
 	}
 	resumed := next(t, client.Watch(ctx, prefix+"k", clientv3.WithRev(last)))
-	equal(t, "the compacted revision itself is told", resumed.Events[0].Kv.ModRevision, last)
+	equal(t, "the compacted revision itself is delivered", resumed.Events[0].Kv.ModRevision, last)
 }
 
-func TestCompactionWhileAWatcherIsAway(t *testing.T) {
+func TestADisconnectedWatcherLearnsOfACompaction(t *testing.T) {
 	writer, prefix, ctx := setup(t)
-	way := newCutter(t)
-	reader := connect(t, way.address())
+	proxy := newRelay(t)
+	reader := connect(t, proxy.address())
 	watch := reader.Watch(ctx, prefix+"k", clientv3.WithCreatedNotify())
 	<-watch
 	_, err := writer.Put(ctx, prefix+"k", "seen")
 	must(t, err)
 	next(t, watch)
-	way.refuse(true)
+	proxy.refuse(true)
 	var last int64
 	for i := range 5 {
 		put, err := writer.Put(ctx, prefix+"k", fmt.Sprint(i))
@@ -114,7 +114,7 @@ func TestCompactionWhileAWatcherIsAway(t *testing.T) {
 	}
 	_, err = writer.Compact(ctx, last)
 	must(t, err)
-	way.refuse(false)
+	proxy.refuse(false)
 	for response := range watch {
 		if response.CompactRevision != 0 {
 			equal(t, "compacted", response.CompactRevision, last)
@@ -124,7 +124,7 @@ func TestCompactionWhileAWatcherIsAway(t *testing.T) {
 			t.Fatalf("events out of a compacted past: %v", response.Events)
 		}
 	}
-	t.Fatal("the watch ended without a word")
+	t.Fatal("the watch ended without reporting the compaction")
 }
 
 func TestFiltersFragmentsAndPrefixes(t *testing.T) {
@@ -203,5 +203,5 @@ func TestACanceledWatchIsForgotten(t *testing.T) {
 	<-other
 	_, err := client.Put(ctx, prefix+"k", "v")
 	must(t, err)
-	equal(t, "told", len(next(t, other).Events), 1)
+	equal(t, "events", len(next(t, other).Events), 1)
 }

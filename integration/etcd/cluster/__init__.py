@@ -1,1 +1,1 @@
-"""Several members: how they reach each other, and what operators and clients see of them, ours and real ones."""
+"""Tests clusters of several members: the peer transport, and what operators and clients see compared with etcd."""

@@ -1,4 +1,4 @@
-"""Transports of members that are not there: each hears what its peers send, on real sockets of this machine."""
+"""Runs peer transports on real local sockets, with a stub for the member that records what its peers send."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class NotFoundHandler(HttpHandler):
 
 
 class Endpoint(OwnMember):
-    """One member's transport with a port of its own. `told` is everything that it has heard, in order."""
+    """A stub member with a real transport and port. `events` lists received data, lost peers and removals in order."""
 
     def __init__(
         self,
@@ -47,11 +47,11 @@ class Endpoint(OwnMember):
     ) -> None:
         self.url = url or f"{'https' if tls else 'http'}://127.0.0.1:{free_port()}"
         self.known: list[ClusterMember] = []
-        self.gone: set[int] = set()
+        self.removed_ids: set[int] = set()
         self.messages: list[Message] = []
-        self.told: list[tuple[str, int, bytes]] = []
+        self.events: list[tuple[str, int, bytes]] = []
         self.unreachable: list[int] = []
-        self.snapshot_fates: list[tuple[int, bool]] = []
+        self.snapshot_outcomes: list[tuple[int, bool]] = []
         self.tls = tls or TlsConfig()
         self._identity = Identity(cluster_id, member_id, started, (self.url,))
         self._snapshots = snapshots
@@ -68,7 +68,7 @@ class Endpoint(OwnMember):
         return self.known
 
     def removed(self) -> Container[int]:
-        return self.gone
+        return self.removed_ids
 
     def messages_received(self, messages: Sequence[Message]) -> None:
         self.messages += messages
@@ -77,33 +77,33 @@ class Endpoint(OwnMember):
         self.unreachable.append(member_id)
 
     def snapshot_sent(self, member_id: MemberId, is_delivered: bool) -> None:
-        self.snapshot_fates.append((member_id, is_delivered))
+        self.snapshot_outcomes.append((member_id, is_delivered))
 
     def peer_data_received(self, member_id: MemberId, data: bytes) -> None:
-        self.told.append(("data", member_id, data))
+        self.events.append(("data", member_id, data))
 
     def peer_lost(self, member_id: MemberId) -> None:
-        self.told.append(("lost", member_id, b""))
+        self.events.append(("lost", member_id, b""))
 
     def was_removed(self) -> None:
-        self.told.append(("removed", 0, b""))
+        self.events.append(("removed", 0, b""))
 
     @property
     def member_id(self) -> int:
         return self._identity.member_id
 
     def data(self) -> list[bytes]:
-        """What the peers' users have sent."""
-        return [data for kind, _, data in self.told if kind == "data"]
+        """Returns the payloads that peers have sent with `send_data`."""
+        return [data for kind, _, data in self.events if kind == "data"]
 
-    def meet(self, *others: Endpoint) -> None:
-        """From now on they are its peers."""
+    def set_peers(self, *others: Endpoint) -> None:
+        """Replaces the list of peers."""
         self.known = [ClusterMember(one.member_id, f"m{one.member_id}", (one.url,), (), False) for one in others]
         self.transport.members_changed()
 
     @asynccontextmanager
     async def served(self, verifier: ClientVerifier | None = None) -> AsyncIterator[None]:
-        """Its port is open and its transport at work."""
+        """Opens the port and runs the transport for the duration of the block."""
         async with asyncio.TaskGroup() as group:
             listener = Listener(group, MethodTable(), NotFoundHandler(), RpcLimits(1 << 20), secondary=self.transport)
             context = ServerTls(self.tls).context if self.tls.is_set else None
@@ -117,13 +117,13 @@ class Endpoint(OwnMember):
 
 
 def heartbeat(sender: Endpoint, target: Endpoint, commit: int = 0) -> Message:
-    """Small and urgent."""
+    """Returns a heartbeat, as an example of a small and urgent message."""
     to, by = MemberId(target.member_id), MemberId(sender.member_id)
     return Message(MSG_HEARTBEAT, to, by, Term(1), commit=LogIndex(commit))
 
 
 def append(sender: Endpoint, target: Endpoint, index: int, size: int) -> Message:
-    """One entry of that size."""
+    """Returns an append message with one entry of `size` bytes."""
     to, by = MemberId(target.member_id), MemberId(sender.member_id)
     entries = [Entry(LogIndex(index), Term(1), data=b"e" * size)]
     return Message(MSG_APPEND, to, by, Term(1), LogIndex(index - 1), entries=entries)

@@ -1,4 +1,4 @@
-"""What operators see of a cluster, written down to be compared: names stand in the place of ids and ports."""
+"""Records what operators see of a cluster. Names replace ids and ports, so that two clusters can be compared."""
 
 from __future__ import annotations
 
@@ -17,36 +17,36 @@ _TIME = re.compile(r"took = \S+|remaining\(\d+s\)")
 
 
 class Observer:
-    """`seen` has a line for each thing that was done or asked."""
+    """Runs commands on a cluster, and records one line for each in `seen`."""
 
     def __init__(self, cluster: EtcdCluster) -> None:
         self.cluster = cluster
         self.seen: list[str] = []
         self._names: dict[str, str] = {}
         for member in cluster.members:
-            self.know(member)
+            self.name_ports(member)
 
-    def know(self, member: EtcdServer) -> None:
-        """From now on the member's ports are shown by its name."""
+    def name_ports(self, member: EtcdServer) -> None:
+        """Shows the member's ports by its name in later lines."""
         self._names |= {str(member.client_port): f"{member.name}.client", str(member.peer_port): f"{member.name}.peer"}
 
-    def know_ids(self) -> dict[str, str]:
-        """By name, as etcdctl wants them; from now on they are shown by it."""
+    def name_ids(self) -> dict[str, str]:
+        """Returns the hexadecimal member ids by name, and shows each id as its name in later lines."""
         ids = {name: f"{member_id:x}" for name, member_id in self.cluster.ids().items()}
         self._names |= {member_id: name for name, member_id in ids.items()}
         return ids
 
-    def run(self, via: EtcdServer, *arguments: str, patience: str = "60s") -> int:
-        """etcdctl through one member; its exit status. `patience`: short for what nobody will answer."""
-        answer = self.cluster.etcdctl(via, flags=[f"--command-timeout={patience}"]).run(*arguments)
+    def run(self, via: EtcdServer, *arguments: str, timeout: str = "60s") -> int:
+        """Runs etcdctl on one member and returns the exit status. Pass a short `timeout` if no reply is expected."""
+        answer = self.cluster.etcdctl(via, flags=[f"--command-timeout={timeout}"]).run(*arguments)
         errors = [line for line in answer.errors.splitlines() if line.startswith("Error:")]
-        # Members come in the order of their ids, which are chance.
+        # Members are listed in the order of their ids, which are random.
         shown = "; ".join([*sorted(map(self._named, answer.output.split("\n"))), *errors])
         self._note(f"{via.name}: {' '.join(arguments)} -> {answer.status} {shown}")
         return answer.status
 
     def page(self, member: EtcdServer, path: str) -> None:
-        """A page of the client port: status and sorted lines."""
+        """Records the status and the sorted lines of an HTTP page on the client port."""
         try:
             with urllib.request.urlopen(member.client_url + path, timeout=HTTP_TIMEOUT_S) as answer:
                 status, body = answer.status, answer.read()
@@ -55,7 +55,7 @@ class Observer:
         self._note(f"{member.name}: {path} -> {status} {'; '.join(sorted(body.decode().splitlines()))}")
 
     def metrics(self, member: EtcdServer) -> None:
-        """What a dashboard asks: who leads, and whether the others are reached."""
+        """Records the metrics that show the member's role and its connections to peers."""
         text = _metrics_page(member)
         for name in ("etcd_server_has_leader", "etcd_server_is_leader", "etcd_server_is_learner"):
             self._note(f"{member.name}: " + "".join(re.findall(rf"^{name} .*$", text, re.MULTILINE)))
@@ -65,7 +65,7 @@ class Observer:
             self._note(f"{member.name}: {name} of {sorted(self._named(labels) for labels in remote if labels)}")
 
     def until(self, via: EtcdServer, *arguments: str) -> None:
-        """Repeats a command until it is done: what stands in between is a matter of time."""
+        """Repeats a command until it succeeds. The failures are not recorded, because they depend on timing."""
 
         def is_done() -> bool:
             return self.cluster.etcdctl(via, flags=["--command-timeout=2s"]).run(*arguments).status == 0
@@ -73,32 +73,31 @@ class Observer:
         wait_until(is_done, SETTLE_S, f"{via.name}: {' '.join(arguments)}")
         self._note(f"{via.name}: {' '.join(arguments)} is done in the end")
 
-    def removes(self, via: EtcdServer, member_id: str) -> None:
-        """A member is removed; the answer may be lost with it, if it was the leader."""
+    def remove(self, via: EtcdServer, member_id: str) -> None:
+        """Removes a member. The response is ignored, because it may be lost if that member was the leader."""
         etcdctl = self.cluster.etcdctl(via)
         etcdctl.run("member", "remove", member_id)
         wait_until(lambda: member_id not in etcdctl("member", "list"), SETTLE_S, f"{member_id} is removed")
         self._note(f"{member_id} is removed")
 
-    def ends(self, member: EtcdServer) -> None:
-        """The process ends by itself. With which status is chance, as it depends on who tells etcd first."""
+    def wait_exit(self, member: EtcdServer) -> None:
+        """Waits until the process exits by itself. Its status depends on how etcd learns the cause, and is ignored."""
         wait_until(lambda: not member.child.is_running(), SETTLE_S, f"{member.name} ends")
         self._note(f"{member.name} ended")
 
-    def notices_the_loss(self, member: EtcdServer, lost_id: str) -> None:
-        """Until a member knows that another one is gone, it counts him among those that make a quorum."""
+    def wait_peer_lost(self, member: EtcdServer, lost_id: str) -> None:
+        """Waits until `member` sees that a peer is down. Until then it counts that peer towards a quorum."""
         gone = re.compile(rf'^etcd_network_active_peers{{.*"{lost_id}"}} 0$', re.MULTILINE)
         wait_until(lambda: gone.search(_metrics_page(member)) is not None, SETTLE_S, f"{member.name} misses {lost_id}")
 
     def hashes_agree(self, compacted: int = -1) -> None:
-        """The whole history has one hash on all running members, once they all have all of it and have
-        compacted it at this revision."""
+        """Waits until all running members are compacted at `compacted` and have the same hash of their history."""
         etcdctl = self.cluster.etcdctl(*self.cluster.running())
 
         def is_one() -> bool:
-            told = [one["HashKV"] for one in json.loads(etcdctl("endpoint", "hashkv", "-w", "json"))]
-            is_compacted = all(one.get("compact_revision") == compacted for one in told)
-            return is_compacted and len({(one["hash"], one.get("hash_revision")) for one in told}) == 1
+            hashes = [one["HashKV"] for one in json.loads(etcdctl("endpoint", "hashkv", "-w", "json"))]
+            is_compacted = all(one.get("compact_revision") == compacted for one in hashes)
+            return is_compacted and len({(one["hash"], one.get("hash_revision")) for one in hashes}) == 1
 
         wait_until(is_one, SETTLE_S, "the members' hashes agree")
         self._note(f"hashes of {len(self.cluster.running())} members agree")
@@ -120,12 +119,12 @@ def _metrics_page(member: EtcdServer) -> str:
 
 
 def metric(member: EtcdServer, series: str) -> float:
-    """The value of a series, given with its labels; 0 if the member does not show it."""
+    """Returns the value of a series, given with its labels, or 0 if the member does not export it."""
     found = re.search(rf"^{re.escape(series)} (\S+)$", _metrics_page(member), re.MULTILINE)
     return float(found[1]) if found else 0.0
 
 
 def errors_of(member: EtcdServer) -> list[str]:
-    """Lines of a level that should wake somebody."""
+    """Returns the messages that the member has logged at level error or above."""
     lines = [json.loads(line) for line in member.child.log_text().splitlines() if line.startswith("{")]
     return [str(line["msg"]) for line in lines if line["level"] in ("error", "fatal", "panic")]

@@ -1,4 +1,4 @@
-"""A way between two members that can be cut: a port that passes on what comes until it is told otherwise."""
+"""A TCP relay between two members, with which a test can break their connections."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from tests.waiting import until
 
 
 class Relay:
-    """`async with relay:` listens; connections to `url` end at the target's port."""
+    """Forwards connections from `url` to the target's port. It listens inside `async with`."""
 
     def __init__(self, target_url: str) -> None:
         self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self._target_port = int(target_url.rpartition(":")[2])
         self._writers: set[asyncio.StreamWriter] = set()
-        self.cuts_after = -1
-        """So many bytes to either side from now on, and all connections are cut, once."""
+        self.disconnects_after_bytes = -1
+        """If not negative, the relay drops all connections once, after this many more bytes in either direction."""
 
     async def __aenter__(self) -> Relay:
         self._server = await asyncio.start_server(self._serve, "127.0.0.1", self.port)
@@ -28,12 +28,12 @@ class Relay:
 
     async def __aexit__(self, *_: object) -> None:
         self._server.close()
-        self.cut()
+        self.disconnect()
         await self._server.wait_closed()
         await until(lambda: not self._writers)
 
-    def cut(self) -> None:
-        """Every connection ends, with what is on its way."""
+    def disconnect(self) -> None:
+        """Aborts every connection and discards the data in flight."""
         for writer in self._writers:
             writer.transport.abort()
 
@@ -42,26 +42,26 @@ class Relay:
             onward_reader, onward = await asyncio.open_connection("127.0.0.1", self._target_port)
             self._writers |= {writer, onward}
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._pass(reader, onward))
-                group.create_task(self._pass(onward_reader, writer))
+                group.create_task(self._forward(reader, onward))
+                group.create_task(self._forward(onward_reader, writer))
             self._writers -= {writer, onward}
-        writer.transport.abort()  # nobody listens there, say
+        writer.transport.abort()  # For example, the target is not listening.
 
-    async def _pass(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError):
             while data := await reader.read(65536):
                 writer.write(data)
                 await writer.drain()
-                if self.cuts_after >= 0:
-                    self.cuts_after -= len(data)
-                    if self.cuts_after < 0:
-                        self.cut()
+                if self.disconnects_after_bytes >= 0:
+                    self.disconnects_after_bytes -= len(data)
+                    if self.disconnects_after_bytes < 0:
+                        self.disconnect()
         writer.transport.abort()
 
 
 @contextmanager
 def relayed(target_url: str) -> Iterator[Relay]:
-    """A relay on a thread of its own, for tests that have no loop."""
+    """Runs a relay in its own thread, for tests that have no event loop."""
     loop = asyncio.new_event_loop()
     thread = Thread(target=loop.run_forever, name="relay")
     thread.start()

@@ -1,4 +1,4 @@
-"""etcd's own clients, unchanged, at a member that does not lead: all that they do goes by way of another one."""
+"""Runs etcd's own clients, unchanged, against a follower, which forwards their writes to the leader."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ from integration.peers.etcd import OurEtcd
 from integration.peers.etcd_cluster import EtcdCluster
 
 TIMEOUT_S = 480
-OF_THE_LEADER = "TestKeepaliveGoesOnOverCutConnectionsAndARestart"
-"""Its lease outlives a restart of the leader, which gives all leases a whole time; at another member it may run out."""
+LEADER_ONLY_TEST = "TestKeepaliveSurvivesDisconnectsAndARestart"
+"""This Go test needs a restart of the leader, which resets all TTLs. Its lease may expire while a follower restarts."""
 
 
 @pytest.mark.timeout(TIMEOUT_S + 300)
-def test_the_go_client_finds_what_it_expects_at_a_follower(tmp_path: Path) -> None:
+def test_the_go_client_tests_pass_on_a_follower(tmp_path: Path) -> None:
     binary = go_tests.clientv3_binary()
     with EtcdCluster(OurEtcd, tmp_path) as cluster:
         follower = cluster.followers()[0]
         with go_tests.control(follower) as control_url:
             environment = {"ETCD_ENDPOINT": follower.client_url, "CONTROL_URL": control_url}
-            go_tests.run(binary, environment, TIMEOUT_S, f"-test.skip={OF_THE_LEADER}").check_all_pass()
+            go_tests.run(binary, environment, TIMEOUT_S, f"-test.skip={LEADER_ONLY_TEST}").check_all_pass()
 
 
 @pytest.mark.timeout(TIMEOUT_S + 300)
-def test_the_java_client_finds_what_it_expects_at_a_follower(tmp_path: Path) -> None:
+def test_the_java_client_checks_pass_on_a_follower(tmp_path: Path) -> None:
     with EtcdCluster(OurEtcd, tmp_path) as cluster:
         check_by_jetcd(cluster.followers()[0], len(cluster.members))
 
 
 @pytest.mark.timeout(TIMEOUT_S + 300)
-def test_the_kubernetes_store_finds_what_it_expects_at_a_follower(tmp_path: Path) -> None:
+def test_the_kubernetes_store_tests_pass_on_a_follower(tmp_path: Path) -> None:
     binary = go_tests.store_binary()
     with EtcdCluster(OurEtcd, tmp_path) as cluster:
         go_tests.run(binary, {"ETCD_ENDPOINT": cluster.followers()[0].client_url}, TIMEOUT_S).check_all_pass()

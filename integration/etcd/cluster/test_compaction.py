@@ -1,4 +1,4 @@
-"""The hash at the revision of a compaction, on a cluster of etcd and on ours."""
+"""Compares the hash at a compacted revision between etcd and an etcdcore cluster."""
 
 import json
 
@@ -7,7 +7,7 @@ from integration.peers.etcd_cluster import EtcdCluster
 
 
 def test_all_members_have_etcds_hash_right_after_a_physical_compaction(tmp_path):
-    told = []
+    hashes = []
     for kind, count in ((RealEtcd, 1), (OurEtcd, 3)):
         with EtcdCluster(kind, tmp_path / kind.kind, count) as cluster:
             first = cluster.etcdctl(cluster.members[0])
@@ -17,5 +17,5 @@ def test_all_members_have_etcds_hash_right_after_a_physical_compaction(tmp_path)
                 cluster.etcdctl(member)("get", "k")
             first("compact", "--physical", "4")
             answers = json.loads(cluster.etcdctl()("endpoint", "hashkv", "--rev", "4", "-w", "json"))
-            told += [(one["HashKV"]["hash"], one["HashKV"]["compact_revision"]) for one in answers]
-    assert told == [told[0]] * 4
+            hashes += [(one["HashKV"]["hash"], one["HashKV"]["compact_revision"]) for one in answers]
+    assert hashes == [hashes[0]] * 4

@@ -1,4 +1,4 @@
-"""A member whose disk tells another story than those of the others is found out."""
+"""Tests that the corruption checks detect a member whose store differs from those of its peers."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ BY_COMPACTION = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-
 
 
 def _damage(member: EtcdServer) -> None:
-    """One value in the store is another one, as after a bit that has flipped in memory."""
+    """Changes one value in a stopped member's store, as a bit flip in memory would."""
     engine = LmdbEngine(str(member.data_dir / "member" / "db"))
     key, record = next((key, record) for key, record in engine.scan(KEY, b"", b"") if b"right" in record)
     engine.put(KEY, key, record.replace(b"right", b"wrong"))
@@ -29,27 +29,27 @@ def _damage(member: EtcdServer) -> None:
 
 
 @pytest.mark.parametrize("flags", [BY_TIME, BY_COMPACTION], ids=["by time", "by compaction"])
-def test_the_deviant_is_named_and_nobody_writes_on(flags: list[str], tmp_path: Path) -> None:
+def test_a_corrupt_member_is_named_in_an_alarm_and_writes_are_refused(flags: list[str], tmp_path: Path) -> None:
     with EtcdCluster(OurEtcd, tmp_path, flags=flags) as cluster:
         etcdctl = cluster.etcdctl()
         etcdctl("put", "key", "right")
         damaged = cluster.followers()[0]
-        deviant = f"{cluster.ids()[damaged.name]}"
+        damaged_id = f"{cluster.ids()[damaged.name]}"
         damaged.stop()
         _damage(damaged)
         command = list(damaged.child.command)
         damaged.child.command.append("--feature-gates=InitialCorruptCheck=true")
         damaged.child.spawn()
-        wait_until(lambda: not damaged.child.is_running(), 60, "it is not let in with this check")
+        wait_until(lambda: not damaged.child.is_running(), 60, "the initial check stops the member")
         assert "found data inconsistency with peers" in damaged.child.log_text()
         damaged.child.command[:] = command
         damaged.child.spawn()
         if flags == BY_COMPACTION:
             etcdctl("compact", "2")
         wait_until(lambda: "CORRUPT" in etcdctl("alarm", "list"), 60, "the leader raises an alarm")
-        assert etcdctl("alarm", "list").split() == [f"memberID:{deviant}", "alarm:CORRUPT"]
+        assert etcdctl("alarm", "list").split() == [f"memberID:{damaged_id}", "alarm:CORRUPT"]
         assert "corrupt cluster" in etcdctl.run("put", "a", "b").errors
-        # Whoever led then.
+        # The member that was the leader at that time has logged it.
         assert any("found hash mismatch" in errors_of(member) for member in cluster.members)
 
 

@@ -1,4 +1,4 @@
-"""Clusters that come from somewhere: three from one snapshot, one from three, three from one."""
+"""Restores three members from one snapshot, forces a one-member cluster out of three, and grows it again."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def _restore(cluster: EtcdCluster, snapshot: Path) -> None:
         etcdcore("snapshot", "restore", str(snapshot), *flags).checked()
 
 
-def test_three_begin_from_one_snapshot_and_one_goes_on_alone(tmp_path: Path) -> None:
+def test_a_restored_cluster_of_three_can_be_forced_down_to_one_and_grown_again(tmp_path: Path) -> None:
     with OurEtcd(tmp_path / "first") as first:
         etcdctl = Etcdctl.of(first)
         for number in range(20):
@@ -33,7 +33,7 @@ def test_three_begin_from_one_snapshot_and_one_goes_on_alone(tmp_path: Path) -> 
         seen.hashes_agree()
         assert seen.seen == ["hashes of 3 members agree"]
 
-        # Two are gone for good: the third goes on with what it has, and never hears of them again.
+        # Two members are lost for good. The third continues with its own data and removes them.
         left, *gone = cluster.members
         for member in cluster.members:
             member.kill()
@@ -44,9 +44,9 @@ def test_three_begin_from_one_snapshot_and_one_goes_on_alone(tmp_path: Path) -> 
             assert only("put", "alone", "v").strip() == "OK"
             assert len(only("member", "list").splitlines()) == 1
             gone[0].child.spawn()
-            wait_until(lambda: not gone[0].child.is_running(), 60, "one that was forgotten is told so, and ends")
+            wait_until(lambda: not gone[0].child.is_running(), 60, "a removed member learns of its removal and exits")
             assert "has been permanently removed" in gone[0].child.log_text()
-            # And it is the first of several again.
+            # The survivor accepts new members.
             alone.stop()
             left.start()
             cluster.members = [left]
@@ -55,7 +55,7 @@ def test_three_begin_from_one_snapshot_and_one_goes_on_alone(tmp_path: Path) -> 
             assert cluster.etcdctl(cluster.members[1])("get", "alone", "--print-value-only").strip() == "v"
 
 
-def test_a_snapshot_of_a_follower_is_the_whole_cluster_s(tmp_path: Path) -> None:
+def test_a_followers_snapshot_has_all_data_of_the_cluster(tmp_path: Path) -> None:
     with EtcdCluster(OurEtcd, tmp_path / "three") as cluster:
         for number in range(20):
             cluster.etcdctl()("put", f"k{number}", "v")
@@ -67,7 +67,7 @@ def test_a_snapshot_of_a_follower_is_the_whole_cluster_s(tmp_path: Path) -> None
 
 
 def _forced(member: EtcdServer) -> EtcdServer:
-    """The same member, told to forget the others."""
+    """Returns the same member with --force-new-cluster."""
     return type(member)(
         member.folder,
         ["--force-new-cluster"],

@@ -1,4 +1,4 @@
-"""The life of a cluster as its operators and clients see it: one story on three of ours and on three of etcd's."""
+"""Runs the same operator scenarios on three etcdcore members and on three etcd members, and compares the output."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ LEADER_CHANGES = "etcd_server_leader_changes_seen_total"
 HAND_OVERS_MAX = 5
 
 
-def _of_three(kind: type[EtcdServer], folder: Path) -> list[str]:
-    """Whoever is asked answers for all; who is lost is missed as little as can be."""
+def _lose_members(kind: type[EtcdServer], folder: Path) -> list[str]:
+    """Sends commands to every member, then loses members, loses the quorum and recovers. Returns the transcript."""
     cluster = EtcdCluster(kind, folder)
     one, two, three = cluster.members
-    # Two members listen on two peer URLs each. The others know the first of one, and the second of the other.
+    # Two members listen on two peer URLs each. One advertises its first URL, and the other its second.
     one.child.command.append(f"--listen-peer-urls={one.peer_url},http://127.0.0.1:{free_port()}")
     two.child.command.append(f"--listen-peer-urls=http://127.0.0.1:{free_port()},{two.peer_url}")
     with cluster:
         seen = Observer(cluster)
-        ids = seen.know_ids()
+        ids = seen.name_ids()
         seen.run(cluster.leader(), "move-leader", ids["m1"]) if cluster.leader() is not one else None
         assert cluster.leader() is one
-        seen.seen.clear()  # who was elected first is chance
+        seen.seen.clear()  # The first leader is random.
         seen.run(two, "member", "list")
         seen.run(two, "put", "a", "b")
         seen.run(three, "get", "a")
@@ -58,16 +58,16 @@ def _of_three(kind: type[EtcdServer], folder: Path) -> list[str]:
         seen.metrics(two)
         seen.hashes_agree()
 
-        # One is lost, then another: what is left knows that it is not enough.
+        # One member is killed, then another. The survivor notices that it has no quorum.
         one.kill()
         seen.until(two, "put", "a", "c")
-        seen.notices_the_loss(two, ids["m1"])
+        seen.wait_peer_lost(two, ids["m1"])
         seen.run(two, "member", "remove", ids["m3"])
         three.kill()
         wait_until(lambda: not cluster.status(two).get("leader"), 60, "the last one misses its leader")
         for command in (("get", "a", "--consistency=s"), ("get", "a"), ("put", "a", "d"), ("member", "list")):
-            seen.run(two, *command, patience="2s")
-        seen.run(two, "move-leader", ids["m3"], patience="2s")
+            seen.run(two, *command, timeout="2s")
+        seen.run(two, "move-leader", ids["m3"], timeout="2s")
         for page in ("/health", "/health?serializable=true", "/livez?verbose", "/readyz?verbose"):
             seen.page(two, page)
         for member in (one, three):
@@ -78,18 +78,18 @@ def _of_three(kind: type[EtcdServer], folder: Path) -> list[str]:
         seen.run(one, "get", "a")
         seen.run(two, "compact", "4", "--physical")
         for number in (signal.SIGTERM, signal.SIGINT):
-            # A busy machine may cause an election of its own, or make the leader give up.
+            # A busy machine may cause an extra election, or make the leader give up the transfer.
             assert any(_hands_over(cluster, number) for _ in range(HAND_OVERS_MAX)), number.name
         seen.until(two, "put", "a", "f")
         seen.hashes_agree(compacted=4)
         if kind is OurEtcd:
-            # Of what was done above, only the page that said what failed.
+            # The only expected errors are the failed health checks above.
             assert {error for member in cluster.members for error in errors_of(member)} <= {"health_check_failed"}
         return seen.seen
 
 
 def _hands_over(cluster: EtcdCluster, number: signal.Signals) -> bool:
-    """Whether another member leads, one term later, when the leader has ended on this signal. It is started again."""
+    """Stops the leader with a signal and restarts it. Returns True if another member took over in the next term."""
     leader = cluster.leader()
     before = cluster.status(leader)
     os.kill(leader.child.pid, number)
@@ -101,30 +101,30 @@ def _hands_over(cluster: EtcdCluster, number: signal.Signals) -> bool:
     return is_replaced and after.get("raftTerm") == before.get("raftTerm", 0) + 1
 
 
-def _of_changes(kind: type[EtcdServer], folder: Path) -> list[str]:
-    """A learner comes and becomes a voter, the leader is removed, an erased disk is no way back."""
+def _change_members(kind: type[EtcdServer], folder: Path) -> list[str]:
+    """Adds and promotes a learner, removes the leader, and starts a member with erased data. Returns the transcript."""
     with EtcdCluster(kind, folder, flags=["--bcrypt-cost=4"]) as cluster:
         seen = Observer(cluster)
         first = cluster.members[0]
         for number in range(3):
             seen.run(first, "put", f"k{number}", "v")
-        # Members that have met a moment ago are no quorum to build on.
-        seen.until(first, "member", "add", "nobody", "--learner", "--peer-urls=http://127.0.0.1:1")
-        ids = seen.know_ids()
+        # Members that have only just connected do not count as a healthy quorum for a membership change.
+        seen.until(first, "member", "add", "absent", "--learner", "--peer-urls=http://127.0.0.1:1")
+        ids = seen.name_ids()
         seen.run(first, "member", "add", "other", "--learner", "--peer-urls=http://127.0.0.1:2")
         seen.run(first, "member", "promote", ids["http://127.0.0.1:1"])
         seen.run(first, "member", "remove", ids["http://127.0.0.1:1"])
         learner = cluster.join("m4", is_learner=True)
-        seen.know(learner)
+        seen.name_ports(learner)
         wait_until(lambda: cluster.status(learner).get("isLearner") is True, 60, "the learner answers")
-        ids = seen.know_ids()
+        ids = seen.name_ids()
         for command in (("get", "k1", "--consistency=s"), ("get", "k1"), ("put", "k1", "w"), ("member", "list")):
             seen.run(learner, *command)
         for page in ("/health", "/readyz?verbose"):
             seen.page(learner, page)
         assert metric(learner, "etcd_server_is_learner") == 1
         _promote_as_root(seen, learner, ids["m4"])
-        wait_until(lambda: _has_vote(cluster, learner), 60, "the learner knows that it is none any more")
+        wait_until(lambda: _has_vote(cluster, learner), 60, "the learner knows of its promotion")
         seen.run(learner, "put", "k1", "w")
         assert metric(learner, "etcd_server_is_learner") == 0
         seen.hashes_agree()
@@ -132,10 +132,10 @@ def _of_changes(kind: type[EtcdServer], folder: Path) -> list[str]:
         leader = cluster.leader()
         others = cluster.followers()
         seen._names |= {ids[leader.name]: "leader", leader.name: "leader"}
-        seen.removes(others[0], ids[leader.name])
-        seen.ends(leader)
+        seen.remove(others[0], ids[leader.name])
+        seen.wait_exit(leader)
         leader.child.spawn()
-        seen.ends(leader)
+        seen.wait_exit(leader)
         cluster.members.remove(leader)
         seen.until(learner, "put", "k1", "x")
 
@@ -144,13 +144,13 @@ def _of_changes(kind: type[EtcdServer], folder: Path) -> list[str]:
         lost.kill()
         shutil.rmtree(lost.data_dir)
         lost.child.spawn()
-        seen.ends(lost)
+        seen.wait_exit(lost)
         assert "has already been bootstrapped" in lost.child.log_tail()
         return seen.seen
 
 
 def _promote_as_root(seen: Observer, learner: EtcdServer, learner_id: str) -> None:
-    """With authentication on, only root may promote, through the leader or a follower. Tokens are good everywhere."""
+    """Checks that only root may promote, through the leader or a follower, and that tokens work on all members."""
     cluster = seen.cluster
     leader = cluster.leader()
     follower = next(member for member in cluster.members if member not in (leader, learner))
@@ -184,9 +184,9 @@ def _has_vote(cluster: EtcdCluster, member: EtcdServer) -> bool:
     return bool(status) and not status.get("isLearner")
 
 
-@pytest.mark.parametrize("story", [_of_three, _of_changes], ids=["members are lost", "members are changed"])
-def test_both_clusters_live_alike(story: object, tmp_path: Path) -> None:
-    assert callable(story)
-    theirs = story(RealEtcd, tmp_path / "theirs")
-    ours = story(OurEtcd, tmp_path / "ours")
+@pytest.mark.parametrize("scenario", [_lose_members, _change_members], ids=["members are lost", "members are changed"])
+def test_both_clusters_behave_alike(scenario: object, tmp_path: Path) -> None:
+    assert callable(scenario)
+    theirs = scenario(RealEtcd, tmp_path / "theirs")
+    ours = scenario(OurEtcd, tmp_path / "ours")
     assert ours == theirs

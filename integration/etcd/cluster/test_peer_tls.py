@@ -1,4 +1,4 @@
-"""Members that show each other certificates, and one whose name is not on the list."""
+"""Tests mutual TLS between members: allowed names, expired certificates and self-signed certificates."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _wait_line(member: EtcdServer, pattern: str) -> None:
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_a_member_without_an_allowed_name_is_kept_out_and_told_in_the_log(target: str, tmp_path: Path) -> None:
+def test_a_member_without_an_allowed_name_is_rejected_and_both_sides_log_it(target: str, tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     hosts = ("127.0.0.1",)
     member, stranger = authority.issue("member", "member", hosts), authority.issue("stranger", "stranger", hosts)
@@ -41,14 +41,14 @@ def test_a_member_without_an_allowed_name_is_kept_out_and_told_in_the_log(target
             _wait_line(one, "rejected connection on peer endpoint.*client certificate authentication failed")
         assert "ready to serve client requests" not in third.child.log_text()
         _wait_line(third, f"remote-peer-id.*{BAD_CERTIFICATE}" if target == "etcdcore" else BAD_CERTIFICATE)
-        # It hears of the refusal also if it refuses the others in turn.
+        # The member logs the rejection even if it also rejects the others.
         third.kill()
         third.child.log_path.unlink()
         third.child.command.append("--peer-cert-allowed-cn=stranger")
         third.child.spawn()
         _wait_line(third, f"rejected connection on peer endpoint.*{BAD_CERTIFICATE}")
         third.child.command.pop()
-        # A member that joins asks for the list of members first, and hears the same.
+        # A joining member first requests the member list, and gets the same rejection.
         if target == "etcdcore":
             third.kill()
             shutil.rmtree(third.data_dir)
@@ -61,7 +61,7 @@ def test_a_member_without_an_allowed_name_is_kept_out_and_told_in_the_log(target
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_certificates_that_have_run_out_are_replaced_without_a_restart(target: str, tmp_path: Path) -> None:
+def test_expired_certificates_are_replaced_without_a_restart(target: str, tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     hosts = ("127.0.0.1",)
     pair = authority.issue("member", "member", hosts, days=(-2, -1))
@@ -81,7 +81,7 @@ def test_certificates_that_have_run_out_are_replaced_without_a_restart(target: s
         cluster.kill()
 
 
-def test_members_may_make_their_certificates_themselves(tmp_path: Path) -> None:
+def test_members_can_use_self_signed_certificates(tmp_path: Path) -> None:
     with EtcdCluster(OurEtcd, tmp_path, flags=["--peer-auto-tls"], peer_scheme="https") as cluster:
         cluster.etcdctl(cluster.members[0])("put", "a", "b")
         assert cluster.etcdctl(cluster.members[1])("get", "a", "--print-value-only").strip() == "b"

@@ -1,4 +1,4 @@
-"""Members with rosters, in one process on real ports: who gets a place, and under which id."""
+"""Tests which members a cluster with a roster admits, and under which id. They run in one process on real ports."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.waiting import until
 
 
 class Three:
-    """The members a, b and c."""
+    """An in-process cluster of the members a, b and c."""
 
     def __init__(self, folder: Path, group: asyncio.TaskGroup) -> None:
         self.folder, self.group = folder, group
@@ -34,7 +34,7 @@ class Three:
         self.tasks: dict[str, asyncio.Task[None]] = {}
 
     def config(self, name: str) -> ServerConfig:
-        """Each member spells the others' host in its own way."""
+        """Returns a member's configuration. Each member spells the host of its peers differently."""
         host = {"a": "127.0.0.1", "b": "localhost", "c": "LOCALHOST"}[name]
         urls = {one: url if one == name else url.replace("127.0.0.1", host) for one, url in self.urls.items()}
         return ServerConfig(
@@ -48,7 +48,7 @@ class Three:
         )
 
     async def start(self, name: str, is_forced: bool = False) -> Member:
-        """Returns once all that run know that it has served."""
+        """Starts a member and waits until all running members know that it has served."""
         config = replace(self.config(name), force_new_cluster=is_forced)
         roster = roster_of(config, frozenset())
         peers = PeerPort(config, roster=roster)
@@ -59,12 +59,15 @@ class Three:
         return member
 
     async def stop(self, name: str) -> None:
-        """Returns once its port is closed."""
+        """Stops a member and waits until its port is closed."""
         await self.members.pop(name).stop()
         await self.tasks.pop(name)
 
     async def erase(self, name: str) -> KnownMember:
-        """Leaves what a crash in the first start leaves, a directory without a log. Returns the member's place."""
+        """Stops a member and deletes its data, leaving an empty log folder as a crashed first start does.
+
+        Returns the member's former identity.
+        """
         member = self.members[name]
         urls = member.admin_state.members.members[member.member_id].peer_urls
         await self.stop(name)
@@ -75,11 +78,11 @@ class Three:
 
 
 def served_ids(member: Member) -> set[int]:
-    """Returns the members that this one knows to have served."""
+    """Returns the ids of the members that have served, as far as `member` knows."""
     return {one.member_id for one in member.admin.members() if one.client_urls}
 
 
-def test_a_member_without_data_never_comes_back_under_its_old_id(tmp_path: Path) -> None:
+def test_a_member_without_data_never_rejoins_under_its_old_id(tmp_path: Path) -> None:
     async def run(*steps: Callable[[Three], Awaitable[None]]) -> None:
         async with asyncio.timeout(240), asyncio.TaskGroup() as group:
             three = Three(tmp_path, group)
@@ -91,13 +94,13 @@ def test_a_member_without_data_never_comes_back_under_its_old_id(tmp_path: Path)
             for name in "abc":
                 await three.stop(name)
 
-    asyncio.run(run(a_stranger_gets_no_place, a_crash_interrupts_the_replacement, two_wait_for_a_majority))
+    asyncio.run(run(an_impostor_is_refused, a_crash_interrupts_the_replacement, two_wait_for_a_majority))
 
 
-def test_a_cluster_that_is_founded_again_has_another_id(tmp_path: Path) -> None:
-    """Otherwise a survivor of the first would take the log of the second for its own."""
+def test_a_cluster_that_is_bootstrapped_again_has_a_different_id(tmp_path: Path) -> None:
+    """Otherwise a survivor of the first cluster would mistake the log of the second for its own."""
 
-    async def found(three: Three) -> int:
+    async def bootstrap(three: Three) -> int:
         configs = [replace(three.config(name), initial_cluster=three.config("a").initial_cluster) for name in "ab"]
         tasks = [three.group.create_task(find_place(one, roster_of(one, frozenset()))) for one in configs]
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -109,13 +112,13 @@ def test_a_cluster_that_is_founded_again_has_another_id(tmp_path: Path) -> None:
     async def run() -> None:
         async with asyncio.timeout(240), asyncio.TaskGroup() as group:
             three = Three(tmp_path, group)
-            assert await found(three) != await found(three)
+            assert await bootstrap(three) != await bootstrap(three)
 
     asyncio.run(run())
 
 
-async def a_stranger_gets_no_place(three: Three) -> None:
-    """It claims the name of a member that is away, but does not answer at its address."""
+async def an_impostor_is_refused(three: Three) -> None:
+    """A caller claims the name of a stopped member, but does not answer at that member's address."""
     old = await three.erase("c")
     former = {"member_id": old.member_id, "name": "c", "peer_urls": old.peer_urls, "is_learner": False}
     dialer = Dialer(peer_tls_of(three.config("c")))
@@ -126,9 +129,9 @@ async def a_stranger_gets_no_place(three: Three) -> None:
 
 
 async def a_crash_interrupts_the_replacement(three: Three) -> None:
-    """The crash comes after the removal, or after the addition."""
+    """The replacement of a member crashes after the removal of its old id, or after the addition of the new one."""
     for is_added in (False, True):
-        # The leader goes: one that has just made two snapshots would make the third only after half a minute.
+        # Erase the leader. A leader that has just made two snapshots would wait half a minute before the third.
         name = max(three.members, key=lambda one: three.members[one].is_leader)
         old = await three.erase(name)
         admin = next(iter(three.members.values())).admin
@@ -144,7 +147,7 @@ async def a_crash_interrupts_the_replacement(three: Three) -> None:
 
 
 async def two_wait_for_a_majority(three: Three) -> None:
-    """They found no second cluster, and join once the survivor goes on alone."""
+    """Two erased members do not bootstrap a second cluster. They join once the survivor forces a new one."""
     old_ids = {(await three.erase(name)).member_id for name in "bc"}
     starts = [three.group.create_task(three.start(name)) for name in "bc"]
     await until(lambda: all(read_previous_member(three.folder / name) for name in "bc"))

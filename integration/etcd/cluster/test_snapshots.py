@@ -1,4 +1,4 @@
-"""Members that were away for longer than the others' logs reach: killed again, cut off, without room, replaced."""
+"""Tests catching up by snapshot, also with a kill, a broken connection, a full disk and an erased disk."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ PUTS_IN_ONE = 50
 CALLERS = 16
 CATCH_UP_S = 120.0
 FLAGS = ["--snapshot-count=50", "--snapshot-catchup-entries=10"]
-"""All that waits at the same time is one entry of the log: it must not reach back over the writes below."""
+"""Concurrent writes share one log entry, so the log must be short if it is not to retain all of the tests' writes."""
 RECEIVING = "receiving database snapshot"
 APPLIED = "applied snapshot"
-CUT_BYTES = 4 << 20
-"""The snapshot has ten or so."""
+DISCONNECT_BYTES = 4 << 20
+"""The snapshot has about 10 MiB."""
 DISK_MIB = 320
-"""Three segments of the log, the store twice, and what a receiver leaves to the log."""
+"""Space for three log segments, two copies of the store, and the reserve that a receiver leaves for the log."""
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def cluster(tmp_path: Path) -> Iterator[EtcdCluster]:
 
 
 def write(server: EtcdServer, count: int = WRITES) -> None:
-    """So many puts to a fifth as many keys."""
+    """Makes `count` puts to `count // 5` keys."""
 
     async def run() -> None:
         async with connect(server.client_url) as client:
@@ -62,26 +62,26 @@ def write(server: EtcdServer, count: int = WRITES) -> None:
 
 
 def hashes(cluster: EtcdCluster) -> set[tuple[int, int]]:
-    """Revision and hash of every member."""
+    """Returns the distinct (revision, hash) pairs of the members."""
     answer = json.loads(cluster.etcdctl()("endpoint", "hashkv", "-w", "json"))
     return {(one["HashKV"]["header"]["revision"], one["HashKV"]["hash"]) for one in answer}
 
 
 def wait_equal(cluster: EtcdCluster) -> None:
-    """All members are at one revision and have the same history."""
+    """Waits until all members have the same revision and hash."""
     wait_until(lambda: len(hashes(cluster)) == 1, CATCH_UP_S, "all members are equal")
 
 
-def wait_said(member: EtcdServer, words: str, times: int = 1) -> None:
-    wait_until(lambda: member.child.log_text().count(words) >= times, CATCH_UP_S, f"{member.name} says {words!r}")
+def wait_logged(member: EtcdServer, words: str, times: int = 1) -> None:
+    wait_until(lambda: member.child.log_text().count(words) >= times, CATCH_UP_S, f"{member.name} logs {words!r}")
 
 
-def test_a_member_that_was_away_for_100_000_writes_catches_up_while_the_others_serve(cluster: EtcdCluster) -> None:
-    away = cluster.followers()[0]
-    away.kill()
+def test_a_member_that_missed_100_000_writes_catches_up_while_the_others_serve(cluster: EtcdCluster) -> None:
+    lagging = cluster.followers()[0]
+    lagging.kill()
     leader = cluster.leader()
     write(leader)
-    away.child.spawn()
+    lagging.child.spawn()
     etcdctl = cluster.etcdctl(leader)
     written = 0
 
@@ -89,47 +89,47 @@ def test_a_member_that_was_away_for_100_000_writes_catches_up_while_the_others_s
         nonlocal written
         etcdctl("put", "meanwhile", str(written))
         written += 1
-        return APPLIED in away.child.log_text()
+        return APPLIED in lagging.child.log_text()
 
-    wait_until(is_applied, CATCH_UP_S, f"{away.name} has applied a snapshot")
-    away.wait_serving()
+    wait_until(is_applied, CATCH_UP_S, f"{lagging.name} has applied a snapshot")
+    lagging.wait_serving()
     wait_equal(cluster)
-    assert cluster.etcdctl(away)("get", "meanwhile", "--print-value-only").strip() == str(written - 1)
+    assert cluster.etcdctl(lagging)("get", "meanwhile", "--print-value-only").strip() == str(written - 1)
     ids = cluster.ids()
-    sends = f'etcd_network_snapshot_send_success{{To="{ids[away.name]:x}"}}'
+    sends = f'etcd_network_snapshot_send_success{{To="{ids[lagging.name]:x}"}}'
     wait_until(lambda: any(metric(member, sends) for member in cluster.members), CATCH_UP_S, "the send is counted")
-    assert any(metric(away, f'etcd_network_snapshot_receive_success{{From="{one:x}"}}') for one in ids.values())
+    assert any(metric(lagging, f'etcd_network_snapshot_receive_success{{From="{one:x}"}}') for one in ids.values())
 
 
-def test_a_member_killed_while_it_receives_begins_anew(cluster: EtcdCluster) -> None:
-    away = cluster.followers()[0]
-    away.kill()
+def test_a_member_killed_while_it_receives_a_snapshot_starts_over(cluster: EtcdCluster) -> None:
+    lagging = cluster.followers()[0]
+    lagging.kill()
     write(cluster.leader())
-    away.child.spawn()
-    wait_said(away, RECEIVING)
-    away.kill()
-    assert APPLIED not in away.child.log_text()
-    away.start()
+    lagging.child.spawn()
+    wait_logged(lagging, RECEIVING)
+    lagging.kill()
+    assert APPLIED not in lagging.child.log_text()
+    lagging.start()
     wait_equal(cluster)
-    left = {path.name for path in (away.data_dir / "member" / "db").rglob("*.mdb")}
+    left = {path.name for path in (lagging.data_dir / "member" / "db").rglob("*.mdb")}
     assert left == {"data.mdb", "lock.mdb"}
 
 
-def test_a_broken_transfer_goes_on_where_it_was(cluster: EtcdCluster) -> None:
-    away = cluster.followers()[0]
+def test_a_broken_transfer_resumes_at_its_offset(cluster: EtcdCluster) -> None:
+    lagging = cluster.followers()[0]
     leader = cluster.leader()
-    with relayed(away.peer_url) as relay:
-        cluster.etcdctl(leader)("member", "update", f"{cluster.ids()[away.name]:x}", f"--peer-urls={relay.url}")
-        away.kill()
+    with relayed(lagging.peer_url) as relay:
+        cluster.etcdctl(leader)("member", "update", f"{cluster.ids()[lagging.name]:x}", f"--peer-urls={relay.url}")
+        lagging.kill()
         write(leader)
-        relay.cuts_after = CUT_BYTES
-        away.child.spawn()
-        wait_said(away, APPLIED)
-        assert relay.cuts_after < 0
+        relay.disconnects_after_bytes = DISCONNECT_BYTES
+        lagging.child.spawn()
+        wait_logged(lagging, APPLIED)
+        assert relay.disconnects_after_bytes < 0
         (copy,) = (leader.data_dir / "member" / "snap").glob("outgoing-*")
         sent = [json.loads(line) for line in leader.child.log_text().splitlines() if '"sent database snapshot"' in line]
-        assert 0 < sent[-1]["bytes"] < copy.stat().st_size - CUT_BYTES // 2
-        away.wait_serving()
+        assert 0 < sent[-1]["bytes"] < copy.stat().st_size - DISCONNECT_BYTES // 2
+        lagging.wait_serving()
         wait_equal(cluster)
 
 
@@ -144,27 +144,27 @@ def paused(members):
             os.kill(member.child.pid, signal.SIGCONT)
 
 
-def test_a_member_whose_disk_is_full_catches_up_when_it_has_room(tmp_path: Path) -> None:
-    # The log, which the test reads, lies beside it.
+def test_a_member_whose_disk_is_full_catches_up_once_space_is_freed(tmp_path: Path) -> None:
+    # The server's log file, which the test reads, is outside the small disk.
     with mounted(tmp_path / "m1" / "data", DISK_MIB) as disk, EtcdCluster(OurEtcd, tmp_path, flags=FLAGS) as cluster:
-        away = cluster.members[0]
-        away.kill()
+        lagging = cluster.members[0]
+        lagging.kill()
         leader = cluster.leader()
         write(leader, 20_000)
         ballast = disk / "ballast"
         fill(ballast)
-        # The start makes room by reducing the log's segments. The others pause until that room is taken too.
+        # Starting frees space by shrinking the log segments. The others are paused until that space is filled too.
         with paused(cluster.members[1:]):
-            started_count = away.child.log_text().count("added remote peer")
-            away.child.spawn()
-            wait_said(away, "added remote peer", started_count + 1)
+            started_count = lagging.child.log_text().count("added remote peer")
+            lagging.child.spawn()
+            wait_logged(lagging, "added remote peer", started_count + 1)
             fill(disk / "second-ballast")
-        wait_said(away, "there is no room for it now")
+        wait_logged(lagging, "there is no room for it now")
         write(leader, 1_000)
-        assert APPLIED not in away.child.log_text()
+        assert APPLIED not in lagging.child.log_text()
         ballast.unlink()
-        wait_said(away, APPLIED)
-        away.wait_serving()
+        wait_logged(lagging, APPLIED)
+        lagging.wait_serving()
         wait_equal(cluster)
 
 
@@ -177,7 +177,7 @@ def test_a_member_whose_disk_was_erased_joins_again(cluster: EtcdCluster) -> Non
     wait_until(
         lambda: cluster.etcdctl().run("member", "remove", f"{cluster.ids()[lost.name]:x}").status == 0,
         CATCH_UP_S,
-        "the others let it go",
+        "the member is removed",
     )
     left = [part for part in cluster.initial_cluster.split(",") if not part.startswith(f"{lost.name}=")]
     cluster.initial_cluster = ",".join(left)

@@ -1,4 +1,4 @@
-"""The connections between members on real sockets: what arrives, what does not, and who is let in."""
+"""Tests the peer transport on real sockets: delivery, lost connections, admission of peers and snapshots."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ Arguments = ParamSpec("Arguments")
 
 
 def on_uvloop(test: Callable[Arguments, Coroutine[object, object, None]]) -> Callable[Arguments, None]:
-    """On the loop that servers run on."""
+    """Runs an async test on uvloop, as servers do."""
 
     @wraps(test)
     def run(*args: Arguments.args, **kwargs: Arguments.kwargs) -> None:
@@ -41,28 +41,28 @@ def on_uvloop(test: Callable[Arguments, Coroutine[object, object, None]]) -> Cal
 
 
 @on_uvloop
-async def test_messages_arrive_in_order_and_nobody_waits_for_a_peer_that_does_not_read() -> None:
-    """The deaf one's queue has a bound: past it the sender is told, and the other peer is served all the while."""
-    a, b, deaf = Endpoint(1), Endpoint(2), Endpoint(3)
+async def test_messages_arrive_in_order_and_a_stalled_peer_blocks_no_other() -> None:
+    """When the stalled peer's bounded queue is full, the transport reports that peer as unreachable."""
+    a, b, stalled = Endpoint(1), Endpoint(2), Endpoint(3)
 
     async def answer_and_stop_reading(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readexactly(len(PREFACE))
         writer.write(encode_answer(Answer(1)))
-        writer.transport.pause_reading()  # type: ignore[attr-defined]  # a socket's transport has it
+        writer.transport.pause_reading()
 
-    server = await asyncio.start_server(answer_and_stop_reading, "127.0.0.1", int(deaf.url.rpartition(":")[2]))
-    a.meet(b, deaf)
-    b.meet(a)
+    server = await asyncio.start_server(answer_and_stop_reading, "127.0.0.1", int(stalled.url.rpartition(":")[2]))
+    a.set_peers(b, stalled)
+    b.set_peers(a)
     async with a.served(), b.served():
         await until(lambda: a.transport.active() == [2, 3] and b.transport.active() == [1], what="all are connected")
         size = 4 << 20
         count = WAITING_BYTES_MAX // size + 4
         sent = [append(a, b, index, size) for index in range(1, count)]
         for index, message in enumerate(sent, 1):
-            a.transport.send([message, append(a, deaf, index, size)])
-            await until(lambda: len(b.messages) == index, what="the other one hears of it")  # noqa: B023  # awaited here
+            a.transport.send([message, append(a, stalled, index, size)])
+            await until(lambda: len(b.messages) == index, what="the healthy peer receives it")  # noqa: B023  # awaited here
         assert b.messages == sent
-        await until(lambda: a.unreachable == [3] * len(a.unreachable) != [], what="the deaf one is reported")
+        await until(lambda: a.unreachable == [3] * len(a.unreachable) != [], what="the stalled one is reported")
         a.transport.send([heartbeat(a, b, 9)])
         await until(lambda: len(b.messages) == count, what="heartbeats too")
         counts = b.transport.counts()[1]
@@ -71,21 +71,21 @@ async def test_messages_arrive_in_order_and_nobody_waits_for_a_peer_that_does_no
 
 
 @on_uvloop
-async def test_data_arrives_in_order_and_once_between_two_losses_that_both_sides_hear_of() -> None:
+async def test_data_arrives_once_and_in_order_between_losses_that_both_sides_report() -> None:
     a, b = Endpoint(1), Endpoint(2)
     async with Relay(a.url) as to_a, Relay(b.url) as to_b, a.served(), b.served():
         real = a.url, b.url
         a.url, b.url = to_a.url, to_b.url
-        a.meet(b)
-        b.meet(a)
+        a.set_peers(b)
+        b.set_peers(a)
         a.url, b.url = real
         given: dict[int, list[int]] = {1: [], 2: []}
         number = 0
-        for cut in (to_a, to_b, to_b, to_a, None):
-            losses = [sum(kind == "lost" for kind, _, _ in one.told) for one in (a, b)]
-            heard = len(a.data()), len(b.data())
+        for relay in (to_a, to_b, to_b, to_a, None):
+            losses = [sum(kind == "lost" for kind, _, _ in one.events) for one in (a, b)]
+            received = len(a.data()), len(b.data())
 
-            def both_heard(before: tuple[int, int] = heard) -> bool:
+            def both_received(before: tuple[int, int] = received) -> bool:
                 nonlocal number
                 for sender, target in ((a, b), (b, a)):
                     number += 1
@@ -93,19 +93,19 @@ async def test_data_arrives_in_order_and_once_between_two_losses_that_both_sides
                         given[sender.member_id].append(number)
                 return len(a.data()) > before[0] + 20 and len(b.data()) > before[1] + 20
 
-            await until(both_heard, what="data goes both ways")
-            if cut is not None:
-                cut.cut()
+            await until(both_received, what="data goes both ways")
+            if relay is not None:
+                relay.disconnect()
                 for one, before in zip((a, b), losses, strict=True):
                     await until(
-                        lambda: [kind for kind, _, _ in one.told].count("lost") > before,  # noqa: B023
-                        what="the loss is told",
+                        lambda: [kind for kind, _, _ in one.events].count("lost") > before,  # noqa: B023
+                        what="the loss is reported",
                     )
         for receiver, sender in ((a, b), (b, a)):
             numbers = given[sender.member_id]
             last = -1
             is_new = True
-            for kind, _, data in receiver.told:
+            for kind, _, data in receiver.events:
                 if kind == "lost":
                     is_new = True
                     continue
@@ -115,12 +115,12 @@ async def test_data_arrives_in_order_and_once_between_two_losses_that_both_sides
 
 
 @on_uvloop
-async def test_who_does_not_belong_here_is_refused_in_words_on_both_sides() -> None:
-    """Another cluster (so a wrong --initial-cluster), a removed member, another member's URL, an older start."""
+async def test_a_peer_that_does_not_belong_is_refused_and_both_sides_log_why() -> None:
+    """Covers a wrong --initial-cluster, a removed member, another member's URL and an older incarnation."""
     own, friend = Endpoint(1), Endpoint(2, started=9)
-    own.gone = {4}
-    own.meet(friend)
-    friend.meet(own)
+    own.removed_ids = {4}
+    own.set_peers(friend)
+    friend.set_peers(own)
     wrong_url = Endpoint(5)
     strangers = {
         "cluster ID mismatch": Endpoint(3, cluster_id=0xD),
@@ -131,26 +131,26 @@ async def test_who_does_not_belong_here_is_refused_in_words_on_both_sides() -> N
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(own.served())
         await stack.enter_async_context(friend.served())
-        await until(lambda: friend.transport.active() == [1], what="the friend is let in")
+        await until(lambda: friend.transport.active() == [1], what="the known peer is admitted")
         with structlog.testing.capture_logs() as lines:
             for stranger in strangers.values():
                 if stranger is wrong_url:
-                    stranger.meet(Endpoint(0x63, url=own.url))
+                    stranger.set_peers(Endpoint(0x63, url=own.url))
                 else:
-                    stranger.meet(own)
+                    stranger.set_peers(own)
                 await stack.enter_async_context(stranger.served())
             for words in strangers:
-                for key in ("error", "reason"):  # of the one who dials, and of the one who is dialed
+                for key in ("error", "reason"):  # The dialer logs "error", and the listener logs "reason".
                     await until(lambda: any(words in str(line.get(key)) for line in lines), what=f"{key}: {words}")  # noqa: B023
-        assert ("removed", 0, b"") in strangers["permanently removed"].told
+        assert ("removed", 0, b"") in strangers["permanently removed"].events
         assert own.transport.active() == [2]
 
 
 @on_uvloop
-async def test_a_member_that_is_new_to_a_peer_is_answered_at_the_urls_that_it_names() -> None:
-    """The peer's log may not have told of it yet, while it leads already."""
+async def test_an_unknown_member_is_answered_at_the_urls_that_it_announces() -> None:
+    """A new member may already be the leader before its addition reaches the peer's log."""
     a, b = Endpoint(1), Endpoint(2)
-    a.meet(b)
+    a.set_peers(b)
     async with a.served(), b.served():
         await until(lambda: b.transport.active() == [1], what="the peer calls back")
         b.transport.send([heartbeat(b, a)])
@@ -160,22 +160,22 @@ async def test_a_member_that_is_new_to_a_peer_is_answered_at_the_urls_that_it_na
 @on_uvloop
 async def test_a_connection_outlives_a_change_of_the_peers_urls() -> None:
     a, b = Endpoint(1), Endpoint(2)
-    a.meet(b)
-    b.meet(a)
+    a.set_peers(b)
+    b.set_peers(a)
     async with a.served(), b.served():
         await until(lambda: bool(a.transport.active() and b.transport.active()), what="both are connected")
-        a.meet(Endpoint(2))  # at another port, where nobody is
+        a.set_peers(Endpoint(2))  # Nothing listens on this new port.
         a.transport.send([heartbeat(a, b)])
         await until(lambda: len(b.messages) == 1, what="a message arrives")
-        assert not a.told and not b.told and not a.unreachable
+        assert not a.events and not b.events and not a.unreachable
 
 
 @on_uvloop
-async def test_urls_that_lead_nowhere_hurt_nobody() -> None:
-    """`member update` takes any text: a member that fell over it would take the whole cluster along."""
+async def test_invalid_peer_urls_do_not_affect_other_peers() -> None:
+    """`member update` accepts any text. If a URL could crash a member, it would crash all of them."""
     a, b = Endpoint(1), Endpoint(2)
-    b.meet(a)
-    a.meet(b)
+    b.set_peers(a)
+    a.set_peers(b)
     urls = ("", "http://..:1", f"http://{'x' * 70}.org:1", "https://:1", "unix://\0", "http://a:99999", "nonsense")
     for member_id, url in enumerate(urls, 3):
         a.known.append(ClusterMember(member_id, "", (url,), (), False))
@@ -195,7 +195,7 @@ def _mutual_tls(folder: Path) -> TlsConfig:
 
 @pytest.mark.parametrize("kind", ["certificates", "auto", "unix"])
 @on_uvloop
-async def test_peers_meet_over_tls_and_unix_sockets(kind: str, tmp_path: Path) -> None:
+async def test_peers_connect_over_tls_and_unix_sockets(kind: str, tmp_path: Path) -> None:
     if kind == "unix":
         pair = [Endpoint(member_id, url=f"unix://{tmp_path}/{member_id}") for member_id in (1, 2)]
     else:
@@ -204,11 +204,11 @@ async def test_peers_meet_over_tls_and_unix_sockets(kind: str, tmp_path: Path) -
             _mutual_tls(tmp_path) if kind == "certificates" else self_signed(tmp_path / name, ("127.0.0.1",), auto)
             for name in ("a", "b")
         ]
-        # One authority signs for both, or none.
+        # Either one CA signs both certificates, or both are self-signed.
         pair = [Endpoint(1, tls=configs[0]), Endpoint(2, tls=configs[0] if kind == "certificates" else configs[1])]
     a, b = pair
-    a.meet(b)
-    b.meet(a)
+    a.set_peers(b)
+    b.set_peers(a)
     async with a.served(), b.served():
         await until(lambda: bool(a.transport.active() and b.transport.active()), what="both are connected")
         a.transport.send([append(a, b, 1, 1 << 20)])
@@ -216,8 +216,7 @@ async def test_peers_meet_over_tls_and_unix_sockets(kind: str, tmp_path: Path) -
 
 
 @on_uvloop
-async def test_a_certificate_that_is_not_trusted_is_what_the_refusal_says(tmp_path: Path) -> None:
-    """On the side that looks at it; the URL is right."""
+async def test_an_untrusted_certificate_is_named_in_the_dialers_error(tmp_path: Path) -> None:
     auto = TlsConfig(auto_tls=True)
     trusting = _mutual_tls(tmp_path)
     other = Endpoint(2, tls=self_signed(tmp_path / "other", ("127.0.0.1",), auto))
@@ -242,7 +241,8 @@ class Source(SnapshotSource):
         if self._snapshots.breaks and offset > len(STATE) // 2:
             self._snapshots.breaks -= 1
             raise SnapshotBroken("planned")
-        return STATE[offset : offset + min(bytes_max, len(STATE) // 3)]  # Some pieces at a time, the last one short.
+        # Several chunks per read, and the last one is short.
+        return STATE[offset : offset + min(bytes_max, len(STATE) // 3)]
 
     def close(self) -> None:
         self._snapshots.closed += 1
@@ -267,42 +267,42 @@ class Sink(SnapshotSink):
 
 
 class Snapshots(SnapshotPort):
-    """Both sides of a store whose state is STATE."""
+    """A stub that both sends and receives snapshots. Its content is STATE."""
 
     def __init__(self) -> None:
         self.received = b""
         self.breaks = 0
         self.finished = 0
         self.closed = 0
-        self.has_room = True
+        self.has_space = True
 
     def open_source(self, message: Message) -> SnapshotSource | None:
         return Source(message, self)
 
     def open_sink(self, message: Message) -> SnapshotSink | None:
-        return Sink(self) if self.has_room else None
+        return Sink(self) if self.has_space else None
 
 
 @on_uvloop
-async def test_a_snapshot_arrives_before_its_message_and_goes_on_after_a_break() -> None:
+async def test_a_snapshot_arrives_before_its_message_and_resumes_after_a_break() -> None:
     here, there = Snapshots(), Snapshots()
     a, b = Endpoint(1, snapshots=here), Endpoint(2, snapshots=there)
-    a.meet(b)
-    b.meet(a)
+    a.set_peers(b)
+    b.set_peers(a)
     meta = SnapshotMeta(LogIndex(7), Term(1), ConfState((MemberId(1), MemberId(2))))
     message = Message(MSG_SNAPSHOT, MemberId(2), MemberId(1), Term(1), snapshot=Snapshot(meta))
 
     async def send() -> bool:
-        count = len(a.snapshot_fates)
+        count = len(a.snapshot_outcomes)
         a.transport.send([message])
-        await until(lambda: len(a.snapshot_fates) > count, what="its fate is told")
-        return a.snapshot_fates[-1][1]
+        await until(lambda: len(a.snapshot_outcomes) > count, what="the outcome is reported")
+        return a.snapshot_outcomes[-1][1]
 
     async with a.served(), b.served():
         await until(lambda: a.transport.active() == [2], what="a is connected")
-        there.has_room = False
+        there.has_space = False
         assert not await send()
-        there.has_room, here.breaks = True, 1
+        there.has_space, here.breaks = True, 1
         assert not await send()
         await until(lambda: there.closed == 1, what="the receiver sees the break")
         assert 0 < len(there.received) < len(STATE) and not there.finished and not b.messages

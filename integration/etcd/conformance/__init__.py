@@ -1,6 +1,6 @@
-"""The same requests to etcdcore and to the real etcd, and the same answers (ids and terms left out).
+"""Sends the same requests to etcdcore and to the real etcd, and compares the responses without ids and terms.
 
-`script` makes seeded random steps, `player` plays them on one server and writes down what it answered, `watching` is
-one watch stream in that, `shrink` finds the few steps of a failing script that it takes. A script knows no answers:
-revisions that must mean something are symbolic (`revisions`), and each player puts in those of its own server.
+`script` generates seeded random steps. `player` runs them on one server and records the responses, with `watching` for
+the watch streams. `shrink` minimises a failing script. A script is made without seeing any response, so it uses
+symbolic revisions (`revisions`), which each player resolves for its own server.
 """

@@ -1,4 +1,4 @@
-"""Random requests of the KV service: every option, and what no well-behaved client sends."""
+"""Generates random KV requests with every option, including invalid ones."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 from etcdcore.pb import rpc_pb2 as rpc
 from integration.etcd.conformance.revisions import COMPACTED, CURRENT, HISTORY
 
-# Few and close together, so that puts, deletes and ranges meet; bytes that carry over and the smallest key among them.
+# The keys are few and adjacent, so that requests overlap. They include the smallest key and trailing 0xff bytes.
 KEYS = [
     *(f"k{number}".encode() for number in range(12)),
     *(b"dir/" + bytes([letter]) for letter in b"abcdefgh"),
@@ -34,17 +34,17 @@ WRITTEN_VALUES = [b"", b"0", b"1", b"2", b"value", b"value" * 20, b"\x00\xff"]
 
 
 def prefix_end(key: bytes) -> bytes:
-    """The end of the interval of all keys with a prefix, as clients compute it."""
+    """Returns the range end for a key prefix, as clients compute it."""
     trimmed = key.rstrip(b"\xff")
     return trimmed[:-1] + bytes([trimmed[-1] + 1]) if trimmed else b"\x00"
 
 
-def spare(request: rpc.TxnRequest) -> None:
-    """Takes out of a transaction what lets it write one key twice past etcd's check of that.
+def avoid_double_writes(request: rpc.TxnRequest) -> None:
+    """Rewrites a transaction so that it cannot write one key twice and still pass etcd's duplicate check.
 
-    A real etcd may end with a panic then, at once (a put that keeps the value of what was just deleted) or in a range
-    after a compaction. It takes an open end for an empty interval, and holds nothing against a put in one nested
-    transaction that a later one beside it deletes.
+    That check treats an open range end as an empty interval, and misses a put in a nested transaction whose key a later
+    sibling deletes. The real etcd may then panic, either at once (a put that keeps the value of a key just deleted) or
+    in a range after a compaction.
     """
     has_several = sum(1 for _ in _nested(request)) > 1
     for txn in (request, *_nested(request)):
@@ -66,24 +66,24 @@ def _nested(request: rpc.TxnRequest) -> Iterator[rpc.TxnRequest]:
 
 
 class KvRequests:
-    """Makes requests out of one seeded generator."""
+    """Generates requests from one seeded random generator."""
 
     def __init__(self, rng: random.Random) -> None:
         self.rng = rng
 
     def chance(self, probability: float) -> bool:
-        """Whether something rare happens now."""
+        """Returns True with the given probability."""
         return self.rng.random() < probability
 
     def key(self) -> bytes:
-        """A key: rarely none or one of its own."""
+        """Returns one of KEYS, or rarely an empty or random key."""
         chosen = self.rng.random()
         if chosen < 0.003:
             return b""
         return self.rng.randbytes(self.rng.randint(1, 6)) if chosen < 0.02 else self.rng.choice(KEYS)
 
     def interval(self, wide: float = 0.2) -> tuple[bytes, bytes]:
-        """key and range_end; `wide` is how often many keys are meant."""
+        """Returns a key and a range end. `wide` is the probability of an interval that spans many keys."""
         key = self.key()
         if not self.chance(wide):
             end = {0: key, 1: self.key(), 2: key + b"\x00"}.get(self.rng.randrange(12), b"")
@@ -104,11 +104,11 @@ class KvRequests:
                 return min(key, other), max(key, other)
 
     def value(self) -> bytes:
-        """Mostly small; now and then a page, so that sizes matter somewhere."""
+        """Returns a small value, or rarely one of 4 KiB."""
         return self.rng.randbytes(4096) if self.chance(0.01) else self.rng.choice(WRITTEN_VALUES)
 
     def read_revision(self, latest: float = 0.7) -> int:
-        """A revision to read or watch at: mostly the latest, else anywhere and around the edges."""
+        """Returns a revision to read or watch at: 0 with probability `latest`, else a past or boundary revision."""
         if self.chance(latest):
             return 0
         match self.rng.randrange(12):
@@ -130,18 +130,18 @@ class KvRequests:
                 return CURRENT
 
     def range(self, wide: float = 0.5) -> rpc.RangeRequest:
-        """A range with any of its options."""
+        """Returns a range request with random options."""
         key, range_end = self.interval(wide)
         request = rpc.RangeRequest(key=key, range_end=range_end, revision=self.read_revision())
         if self.chance(0.4):
             request.limit = self.rng.choice([1, 2, 3, 5, 10, 1000, -1, (1 << 63) - 1])
         if self.chance(0.4):
-            # Beyond 2 there is no order and beyond 4 no target, which the types of the fields know: hence Any.
+            # Orders above 2 and targets above 4 are invalid. The fields' types exclude them, hence Any.
             order: Any = self.rng.choices([0, 1, 2, 3, 77, -1], [9, 30, 30, 1, 1, 1])[0]
             target: Any = self.rng.choices([0, 1, 2, 3, 4, 5, 99, -1], [20, 20, 20, 20, 20, 1, 1, 1])[0]
             request.sort_order, request.sort_target = order, target
         request.serializable = self.chance(0.4)
-        # Sorted by values that are not shown, equal ones could not be told.
+        # With the values omitted, ties in a sort by value could not be detected.
         request.keys_only = request.sort_target != rpc.RangeRequest.VALUE and self.chance(0.15)
         request.count_only = self.chance(0.1)
         if self.chance(0.2):
@@ -151,11 +151,11 @@ class KvRequests:
         return request
 
     def lease_id(self) -> int:
-        """One that is granted now and then; rarely one that never is."""
+        """Returns a lease id that scripts sometimes grant, or rarely one that they never grant."""
         return LEASE_UNKNOWN if self.chance(0.05) else self.rng.choice(LEASE_IDS)
 
     def put(self) -> rpc.PutRequest:
-        """A put with any of its options, contradicting ones included."""
+        """Returns a put with random options, which may contradict each other."""
         request = rpc.PutRequest(key=self.key(), prev_kv=self.chance(0.3))
         request.ignore_value = self.chance(0.07)
         request.ignore_lease = self.chance(0.07)
@@ -166,12 +166,12 @@ class KvRequests:
         return request
 
     def delete(self, wide: float = 0.1) -> rpc.DeleteRangeRequest:
-        """A delete of one key or of an interval."""
+        """Returns a delete of one key or of an interval."""
         key, range_end = self.interval(wide)
         return rpc.DeleteRangeRequest(key=key, range_end=range_end, prev_kv=self.chance(0.4))
 
     def compare(self) -> rpc.Compare:
-        """A compare: rarely with unknown kinds, an operand for another target, or none."""
+        """Returns a compare, rarely one with an unknown result or target, or a missing or mismatched operand."""
         compare = rpc.Compare(key=self.key())
         result: Any = self.rng.choices([0, 1, 2, 3, 9, -1], [12, 6, 6, 6, 1, 1])[0]
         target: Any = self.rng.choices([0, 1, 2, 3, 4, 8], [9, 9, 9, 9, 9, 1])[0]
@@ -194,7 +194,7 @@ class KvRequests:
         return compare
 
     def operation(self, depth: int) -> rpc.RequestOp:
-        """One operation of a branch; rarely an empty one."""
+        """Returns one operation for a branch of a transaction, rarely an empty one."""
         kind = self.rng.random()
         if kind < 0.005:
             return rpc.RequestOp()
@@ -207,7 +207,7 @@ class KvRequests:
         return rpc.RequestOp(request_txn=self.txn(depth + 1))
 
     def txn(self, depth: int = 1) -> rpc.TxnRequest:
-        """A transaction, with others in it down to a depth."""
+        """Returns a transaction, nested at most TXN_DEPTH_MAX deep."""
         if depth == 1 and self.chance(0.01):
             return self.large_txn()
         if depth == 1 and self.chance(0.15):
@@ -216,18 +216,18 @@ class KvRequests:
         for branch in (request.success, request.failure):
             branch.extend(self.operation(depth) for _ in range(self.rng.choice([0, 1, 1, 1, 2, 2, 3, 4])))
         if depth == 1:
-            spare(request)
+            avoid_double_writes(request)
         return request
 
     def reading_txn(self) -> rpc.TxnRequest:
-        """One that needs no log entry."""
+        """Returns a read-only transaction, which needs no log entry."""
         request = rpc.TxnRequest(compare=[self.compare() for _ in range(self.rng.randrange(3))])
         for branch in (request.success, request.failure):
             branch.extend(rpc.RequestOp(request_range=self.range()) for _ in range(self.rng.randrange(3)))
         return request
 
     def large_txn(self) -> rpc.TxnRequest:
-        """One at the limit of operations, or past it; inside another, what the outer one uses is taken off."""
+        """Returns a transaction near the limit on operations. If it is nested, the outer one counts too."""
         count = TXN_OPERATIONS_MAX + self.rng.choice([-2, -1, 0, 0, 1])
         puts = [rpc.RequestOp(request_put=rpc.PutRequest(key=b"t%03d" % number)) for number in range(count)]
         request = rpc.TxnRequest(success=puts)
@@ -244,7 +244,7 @@ class KvRequests:
                 return request
 
     def compaction(self) -> rpc.CompactionRequest:
-        """Mostly somewhere in the history, so that there is some left; also what is refused."""
+        """Returns a compaction, usually one that leaves some history and sometimes an invalid one."""
         revision = self.rng.choices(
             [
                 HISTORY + self.rng.randrange(1001),

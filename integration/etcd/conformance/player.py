@@ -1,8 +1,8 @@
-"""Plays a script on one server and records its answers in a form that can be compared.
+"""Runs a script on one server and records the responses in a comparable form.
 
-Steps are played one after the other, on whatever connection they name, so that both servers see one order. Only reads
-that follow one another are sent together: nothing they see can change. Before anything that would make what watchers
-get depend on time (a compaction, the end of a watcher or of its stream), the watchers are let have what is theirs.
+Steps run one at a time, each on the connection that it names, so that both servers see the same order. Only consecutive
+reads are sent concurrently, because they cannot affect each other. A compaction, a cancellation or the end of a stream
+would make the delivered events depend on timing, so all watchers catch up before such a step.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from integration.etcd.conformance.watching import SENTINEL_KEY, WatchStream
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 CALL_TIMEOUT_S = 30.0
 READS_TOGETHER_MAX = 8
-# Whoever waits for this watcher's event on the stream of future watchers has seen all that came before it.
+# The id of the sentinel watcher on FUTURE_STREAM. Once its event arrives, all earlier events have arrived.
 SENTINEL_ID = 1 << 40
 OPTIONS = [
     ("grpc.use_local_subchannel_pool", 1),
@@ -33,11 +33,11 @@ OPTIONS = [
 ]
 
 Record = list[str | bytes]
-"""What one step brought, for each step: the comparable bytes of a response, or a text."""
+"""The result of each step: the normalised bytes of a response, or a text."""
 
 
 class Player:
-    """One server's side of a script."""
+    """Runs a script on one server."""
 
     def __init__(self, address: str) -> None:
         self._address = address
@@ -45,7 +45,7 @@ class Player:
         self._streams: dict[int, WatchStream] = {}
 
     async def play(self, script: Sequence[Step]) -> Record:
-        """What each step brought."""
+        """Runs the script and returns the result of each step."""
         async with asyncio.TaskGroup() as self._group:
             self._channels = [grpc.aio.insecure_channel(self._address, options=OPTIONS) for _ in range(CONNECTIONS)]
             self._renewals = self._channels[0].stream_stream(KEEP_ALIVE)()
@@ -96,20 +96,21 @@ class Player:
         message = type(step.message)()
         message.CopyFrom(step.message)
         self._position.resolve_all(message)
-        # At the compacted revision HashKV answers with what the compaction notes on its way, if it is done already; and
-        # after a compaction to revision 0 etcd takes its note for the current revision. Both are no matter of order.
+        # Avoid two results that depend on more than the order of requests. HashKV at the compacted revision returns the
+        # compaction's own hash if the compaction has finished. After a compaction to revision 0, etcd returns that hash
+        # for the current revision.
         if isinstance(message, rpc.HashKVRequest) and message.revision:
             message.revision = max(message.revision, self._position.compacted + 1)
         elif isinstance(message, rpc.CompactionRequest) and message.revision == 0:
             message.revision = 1
         call = self._channels[step.connection].unary_unary(step.method.path)
-        request = message.SerializeToString() + step.surplus
+        request = message.SerializeToString() + step.unknown_fields
         try:
             answer = await call(request, metadata=step.metadata, timeout=CALL_TIMEOUT_S)
         except grpc.aio.AioRpcError as error:
             return f"{error.code().name} {error.details()}"
         response = step.method.response.FromString(answer)
-        self._position.current = max(self._position.current, response.header.revision)  # type: ignore[attr-defined]
+        self._position.current = max(self._position.current, response.header.revision)
         if isinstance(message, rpc.CompactionRequest):
             self._position.compacted = message.revision
         return comparable(message, response)
@@ -138,13 +139,13 @@ class Player:
         request.CopyFrom(step.message)
         self._position.resolve_all(request)
         if step.stream != FUTURE_STREAM:
-            # Or no progress could be asked for on this stream until then.
+            # A future start revision would block progress requests on this stream until it is reached.
             request.start_revision = min(request.start_revision, self._position.current)
         refused_before = stream.log.refused_count
         if not await stream.create(request):
             return f"not created, {stream.ended}"
         is_late = 0 < request.start_revision < self._position.compacted
-        if is_late and stream.log.refused_count == refused_before and not await stream.bury():
+        if is_late and stream.log.refused_count == refused_before and not await stream.release_compacted():
             return f"not canceled for the compaction, {stream.ended}"
         return "created"
 
@@ -163,7 +164,7 @@ class Player:
         return failure or f"closed, after\n{stream.log.take()}"
 
     async def _settle(self) -> str:
-        """Lets every watcher have what is its own. What went wrong, if anything did."""
+        """Waits until every watcher has caught up. Returns a description of any failures, or ""."""
         failures = ""
         waiting = self._streams.get(FUTURE_STREAM)
         if waiting is not None:
@@ -174,5 +175,5 @@ class Player:
                 failures += f"stream {FUTURE_STREAM} did not get its sentinel; "
         for number, stream in sorted(self._streams.items()):
             if number != FUTURE_STREAM and not await stream.settle(self._position.current):
-                failures += f"stream {number} was told no progress to {self._position.current}, {stream.ended}; "
+                failures += f"stream {number} got no progress to {self._position.current}, {stream.ended}; "
         return failures

@@ -1,7 +1,7 @@
-"""Revisions as a script can name them: figures far above any real one, that stand for a place in the history.
+"""Symbolic revisions for scripts: numbers far above any real revision, which name a position in the history.
 
-Layout: CURRENT + n is the current revision plus n, COMPACTED + n the compacted one plus n, and HISTORY + n lies n
-thousandths of the way from the compacted to the current revision.
+CURRENT + n is the current revision plus n. COMPACTED + n is the compacted revision plus n. HISTORY + n is n thousandths
+of the way from the compacted revision to the current one.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ CURRENT: Final = 1 << 50
 COMPACTED: Final = 1 << 51
 HISTORY: Final = 1 << 52
 NEAR_MAX: Final = 10_000
-"""How far from CURRENT or COMPACTED a symbolic revision may be; HISTORY takes 0 to 1000."""
+"""The largest offset from CURRENT or COMPACTED. Offsets from HISTORY range from 0 to 1000."""
 
-# Of every message that a script sends: the fields with revisions.
+# The request fields that hold revisions.
 REVISION_FIELDS: Final = frozenset(
     {
         "revision",
@@ -30,14 +30,14 @@ REVISION_FIELDS: Final = frozenset(
 
 
 class Position:
-    """Where a server's history stands, as its own answers told."""
+    """A server's current and compacted revision, as learned from its responses."""
 
     def __init__(self) -> None:
         self.current = 1
         self.compacted = 0
 
     def resolve(self, revision: int) -> int:
-        """The real figure of a symbolic one; others are themselves."""
+        """Returns the real revision for a symbolic one, and any other revision unchanged."""
         for base, at in ((CURRENT, self.current), (COMPACTED, self.compacted)):
             if abs(revision - base) <= NEAR_MAX:
                 return at + revision - base
@@ -46,7 +46,7 @@ class Position:
         return revision
 
     def resolve_all(self, message: Any) -> None:
-        """In a message and in all under it. Messages of protobuf's reflection have no common type, hence Any."""
+        """Resolves all revisions in a message and its nested messages, in place."""
         for field, value in message.ListFields():
             if field.name in REVISION_FIELDS:
                 setattr(message, field.name, self.resolve(value))

@@ -1,4 +1,4 @@
-"""Seeded random scripts over the KV, Lease and Watch services and HashKV: good requests, bad ones, and edges."""
+"""Generates seeded random scripts of valid, invalid and boundary requests for KV, Lease, Watch and HashKV."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ from integration.etcd.conformance.steps import KeepAlive, Settle, Step, Unary, W
 
 CONNECTIONS = 3
 FUTURE_STREAM = 0
-"""The stream of watchers that may wait for a revision still to come, for which there is no progress to ask for."""
+"""The stream for watchers that may start at a future revision. Progress cannot be requested on it."""
 STREAMS = 4
 WATCHERS_MAX = 12
-"""Watchers that a script creates on a stream before it closes it."""
+"""The number of watchers that a script creates on a stream before it closes the stream."""
 SETTLE_STEPS = 150
 # A varint, a length-delimited and a fixed64 field with numbers that no message of etcd has.
-SURPLUS = bytes.fromhex("f83f07c23e03616263893f0102030405060708")
+UNKNOWN_FIELDS = bytes.fromhex("f83f07c23e03616263893f0102030405060708")
 METADATA: list[tuple[tuple[str, str], ...]] = [
     (("hasleader", "true"),),
     (("hasleader", "perhaps"),),
     (("client-api-version", "3.6.0"),),
     (("token", "no.1"),),
 ]
-# Never near its end while a script runs, some equal; the last one is the greatest that is allowed.
+# No lease expires while a script runs. Two TTLs are equal, and the last one is the maximum.
 TTLS = [3600, 3600, 7200, 100_000, 9_000_000_000]
 
 
 class ScriptMaker:
-    """Makes one script out of one seed."""
+    """Generates a script from a seed."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -59,7 +59,7 @@ class ScriptMaker:
         ]
 
     def script(self, count: int) -> list[Step]:
-        """So many steps, and what it takes between them to see what the watchers got."""
+        """Returns `count` random steps, with regular Settle steps that collect the watchers' events."""
         kinds = [kind for _, kind in self._kinds]
         weights = [weight for weight, _ in self._kinds]
         made: list[Step] = []
@@ -71,8 +71,8 @@ class ScriptMaker:
 
     def _unary(self, method: steps.Method, message: Message) -> Unary:
         metadata = self.rng.choice(METADATA) if self.kv.chance(0.03) else ()
-        surplus = SURPLUS if self.kv.chance(0.02) else b""
-        return Unary(method, message, self.rng.randrange(CONNECTIONS), metadata, surplus)
+        unknown_fields = UNKNOWN_FIELDS if self.kv.chance(0.02) else b""
+        return Unary(method, message, self.rng.randrange(CONNECTIONS), metadata, unknown_fields)
 
     def _grant(self) -> Unary:
         ttl = 9_000_000_001 if self.kv.chance(0.05) else self.rng.choice(TTLS)
@@ -103,7 +103,7 @@ class ScriptMaker:
         request.progress_notify = self.kv.chance(0.2)
         request.fragment = self.kv.chance(0.2)
         if self.kv.chance(0.3):
-            # There is no filter 7, which the type of the field knows: hence Any.
+            # Filter 7 is invalid. The field's type excludes it, hence Any.
             filters: Any = self.rng.choice([[0], [0], [1], [1], [0, 1], [1, 1], [7]])
             request.filters.extend(filters)
         if self.kv.chance(0.3):

@@ -1,4 +1,4 @@
-"""The few steps of a failing script that it takes to fail: delta debugging, bounded by the number of tries."""
+"""Minimises a failing script by delta debugging, with a bounded number of tries."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ T = TypeVar("T")
 
 
 def shrink(script: Sequence[T], fails: Callable[[Sequence[T]], bool], tries_max: int) -> list[T]:
-    """A script that still fails, none of whose parts (of a size that shrinks with the tries left) can be left out.
+    """Returns the shortest failing subsequence of `script` that it finds within `tries_max` tries.
 
-    `script` itself must fail. What causes a difference is likely to be near its end, so the first tries keep only that.
+    `script` itself must fail. The cause is usually near its end, so the first tries keep only a suffix.
     """
     left = tries_max
     current = list(script)

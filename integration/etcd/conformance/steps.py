@@ -1,4 +1,4 @@
-"""What a script is made of. Each step is played to its end before the next one; reads in a row go out together."""
+"""The steps of a script. Each step finishes before the next starts, but consecutive reads are sent concurrently."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from etcdcore.pb import rpc_pb2
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """A unary method: its path, the class of its response, and whether it leaves everything as it is."""
+    """A unary method: its path, its response class, and whether it is read-only."""
 
     path: str
     response: type[Message]
@@ -33,25 +33,25 @@ HASH_KV = Method("/etcdserverpb.Maintenance/HashKV", rpc_pb2.HashKVResponse, rea
 
 @dataclass(frozen=True, slots=True)
 class Unary:
-    """One call on one of the connections; `surplus` are bytes of fields that no server knows."""
+    """A unary call on one of the connections. `unknown_fields` is appended to the serialised request."""
 
     method: Method
     message: Message
     connection: int = 0
     metadata: tuple[tuple[str, str], ...] = ()
-    surplus: bytes = b""
+    unknown_fields: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
 class KeepAlive:
-    """One renewal on the one stream for that."""
+    """Renews a lease on the script's keep-alive stream."""
 
     lease_id: int
 
 
 @dataclass(frozen=True, slots=True)
 class WatchCreate:
-    """One more watcher on a stream; what answers is awaited."""
+    """Creates a watcher on a stream and waits for the response."""
 
     stream: int
     message: rpc_pb2.WatchCreateRequest
@@ -59,7 +59,7 @@ class WatchCreate:
 
 @dataclass(frozen=True, slots=True)
 class WatchCancel:
-    """The end of a watcher of a stream, if it has it."""
+    """Cancels a watcher of a stream, if it exists."""
 
     stream: int
     watch_id: int
@@ -67,27 +67,27 @@ class WatchCancel:
 
 @dataclass(frozen=True, slots=True)
 class WatchClose:
-    """The end of a stream; the next watcher opens another."""
+    """Closes a stream. The next WatchCreate for it opens a new one."""
 
     stream: int
 
 
 @dataclass(frozen=True, slots=True)
 class Settle:
-    """Waits until every watcher has everything, and puts what they got into the record."""
+    """Waits until every watcher has caught up, and records the events that each received."""
 
 
 Step = Unary | KeepAlive | WatchCreate | WatchCancel | WatchClose | Settle
 
 
 def describe(step: Step) -> str:
-    """One line for the report of a difference."""
+    """Describes a step in one line, for the report of a difference."""
     match step:
         case Unary():
             name = step.method.path.rsplit("/", 1)[1]
             more = f" {dict(step.metadata)}" if step.metadata else ""
             text = text_format.MessageToString(step.message, as_one_line=True)
-            return f"{name} {text[:1500]}{more}{' + unknown fields' if step.surplus else ''}"
+            return f"{name} {text[:1500]}{more}{' + unknown fields' if step.unknown_fields else ''}"
         case WatchCreate():
             return f"watch on stream {step.stream}: {text_format.MessageToString(step.message, as_one_line=True)}"
         case _:

@@ -1,7 +1,7 @@
-"""Same answers: seeded random requests on etcdcore and on etcd 3.6, none of the answers different.
+"""Runs seeded random scripts on etcdcore and on etcd 3.6, and requires equal responses.
 
-Each script runs on fresh servers, which must come back with equal contents when they have been ended. A failing seed is
-printed with the few steps of its script that it takes; `pytest integration/etcd/conformance --seed N` replays it.
+Each script runs on fresh servers, which must also have equal contents after a restart. A failure prints its seed and a
+minimised script. `pytest integration/etcd/conformance --seed N` replays it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ REQUESTS_PER_SCRIPT = 5_000
 FIRST_SEED = 4000
 SHRINK_TRIES_MAX = 60
 SHOWN_BYTES_MAX = 3000
-# What servers hold in the end.
+# The requests that read a server's final contents.
 CONTENTS: list[Step] = [
     Unary(steps.RANGE, rpc.RangeRequest(key=b"\x00", range_end=b"\x00")),
     Unary(steps.LEASES, rpc.LeaseLeasesRequest()),
@@ -36,20 +36,20 @@ CONTENTS: list[Step] = [
 
 
 class Pair:
-    """Both servers, fresh; used for one script. With ZKBRIDGE_TEST_ETCD=etcd two real ones: the script's own test."""
+    """Two fresh servers for one script. With ZKBRIDGE_TEST_ETCD=etcd both are real, which tests the harness itself."""
 
     def __init__(self, folder: Path) -> None:
         ours = TARGETS[target_names()[0]]
         self.servers = [RealEtcd(folder / "etcd"), ours(folder / "ours")]
 
     def play(self, script: Sequence[Step]) -> list[Record]:
-        """What both answered, and what they hold after they were ended and started again: ours by kill -9."""
+        """Returns each server's responses, followed by its contents after a restart (a kill for etcdcore)."""
         try:
             for server in self.servers:
                 server.child.spawn()
             records = self._play_on_both(script)
-            # etcd is stopped as it should be: after a crash it replays its log without ranges, and with them goes the
-            # reason why a transaction was refused that reads at a revision to come, so that it takes place after all.
+            # etcd is stopped gracefully. After a crash it replays its log without the ranges, so a transaction that was
+            # refused for reading a future revision would be applied after all.
             self.servers[0].stop()
             self.servers[1].kill()
             for server in self.servers:
@@ -75,7 +75,7 @@ class Pair:
 
 
 def first_difference(real: Record, ours: Record) -> int | None:
-    """The number of the first step that brought different things."""
+    """Returns the index of the first step whose results differ, or None."""
     for number, (expected, found) in enumerate(zip(real, ours, strict=True)):
         if expected != found:
             return number
@@ -83,7 +83,7 @@ def first_difference(real: Record, ours: Record) -> int | None:
 
 
 def show(step: Step, answer: str | bytes) -> str:
-    """An answer as one can read it."""
+    """Formats a response as text of bounded length."""
     if isinstance(answer, bytes):
         message = step.method.response if isinstance(step, Unary) else rpc.LeaseKeepAliveResponse
         answer = str(message.FromString(answer)).strip()
@@ -91,21 +91,21 @@ def show(step: Step, answer: str | bytes) -> str:
 
 
 class Search:
-    """Plays scripts, each on fresh servers in a folder of its own."""
+    """Runs scripts, each on fresh servers in a new folder."""
 
     def __init__(self, folder: Path) -> None:
         self._folders: Iterator[Path] = (folder / str(number) for number in itertools.count())
 
     def difference(self, script: Sequence[Step]) -> tuple[int, Record, Record] | None:
-        """Where a script makes a difference, and what both answered."""
+        """Returns the index of the first differing step and both records, or None if the servers agree."""
         real, ours = Pair(next(self._folders)).play(script)
         number = first_difference(real, ours)
         return None if number is None else (number, real, ours)
 
     def report(self, script: Sequence[Step], number: int) -> str:
-        """The shortest script found that makes a difference, and which one."""
+        """Minimises a failing script, and describes its steps and the difference."""
         whole = [*script, *CONTENTS]
-        # Later steps have no part in it, unless it was seen only by who looked at the end.
+        # Later steps are irrelevant, unless the difference showed only in the final contents.
         failing = whole[: number + 1] if number < len(script) else list(script)
         if not isinstance(failing[-1], Settle | WatchClose | WatchCancel):
             failing = shrink(failing, lambda part: self.difference(part) is not None, SHRINK_TRIES_MAX)
@@ -114,18 +114,18 @@ class Search:
             failing = shrink(failing[:-1], lambda part: self.difference([*part, last]) is not None, SHRINK_TRIES_MAX)
             failing.append(last)
         found = self.difference(failing)
-        lines = [f"  {place}: {describe(step)}" for place, step in enumerate(failing)]
+        lines = [f"  {index}: {describe(step)}" for index, step in enumerate(failing)]
         if found is None:
             return "\n".join([*lines, "  and now no difference: it depends on time"])
-        place, real, ours = found
-        step = [*failing, *CONTENTS][place]
-        lines += [f"step {place}: {describe(step)}", f"  etcd: {show(step, real[place])}"]
-        return "\n".join([*lines, f"  etcdcore: {show(step, ours[place])}"])
+        index, real, ours = found
+        step = [*failing, *CONTENTS][index]
+        lines += [f"step {index}: {describe(step)}", f"  etcd: {show(step, real[index])}"]
+        return "\n".join([*lines, f"  etcdcore: {show(step, ours[index])}"])
 
 
 @pytest.mark.timeout(1800)
 def test_the_same_requests_get_the_same_answers_from_both_servers(tmp_path: Path, pytestconfig: pytest.Config) -> None:
-    """Responses field by field, error codes and texts, what watchers get, revisions and HashKV."""
+    """Compares response fields, error codes and texts, watch events, revisions and HashKV."""
     seed_asked: int | None = pytestconfig.getoption("--seed", None)
     operations: int = pytestconfig.getoption("--operations", None) or REQUESTS
     size = min(operations, REQUESTS_PER_SCRIPT)

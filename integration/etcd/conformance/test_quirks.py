@@ -1,4 +1,4 @@
-"""Scripts written by hand, for what a random one leaves out: gaps in etcd's checks, large events, short leases."""
+"""Fixed scripts for what the random ones omit: gaps in etcd's validation, large events and short leases."""
 
 from __future__ import annotations
 
@@ -16,38 +16,33 @@ EVERYTHING = rpc.RangeRequest(key=b"\x00", range_end=b"\x00")
 
 
 def put(key: bytes, value: bytes = b"", **options: bool) -> rpc.RequestOp:
-    """A put of a transaction."""
     return rpc.RequestOp(request_put=rpc.PutRequest(key=key, value=value, **options))
 
 
 def delete(key: bytes, range_end: bytes = b"") -> rpc.RequestOp:
-    """A delete of a transaction."""
     return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key, range_end=range_end, prev_kv=True))
 
 
 def read(key: bytes, revision: int = 0) -> rpc.RequestOp:
-    """A range of a transaction."""
     return rpc.RequestOp(request_range=rpc.RangeRequest(key=key, revision=revision))
 
 
 def nested(*operations: rpc.RequestOp) -> rpc.RequestOp:
-    """A transaction inside another, without compares."""
     return rpc.RequestOp(request_txn=rpc.TxnRequest(success=operations))
 
 
 def txn(*operations: rpc.RequestOp) -> Unary:
-    """A transaction without compares."""
     return Unary(steps.TXN, rpc.TxnRequest(success=operations))
 
 
 def watch(**wanted: object) -> WatchCreate:
-    """A watch of everything on stream 1."""
-    return WatchCreate(1, rpc.WatchCreateRequest(key=b"\x00", range_end=b"\x00", **wanted))  # type: ignore[arg-type]
+    """Returns a step that watches all keys on stream 1."""
+    return WatchCreate(1, rpc.WatchCreateRequest(key=b"\x00", range_end=b"\x00", **wanted))
 
 
 READ_ALL = Unary(steps.RANGE, EVERYTHING)
 
-# One key changed twice in one revision, which the check for that overlooks.
+# One key is changed twice in one revision, in ways that etcd's duplicate check misses.
 TWICE: list[Step] = [
     watch(),
     watch(prev_kv=True),
@@ -62,7 +57,7 @@ TWICE: list[Step] = [
     Unary(steps.HASH_KV, rpc.HashKVRequest()),
 ]
 
-# A transaction that is refused while it is applied leaves nothing behind, wherever in it the reason lies.
+# A transaction that is refused while it is applied changes nothing, whichever operation is at fault.
 REFUSED: list[Step] = [
     watch(),
     txn(put(b"a", b"1")),
@@ -95,7 +90,7 @@ SHORT_LEASES: list[Step] = [
     Unary(steps.LEASES, rpc.LeaseLeasesRequest()),
 ]
 
-# 2 MiB and 2 KiB of events: what a watcher without fragments gets in one message, and one with them in several.
+# More than 2 MiB of events. They arrive in one message, or in several if the watcher allows fragments.
 LARGE_EVENTS: list[Step] = [
     *(Unary(steps.PUT, rpc.PutRequest(key=b"large", value=bytes([65 + number]) * 700_000)) for number in range(6)),
     watch(start_revision=2),
@@ -106,7 +101,7 @@ LARGE_EVENTS: list[Step] = [
     Settle(),
 ]
 
-# Ids of watchers: the server's own numbering goes round those that are taken, and an id can be had again.
+# Generated watch ids skip those in use, and a client can reuse the id of a cancelled watcher.
 WATCH_IDS: list[Step] = [
     watch(watch_id=1),
     watch(watch_id=2),
@@ -134,7 +129,7 @@ SCRIPTS = {
 
 @pytest.mark.parametrize("script", SCRIPTS.values(), ids=SCRIPTS.keys())
 def test_etcdcore_answers_as_etcd(script: Sequence[Step], tmp_path: Path) -> None:
-    """Step by step, and with equal contents after a restart."""
+    """Compares the result of each step, and the contents after a restart."""
     found = Search(tmp_path).difference(script)
     if found is not None:
         number, real, ours = found

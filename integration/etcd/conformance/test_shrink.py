@@ -1,4 +1,4 @@
-"""What a failing script is cut down to."""
+"""Tests the minimisation of failing scripts."""
 
 from __future__ import annotations
 
@@ -7,14 +7,12 @@ from collections.abc import Sequence
 from integration.etcd.conformance.shrink import shrink
 
 
-def test_only_the_steps_that_it_takes_are_left() -> None:
-    """Two that lie far apart, of five hundred."""
+def test_only_the_steps_needed_to_fail_remain() -> None:
     found = shrink(range(500), lambda part: 100 in part and 400 in part, tries_max=1000)
     assert found == [100, 400]
 
 
-def test_the_number_of_tries_is_bounded() -> None:
-    """And what is left then still fails."""
+def test_the_number_of_tries_is_bounded_and_the_result_still_fails() -> None:
     tries = 0
 
     def fails(part: Sequence[int]) -> bool:

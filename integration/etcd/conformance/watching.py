@@ -1,9 +1,8 @@
-"""One watch stream of a script: what it was sent, what each of its watchers got, and etcd's promises on the way.
+"""Drives one watch stream of a script, records what each watcher receives, and checks etcd's watch guarantees.
 
-How events are spread over responses is the server's choice, so what is compared is the sequence for each watcher. The
-promises that need no other server to judge are checked here, and a broken one becomes part of what is compared:
-created comes first, events are in order and of whole revisions, the header is not behind the events, and progress
-never overtakes an event.
+A server may group events into responses as it likes, so the comparison uses each watcher's sequence of events. These
+guarantees are checked here, and a violation is added to the record: the created response comes first, events are
+ordered, revisions are not split, the header is not behind the events, and progress never overtakes an event.
 """
 
 from __future__ import annotations
@@ -22,12 +21,11 @@ ANSWER_TIMEOUT_S = 60.0
 PROGRESS_RETRY_S = 0.1
 NO_WATCHER = -1
 SENTINEL_KEY = b"~sentinel"
-"""A key whose only use is that its event comes after those before it; how many of its events come before a watcher's
-others of the same time is no part of the comparison."""
+"""A key that is written only to learn that all earlier events have arrived. Its own events are not compared."""
 
 
 class WatchLog:
-    """What the watchers of one stream were told since it was last taken."""
+    """The responses that the watchers of one stream have received since the last `take`."""
 
     def __init__(self) -> None:
         self.entries: dict[int, list[str]] = {}
@@ -41,7 +39,7 @@ class WatchLog:
         self._promised: dict[int, int] = {}
 
     def take(self) -> str:
-        """Everything since the last call, by watcher."""
+        """Returns the entries as text, grouped by watcher, and clears them."""
         lines = [
             f"watcher {watch_id}: {entry}" for watch_id in sorted(self.entries) for entry in self.entries[watch_id]
         ]
@@ -49,23 +47,23 @@ class WatchLog:
         return "\n".join(lines)
 
     def revision_seen(self, watch_id: int) -> int:
-        """The revision of the last event that a watcher got; 0 if there was none."""
+        """Returns the revision of a watcher's last event, or 0 if it had none."""
         return self._last_revision.get(watch_id, 0)
 
     def add(self, response: rpc.WatchResponse) -> None:
-        """One response."""
+        """Checks and records one response."""
         watch_id, revision = response.watch_id, response.header.revision
         if response.created:
             self._add_created(response)
         elif response.canceled:
             if watch_id not in self.live:
-                # The confirmation for one that a compaction had ended, see `bury`.
+                # This confirms the cancellation of a watcher that a compaction had ended. See `release_compacted`.
                 return
             self.live.discard(watch_id)
             if response.compact_revision:
                 self.overtaken.add(watch_id)
-            said = f"compacted at {response.compact_revision}, reason {response.cancel_reason!r}, header {revision}"
-            self._note(watch_id, f"canceled, {said}")
+            details = f"compacted at {response.compact_revision}, reason {response.cancel_reason!r}, header {revision}"
+            self._note(watch_id, f"canceled, {details}")
         elif response.events:
             self._add_events(response)
         elif watch_id == NO_WATCHER:
@@ -81,14 +79,14 @@ class WatchLog:
     def _add_created(self, response: rpc.WatchResponse) -> None:
         watch_id = response.watch_id
         self.created_count += 1
-        # A refused watcher answers with both in one, and with no id of its own.
+        # A refusal is one response with both `created` and `canceled` set, and has no watch id.
         more = f", canceled, reason {response.cancel_reason!r}" if response.canceled else ""
         more += f", compacted at {response.compact_revision}" if response.compact_revision else ""
         more += f", with {len(response.events)} events" if response.events else ""
         self._note(watch_id, f"created, header {response.header.revision}{more}")
         self.refused_count += response.canceled
         if not response.canceled:
-            # What was told before says nothing of this one.
+            # Earlier progress does not cover the new watcher.
             self.progress_revision = 0
             self.live.add(watch_id)
             self._last_revision[watch_id] = 0
@@ -133,7 +131,7 @@ def _describe_pair(pair: Any) -> str:
 
 
 class WatchStream:
-    """One open stream of a server."""
+    """An open Watch stream to one server."""
 
     def __init__(self, channel: Any, group: asyncio.TaskGroup) -> None:
         # grpcio has no types.
@@ -158,7 +156,7 @@ class WatchStream:
             self._changed.set()
 
     async def wait(self, condition: Callable[[], bool], timeout_s: float = ANSWER_TIMEOUT_S) -> bool:
-        """Whether the condition came true in time, and before the stream ended."""
+        """Returns True once the condition holds, or False on a timeout or at the end of the stream."""
         try:
             async with asyncio.timeout(timeout_s):
                 while not condition():
@@ -171,21 +169,22 @@ class WatchStream:
         return True
 
     async def send(self, request: rpc.WatchRequest) -> None:
-        """One request. On a stream that the server has ended it is lost, and `ended` tells."""
+        """Sends a request. If the server has ended the stream, the request is dropped and `ended` has the reason."""
         with contextlib.suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
             await self._call.write(request.SerializeToString())
 
     async def create(self, request: rpc.WatchCreateRequest) -> bool:
-        """One more watcher; whether it was answered."""
+        """Creates a watcher. Returns True if the server responded."""
         before = self.log.created_count
         await self.send(rpc.WatchRequest(create_request=request))
         return await self.wait(lambda: self.log.created_count > before)
 
-    async def bury(self) -> bool:
-        """Wait until the watcher made last is canceled, because it began before what is compacted; whether it was.
+    async def release_compacted(self) -> bool:
+        """Waits until the newest watcher is cancelled for starting below the compacted revision. Returns True if it
+        was.
 
-        etcd keeps an entry of such a watcher: its id stays taken, and no progress is told any more. So its end is asked
-        for once more, which etcd confirms and etcdcore, where it is gone already, passes over.
+        etcd keeps an entry for such a watcher, which reserves its id and blocks progress responses. So this method also
+        cancels it explicitly. etcd confirms that, and etcdcore, which has already dropped the watcher, ignores it.
         """
         canceled = await self.wait(lambda: bool(self.log.overtaken))
         for watch_id in self.log.overtaken:
@@ -194,15 +193,15 @@ class WatchStream:
         return canceled
 
     async def cancel(self, watch_id: int) -> bool:
-        """End a watcher; whether that was confirmed. One that is not there is passed over in silence."""
+        """Cancels a watcher. Returns True if the server confirmed it, or if the watcher did not exist."""
         live = watch_id in self.log.live
         await self.send(rpc.WatchRequest(cancel_request=rpc.WatchCancelRequest(watch_id=watch_id)))
         return not live or await self.wait(lambda: watch_id not in self.log.live)
 
     async def settle(self, revision: int) -> bool:
-        """Whether the server told, in time, that every watcher has everything up to a revision.
+        """Returns True once the server reports progress up to `revision` for all watchers, or False on a timeout.
 
-        A server that isn't ready says nothing, so the request is repeated.
+        A server ignores a progress request while a watcher is behind, so the request is repeated.
         """
         for _ in range(int(ANSWER_TIMEOUT_S / PROGRESS_RETRY_S)):
             if not self.log.live:
@@ -215,6 +214,6 @@ class WatchStream:
         return False
 
     async def close(self) -> None:
-        """Cancel the call."""
+        """Cancels the call."""
         self._call.cancel()
         await self._reader

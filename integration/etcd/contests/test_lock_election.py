@@ -1,4 +1,4 @@
-"""The Lock and Election services, by the same script on both servers. docs/etcd-api.md#locks."""
+"""Tests the Lock and Election services on both servers (docs/etcd-api.md#locks)."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -12,9 +12,9 @@ from integration.peers.etcd import TARGETS, target_names
 
 LONG_S = 60
 SHORT_S = 0.6
-GIVEN_UP = (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
-"""What a caller reads whose deadline is over: the first if its own clock said so, the second if the server's reset came
-before that."""
+TIMED_OUT = (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
+"""The codes of an expired deadline: the first if the client's timer fires first, the second if the server resets first.
+"""
 
 
 @pytest.fixture(scope="module", params=target_names())
@@ -24,7 +24,7 @@ def channel(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 
 
 class Contestant:
-    """Calls of both services and those that they rest on."""
+    """A client of the Lock and Election services, with the lease and range calls that their tests need."""
 
     def __init__(self, channel: grpc.Channel) -> None:
         self.channel = channel
@@ -91,13 +91,13 @@ def contestant(channel: grpc.Channel) -> Contestant:
 
 
 def refusal(action: Callable[[], Any]) -> tuple[grpc.StatusCode, str]:
-    """Code and text of the refusal, which must come."""
+    """Runs an action that must fail, and returns its status code and text."""
     with pytest.raises(grpc.RpcError) as caught:
         action()
     return caught.value.code(), caught.value.details()
 
 
-def test_a_lock_is_a_key_of_the_name_and_the_lease(contestant: Contestant) -> None:
+def test_a_locks_key_consists_of_its_name_and_its_lease(contestant: Contestant) -> None:
     lease = contestant.lease()
     held = contestant.lock(b"one", lease).result()
     assert held.key == b"one/%x" % lease
@@ -109,7 +109,7 @@ def test_a_lock_is_a_key_of_the_name_and_the_lease(contestant: Contestant) -> No
     assert contestant.keys(b"one/") == []
 
 
-def test_contestants_get_the_lock_in_the_order_in_which_they_came(contestant: Contestant) -> None:
+def test_waiters_get_the_lock_in_order_of_arrival(contestant: Contestant) -> None:
     leases = [contestant.lease() for _ in range(4)]
     first = contestant.lock(b"order", leases[0]).result()
     waiting = []
@@ -125,7 +125,7 @@ def test_contestants_get_the_lock_in_the_order_in_which_they_came(contestant: Co
         assert key == b"order/%x" % lease
 
 
-def test_a_lock_without_a_lease_gets_one_that_ends(contestant: Contestant) -> None:
+def test_a_lock_without_a_lease_gets_one_of_60_seconds(contestant: Contestant) -> None:
     held = contestant.lock(b"leaseless").result()
     lease = int(held.key.split(b"/")[1], 16)
     request = rpc_pb2.LeaseTimeToLiveRequest(ID=lease, keys=True)
@@ -134,15 +134,15 @@ def test_a_lock_without_a_lease_gets_one_that_ends(contestant: Contestant) -> No
     assert list(left.keys) == [held.key]
 
 
-def test_a_lock_that_is_given_up_leaves_no_key(contestant: Contestant) -> None:
+def test_a_lock_request_that_times_out_leaves_no_key(contestant: Contestant) -> None:
     held = contestant.lock(b"given up", contestant.lease()).result()
     code, _ = refusal(lambda: contestant.lock(b"given up", contestant.lease(), SHORT_S).result())
-    assert code in GIVEN_UP
+    assert code in TIMED_OUT
     while contestant.keys(b"given up/") != [held.key]:
         pass
 
 
-def test_the_lease_of_a_holder_that_ends_frees_the_lock(contestant: Contestant) -> None:
+def test_revoking_the_holders_lease_frees_the_lock(contestant: Contestant) -> None:
     lease = contestant.lease()
     contestant.lock(b"ends", lease).result()
     other = contestant.lock(b"ends", contestant.lease())
@@ -152,11 +152,11 @@ def test_the_lease_of_a_holder_that_ends_frees_the_lock(contestant: Contestant) 
     other.result()
 
 
-def test_a_waiting_contestant_whose_lease_ends_is_told(contestant: Contestant) -> None:
-    held = contestant.lock(b"told", contestant.lease()).result()
+def test_a_waiter_whose_lease_is_revoked_gets_an_error(contestant: Contestant) -> None:
+    held = contestant.lock(b"expired", contestant.lease()).result()
     lease = contestant.lease()
-    waiting = contestant.lock(b"told", lease)
-    while len(contestant.keys(b"told/")) < 2:
+    waiting = contestant.lock(b"expired", lease)
+    while len(contestant.keys(b"expired/")) < 2:
         pass
     contestant.revoke(lease)
     contestant.unlock(held.key)
@@ -194,33 +194,33 @@ def test_a_leader_proclaims_and_resigns(contestant: Contestant) -> None:
     assert contestant.resign(won.leader).header.revision == before
 
 
-def test_a_second_campaign_of_a_lease_takes_its_key_again(contestant: Contestant) -> None:
+def test_a_second_campaign_with_the_same_lease_reuses_its_key(contestant: Contestant) -> None:
     lease = contestant.lease()
     first = contestant.campaign(b"again", lease, b"1").result()
     second = contestant.campaign(b"again", lease, b"2").result()
     assert (second.leader.key, second.leader.rev) == (first.leader.key, first.leader.rev)
-    # The header is that of the candidacy, not of what was said after it.
+    # The header has the revision of the campaign, not that of the later proclamation.
     assert second.header.revision == first.header.revision
     assert contestant.leader(b"again").kv.value == b"2"
     assert contestant.campaign(b"again", lease, b"2").result().leader.rev == first.leader.rev
 
 
-def test_nobody_leads_and_nobody_is_named(contestant: Contestant) -> None:
-    assert refusal(lambda: contestant.leader(b"nobody")) == (grpc.StatusCode.UNKNOWN, "election: no leader")
+def test_an_election_without_a_leader_and_a_request_without_a_leader_field_are_errors(contestant: Contestant) -> None:
+    assert refusal(lambda: contestant.leader(b"vacant")) == (grpc.StatusCode.UNKNOWN, "election: no leader")
     missing = (grpc.StatusCode.UNKNOWN, '"leader" field must be provided')
     assert refusal(lambda: contestant.proclaim(None, b"v")) == missing
     assert refusal(lambda: contestant.resign(None)) == missing
 
 
-def test_a_candidate_that_gives_up_leaves_no_key(contestant: Contestant) -> None:
+def test_a_campaign_that_times_out_leaves_no_key(contestant: Contestant) -> None:
     won = contestant.campaign(b"fewer", contestant.lease(), b"v").result()
     code, _ = refusal(lambda: contestant.campaign(b"fewer", contestant.lease(), b"w", SHORT_S).result())
-    assert code in GIVEN_UP
+    assert code in TIMED_OUT
     while contestant.keys(b"fewer/") != [won.leader.key]:
         pass
 
 
-def test_observers_see_every_leader_and_all_it_says(contestant: Contestant) -> None:
+def test_observers_see_every_leader_and_every_proclamation(contestant: Contestant) -> None:
     seen: list[bytes] = []
     done = threading.Event()
     stream = contestant.observe(b"seen")

@@ -1,5 +1,5 @@
-"""etcdctl 3.6, every subcommand that a server answers: one script on etcdcore and on the real etcd, the same output.
+"""Runs every subcommand of etcdctl 3.6 that uses a server on etcdcore and on the real etcd, and compares the output.
 
-`transcript` runs the scripts and makes outputs comparable: what no two servers have in common (ids, addresses, times,
-sizes, raft terms and indexes) is replaced there, in one place, and nothing else is.
+`transcript` runs the scripts. It is also the only module that masks output: ids, addresses, times, sizes, Raft terms
+and Raft indexes.
 """

@@ -1,4 +1,4 @@
-"""Both servers at once, so that one script can be played on each."""
+"""Starts both servers, so that one script can run on each."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ FLAGS = ("--bcrypt-cost", "4", "--watch-progress-notify-interval", "200ms")
 
 @pytest.fixture
 def servers(tmp_path: Path) -> Iterator[list[EtcdServer]]:
-    """The real etcd and ours; with ZKBRIDGE_TEST_ETCD=etcd two real ones, which shows what the normaliser misses."""
+    """The real etcd and etcdcore. With ZKBRIDGE_TEST_ETCD=etcd both are real, which tests the normaliser."""
     ours = TARGETS[target_names()[0]]
     with RealEtcd(tmp_path / "etcd", FLAGS) as real, ours(tmp_path / "ours", FLAGS) as target:
         yield [real, target]

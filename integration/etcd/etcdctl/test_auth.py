@@ -1,4 +1,4 @@
-"""user, role and auth: what each changes, what it allows and what it refuses."""
+"""Compares the output of etcdctl's `user`, `role` and `auth` commands."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ user add
 user add a b --new-user-password=x
 * user list
 * user get root
-* user get nobody
+* user get unknown
 user get
 * role add reader
 role add reader
@@ -37,26 +37,26 @@ role grant-permission reader write z --from-key
 role grant-permission reader write ""
 role grant-permission reader write b a
 role grant-permission reader fly b
-role grant-permission nobody read b
+role grant-permission unknown read b
 role grant-permission reader
 role grant-permission reader read "" --prefix
 role grant-permission reader write key
 * role get reader
-* role get nobody
+* role get unknown
 * role list
 * role revoke-permission reader key
 role revoke-permission reader key
 role revoke-permission reader a d
 role revoke-permission reader dir/ --prefix
 role revoke-permission reader z --from-key
-role revoke-permission nobody key
+role revoke-permission unknown key
 * user grant-role alice reader
-user grant-role alice nobody
-user grant-role nobody reader
+user grant-role alice unknown
+user grant-role unknown reader
 user get alice --detail
 * user revoke-role alice reader
 user revoke-role alice reader
-user revoke-role nobody reader
+user revoke-role unknown reader
 user grant-role alice reader
 * role delete reader
 role delete reader
@@ -89,7 +89,7 @@ auth status
 --user root:rootpw auth status -w json
 --user root:rootpw put key 1
 --user root:wrong get key
---user nobody:x get key
+--user unknown:x get key
 --user nopw:x get key
 --user alice:alicepw put key 2
 --user alice:alicepw get key
@@ -141,23 +141,22 @@ auth status
 """
 
 
-def test_users_roles_and_permissions(servers: list[EtcdServer]) -> None:
-    """Everything that can be said about them, while nothing is enforced."""
+def test_user_and_role_commands_print_the_same(servers: list[EtcdServer]) -> None:
+    """Authentication stays disabled throughout."""
     check_same(servers, play_text(USERS_AND_ROLES))
 
 
-def test_what_is_allowed_while_auth_is_enabled(servers: list[EtcdServer]) -> None:
-    """To root, to a user with a role, to a wrong password and to nobody."""
+def test_both_servers_allow_the_same_commands_with_auth_enabled(servers: list[EtcdServer]) -> None:
+    """Covers root, a user with a role, a wrong password and an anonymous client."""
     check_same(servers, play_text(ENABLED))
 
 
-def test_passwords_from_stdin(servers: list[EtcdServer]) -> None:
-    """user add and user passwd as scripts use them."""
+def test_user_add_and_user_passwd_read_passwords_from_stdin(servers: list[EtcdServer]) -> None:
 
     def play(session: Session) -> None:
         session.run("user add root --interactive=false", stdin="first\n")
         session.run("user passwd root --interactive=false", stdin="second\n")
-        session.run("user passwd nobody --interactive=false", stdin="x\n")
+        session.run("user passwd unknown --interactive=false", stdin="x\n")
         session.run("role add root")
         session.run("user grant-role root root")
         session.run("auth enable")
@@ -170,8 +169,8 @@ def test_passwords_from_stdin(servers: list[EtcdServer]) -> None:
     check_same(servers, play)
 
 
-def test_a_transaction_needs_what_all_its_parts_need(servers: list[EtcdServer]) -> None:
-    """The branch not taken too, and the pairs that a compare or prev-kv reads."""
+def test_a_transaction_needs_the_permissions_of_all_its_operations(servers: list[EtcdServer]) -> None:
+    """This includes the branch that is not taken, and the keys that a compare or --prev-kv reads."""
 
     def play(session: Session) -> None:
         for command in (

@@ -1,4 +1,4 @@
-"""put, get, del, txn and compaction, with all their flags."""
+"""Compares the output, errors and exit status of etcdctl's `put`, `get`, `del`, `txn` and `compaction`."""
 
 from __future__ import annotations
 
@@ -115,18 +115,15 @@ get k
 """
 
 
-def test_put_and_get_with_every_flag(servers: list[EtcdServer]) -> None:
-    """Outputs in all formats, errors and exit statuses included."""
+def test_put_and_get_print_the_same_with_every_flag(servers: list[EtcdServer]) -> None:
     check_same(servers, play_text(PUTS + GETS))
 
 
-def test_del_with_every_flag(servers: list[EtcdServer]) -> None:
-    """Keys, intervals, prefixes, what was deleted."""
+def test_del_prints_the_same_with_every_flag(servers: list[EtcdServer]) -> None:
     check_same(servers, play_text(DELETES))
 
 
-def test_compaction(servers: list[EtcdServer]) -> None:
-    """And reads and watches of what it took."""
+def test_compaction_and_reads_of_compacted_revisions_print_the_same(servers: list[EtcdServer]) -> None:
     check_same(servers, play_text(COMPACTIONS))
 
 
@@ -158,8 +155,8 @@ TXNS = [
 ]
 
 
-def test_txn(servers: list[EtcdServer]) -> None:
-    """Every kind of compare and request, what is refused, and the interactive form."""
+def test_txn_prints_the_same(servers: list[EtcdServer]) -> None:
+    """Covers every kind of compare and operation, invalid transactions and the interactive mode."""
 
     def play(session: Session) -> None:
         for number, text in enumerate(TXNS):

@@ -1,4 +1,4 @@
-"""lease, lock and elect."""
+"""Compares the output of etcdctl's `lease`, `lock` and `elect` commands."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from tests.waiting import wait_until
 GRANTED = r"lease ([0-9a-f]+) granted"
 
 
-def test_lease_commands(servers: list[EtcdServer]) -> None:
-    """grant, list, timetolive, keep-alive, revoke: in all formats, with and without keys, and what is refused."""
+def test_lease_commands_print_the_same(servers: list[EtcdServer]) -> None:
+    """Covers grant, list, timetolive, keep-alive and revoke, in all formats and with invalid arguments."""
 
     def play(session: Session) -> None:
         for name in FORMATS[1:]:
@@ -23,7 +23,7 @@ def test_lease_commands(servers: list[EtcdServer]) -> None:
         session.run("* lease timetolive {lease}")
         session.run('get --prefix "" --keys-only')
         session.run("del b")
-        # Of several keys etcd keeps no order.
+        # Only one key is left attached, because etcd lists several in no fixed order.
         session.run("* lease timetolive {lease} --keys")
         session.run("get a -w json")
         session.run("* lease keep-alive {lease} --once")
@@ -48,8 +48,8 @@ def test_lease_commands(servers: list[EtcdServer]) -> None:
     check_same(servers, play)
 
 
-def test_lock_lets_one_in_after_the_other(servers: list[EtcdServer]) -> None:
-    """The key of the holder, the one that waits, and a command that runs under the lock."""
+def test_lock_admits_one_holder_at_a_time(servers: list[EtcdServer]) -> None:
+    """Also runs a command under the lock."""
 
     def play(session: Session) -> None:
         with session.background("lock name") as first:
@@ -72,8 +72,7 @@ def test_lock_lets_one_in_after_the_other(servers: list[EtcdServer]) -> None:
     check_same(servers, play)
 
 
-def test_elect_makes_one_leader_and_tells_who(servers: list[EtcdServer]) -> None:
-    """A leader, an observer, a second one that comes to lead when the first is gone."""
+def test_elect_has_one_leader_at_a_time_and_reports_each_to_an_observer(servers: list[EtcdServer]) -> None:
 
     def play(session: Session) -> None:
         with session.background("elect office alice") as alice:

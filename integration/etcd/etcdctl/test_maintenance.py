@@ -1,4 +1,4 @@
-"""endpoint, alarm, defrag, snapshot save, member, move-leader, downgrade, check perf, version."""
+"""Tests etcdctl's `endpoint`, `alarm`, `defrag`, `snapshot save`, `member`, `move-leader`, `downgrade` and `check`."""
 
 from __future__ import annotations
 
@@ -44,18 +44,15 @@ downgrade enable
 """
 
 
-def test_endpoint_alarm_and_defrag(servers: list[EtcdServer]) -> None:
-    """Health, status and hash of the one member, in all formats."""
+def test_endpoint_alarm_and_defrag_print_the_same(servers: list[EtcdServer]) -> None:
     check_same(servers, play_text(ENDPOINTS))
 
 
-def test_downgrade_is_answered(servers: list[EtcdServer]) -> None:
-    """Which versions can be gone back to, and in which order it is done."""
+def test_downgrade_prints_the_same(servers: list[EtcdServer]) -> None:
     check_same(servers, play_text(DOWNGRADES))
 
 
-def test_members(servers: list[EtcdServer]) -> None:
-    """list in all formats, and each change that one member can be asked for."""
+def test_member_commands_print_the_same(servers: list[EtcdServer]) -> None:
 
     def play(session: Session) -> None:
         session.run("* member list")
@@ -82,8 +79,8 @@ def test_members(servers: list[EtcdServer]) -> None:
     check_same(servers, play_with_peer)
 
 
-def test_snapshot_save_and_its_status(servers: list[EtcdServer]) -> None:
-    """The file is there, whole, and a server's own restore tool accepts it: see integration/etcd/snapshot."""
+def test_snapshot_save_writes_a_complete_file(servers: list[EtcdServer]) -> None:
+    """The tests in integration/etcd/snapshot restore such files."""
 
     def play(session: Session) -> None:
         for number in range(20):
@@ -98,8 +95,7 @@ def test_snapshot_save_and_its_status(servers: list[EtcdServer]) -> None:
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_errors_look_the_same_in_each_format(servers: list[EtcdServer], name: str) -> None:
-    """The text of a refusal does not depend on the format; the exit status is the same."""
+def test_errors_are_the_same_in_each_output_format(servers: list[EtcdServer], name: str) -> None:
     commands = (
         "put a 1 --lease=123",
         "get a --rev=100",
@@ -112,7 +108,7 @@ def test_errors_look_the_same_in_each_format(servers: list[EtcdServer], name: st
 
 
 def test_an_alarm_stops_puts_until_it_is_disarmed(servers: list[EtcdServer]) -> None:
-    """A quota that is too small from the start, seen through etcdctl."""
+    """The servers get a small quota, so that a few puts raise the NOSPACE alarm."""
     for server in servers:
         server.stop()
         server.child.command += ["--quota-backend-bytes", "200000"]
@@ -143,25 +139,22 @@ def test_an_alarm_stops_puts_until_it_is_disarmed(servers: list[EtcdServer]) -> 
     def play_without_revisions(session: Session) -> None:
         play(session)
         for number, line in enumerate(session.lines):
-            # When the file is full depends on how it is laid out, and so do the revisions after that.
+            # The number of puts that fit depends on the file layout, and so do the later revisions.
             output = re.sub(r'("[Rr]evision" ?: ?)\d+', r"\1<revision>", line.output)
             session.lines[number] = type(line)(line.command, line.status, output, line.errors)
 
     check_same(servers, play_without_revisions)
 
 
-def test_check_perf_reaches_its_throughput(our_etcd: EtcdServer) -> None:
-    """The small load, 150 puts a second for a minute, to its four verdicts.
-
-    The slowest request and the deviation are the machine's as much as ours while other tests run beside it: those two
-    verdicts are `make bench-etcd`'s, which asks both servers for them.
-    """
+def test_check_perf_runs_to_its_end_without_a_failed_request(our_etcd: EtcdServer) -> None:
+    """Runs the small load for a minute. The verdicts on speed belong to the benchmark (`etcd_run --check-perf`)."""
     verdicts = Etcdctl.of(our_etcd).check_perf("s")
-    assert len(verdicts) == 4 and verdicts[0].startswith("PASS: Throughput is 1"), verdicts
+    # etcdctl reports failed requests before the throughput.
+    assert re.match(r"(PASS|FAIL): Throughput ", verdicts[0]), verdicts
 
 
 def test_check_datascale_reads_the_memory_from_the_metrics(etcd: EtcdServer) -> None:
-    """Ten thousand pairs of 1 KiB, and how much the process grew by them; the keys are deleted again."""
+    """The command writes 10,000 pairs of 1 KiB, reports the growth of the process, and deletes them."""
     etcdctl = Etcdctl.of(etcd)
     answer = etcdctl.run("check", "datascale", "--load=s", "--auto-compact", "--auto-defrag", timeout_s=120)
     assert answer.status == 0 and "PASS: Approximate system memory used" in answer.output, answer.output + answer.errors

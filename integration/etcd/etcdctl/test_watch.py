@@ -1,4 +1,4 @@
-"""watch in its forms, make-mirror, and the environment that watch gives to the command it runs."""
+"""Compares the output of etcdctl's `watch` and `make-mirror` commands."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MIRROR_TIMEOUT_S = 60.0
 
 
 def change(session: Session) -> None:
-    """A put, an overwrite, a lease's key, a delete, and an end to wait for."""
+    """Puts, overwrites and deletes keys. The last put has the value "end", which tests wait for."""
     session.run("put a 1")
     session.run("put a 2")
     session.run("put other 1")
@@ -26,7 +26,7 @@ def change(session: Session) -> None:
 
 @pytest.mark.parametrize("output", [name for name in FORMATS if name != "table"])
 def test_watch_shows_events(servers: list[EtcdServer], output: str) -> None:
-    """From now on and from an old revision, a key and a prefix, with and without the pairs before."""
+    """Covers past and live events, a key, a prefix and an interval, with and without --prev-kv."""
 
     def play(session: Session) -> None:
         change(session)
@@ -44,8 +44,8 @@ def test_watch_shows_events(servers: list[EtcdServer], output: str) -> None:
     check_same(servers, play)
 
 
-def test_watch_says_why_it_is_canceled(servers: list[EtcdServer]) -> None:
-    """A compacted revision, and arguments that are no watch."""
+def test_watch_prints_why_it_is_canceled(servers: list[EtcdServer]) -> None:
+    """Covers a compacted revision and invalid arguments."""
 
     def play(session: Session) -> None:
         change(session)
@@ -57,7 +57,7 @@ def test_watch_says_why_it_is_canceled(servers: list[EtcdServer]) -> None:
 
 
 def test_interactive_watches_share_one_stream(servers: list[EtcdServer]) -> None:
-    """watch -i, with options and progress requests typed in."""
+    """Types watch commands and a progress request into `watch -i`."""
 
     def play(session: Session) -> None:
         change(session)
@@ -73,8 +73,7 @@ def test_interactive_watches_share_one_stream(servers: list[EtcdServer]) -> None
     check_same(servers, play)
 
 
-def test_watch_tells_progress_by_itself(servers: list[EtcdServer]) -> None:
-    """With --progress-notify, each interval in which nothing else was told."""
+def test_watch_prints_periodic_progress_notifications(servers: list[EtcdServer]) -> None:
 
     def play(session: Session) -> None:
         session.run("put a 1")
@@ -88,7 +87,7 @@ def test_watch_tells_progress_by_itself(servers: list[EtcdServer]) -> None:
 
 
 def test_watch_runs_a_command_for_each_event(servers: list[EtcdServer]) -> None:
-    """Its environment tells the revision, the kind, the key and the value."""
+    """The command gets the revision, event type, key and value in its environment."""
 
     def play(session: Session) -> None:
         change(session)
@@ -101,7 +100,7 @@ def test_watch_runs_a_command_for_each_event(servers: list[EtcdServer]) -> None:
 
 
 def test_make_mirror_copies_and_follows(servers: list[EtcdServer], tmp_path: Path) -> None:
-    """What was there and what comes, under another prefix, to a real etcd; deletes and transactions too."""
+    """Mirrors existing keys and later puts, deletes and transactions to another prefix on a real etcd."""
     with RealEtcd(tmp_path / "destination") as destination:
 
         def play(session: Session) -> None:

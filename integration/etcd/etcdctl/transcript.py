@@ -1,4 +1,4 @@
-"""Scripts for etcdctl, and their output without what differs between any two servers."""
+"""Runs etcdctl scripts, and masks the parts of their output that differ between any two servers."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from tests.waiting import wait_until
 
 FORMATS = ("simple", "json", "fields", "table")
 OUTPUT_TIMEOUT_S = 60.0
-# The leases of these scripts are granted for this long; what is left of it is about the same.
+# The TTL of the leases in these scripts. The remaining TTL stays close to it.
 TTL_S = 600
-# Borders of tables, and the client's own log, which has its addresses in memory.
+# Table borders, and the client's own log lines, which contain memory addresses.
 DROPPED = r"\+[-+]+\+$|\{\"level\":"
 RULES: list[tuple[str, str]] = [
-    # Sizes of files, in bytes and for people; first, since 594 kB would be taken for a lease's time.
+    # File sizes, in bytes and with units. These rules come first, or 594 kB would be mistaken for a TTL.
     (r"\b\d+(\.\d+)? [kMG]?B\b|\b\d+%", "<size>"),
     (r"(\"(?:dbSize|dbSizeInUse|DBSize|DBSizeInUse)\" ?: ?)\d+", r"\1<size>"),
-    # Raft's own figures.
+    # Raft terms and indexes.
     (r"(\"(?:raft_term|raftTerm|RaftTerm|raftIndex|RaftIndex|raftAppliedIndex|RaftAppliedIndex)\" ?: ?)\d+", r"\1<n>"),
-    # Of them in `endpoint status`: after whether it leads and whether it learns.
+    # The same values in `endpoint status`, where they follow the leader and learner columns.
     (r"(?:true|false)(, | \| +)(?:true|false)\1\d+\1\d+\1\d+", r"<leads>\1<learns>\1<n>\1<n>\1<n>"),
-    # What is left of a lease. The same digits before or after a decimal point belong to a measured time.
+    # The remaining TTL of a lease. The same digits next to a decimal point belong to a measured time.
     (rf"(?<![\w.])(?:{TTL_S}|{TTL_S - 10}|{TTL_S // 10 - 1}\d)(?=s?\b)(?!\.\d)", "<ttl>"),
     (r"\b\d[\d.]*(?:ns|µs|ms|s)\b|\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-][\d:]+)", "<time>"),
     # The patch release.
@@ -37,7 +37,7 @@ RULES: list[tuple[str, str]] = [
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One command and how it ended."""
+    """One command with its exit status and output."""
 
     command: str
     status: int
@@ -49,7 +49,7 @@ class Line:
 
 
 class Normaliser:
-    """Replaces what is one server's own; the same id always by the same label, in the order of their appearance."""
+    """Masks server-specific text. Ids are numbered in order of appearance, so an id always gets the same label."""
 
     def __init__(self, server: EtcdServer) -> None:
         self._server = server
@@ -59,10 +59,10 @@ class Normaliser:
         for own, label in ((self._server.address, "<client>"), (self._server.peer_url, "<peer>")):
             text = text.replace(own, label)
         text = text.replace(str(self._server.folder), "<folder>")
-        # An id is any 64 bits: leading zeros are not printed, and some lines fill them up with blanks (%16x).
+        # An id has 64 random bits. Leading zeros are not printed, and some lines pad with blanks instead (%16x).
         text = re.sub(r"(?<= ) *(?=\b[0-9a-f]{12,15}\b)", "", text)
         text = re.sub(r"\b(?:[0-9a-f]{12,16}|\d{15,20})\b", self._label, text)
-        # A subcommand of etcdctl's that panics tells on which stack.
+        # Some etcdctl subcommands panic and print a stack trace.
         text = re.sub(r"\[signal SIG.*|goroutine \d+ \[running\].*", "<stack>", text, flags=re.DOTALL)
         text = "".join(f"{_untable(line)}\n" for line in text.splitlines() if not re.match(DROPPED, line))
         return hide_figures(text)
@@ -79,15 +79,15 @@ def hide_figures(text: str) -> str:
 
 
 def _untable(line: str) -> str:
-    """A row of a table without the blanks that its widest cell asks for."""
+    """Removes the padding from the cells of a table row."""
     return " | ".join(cell.strip() for cell in line.split("|")).strip() if line.startswith("|") else line
 
 
 class Session:
-    """One server's side of a script: runs commands, keeps what they brought, remembers ids for later ones.
+    """Runs a script's commands on one server, records their output, and remembers ids for later commands.
 
-    A command is one line as for a shell, without `etcdctl`. `{name}` in it stands for something remembered. With `*` in
-    front it is run in each output format.
+    A command is a shell line without `etcdctl`. `{name}` is replaced by a remembered value. A command that starts with
+    `*` runs in each output format.
     """
 
     def __init__(self, server: EtcdServer) -> None:
@@ -97,7 +97,7 @@ class Session:
         self._normalise = Normaliser(server)
 
     def run(self, command: str, stdin: str = "", remember: str = "", pattern: str = "") -> Answer:
-        """Run to the end. With `remember`, the pattern's first group in the output gets that name."""
+        """Runs a command and waits for it. With `remember`, stores the first group of `pattern` under that name."""
         formats: Sequence[str] = FORMATS if command.startswith("* ") else ("",)
         for name in formats:
             line = f"{command.removeprefix('* ')} -w {name}" if name else command
@@ -111,17 +111,17 @@ class Session:
         return answer
 
     def note(self, command: str, status: int, output: str, errors: str = "") -> None:
-        """Put a line into the transcript."""
+        """Adds a line to the transcript."""
         self.lines.append(Line(command, status, self._normalise(output), self._normalise(errors)))
 
     def background(self, command: str, *, stdin: bool = False) -> Running:
-        """Start a command that goes on until it is ended."""
+        """Starts a command in the background."""
         arguments = [part.format(**self.names) for part in shlex.split(command)]
         return Running(self, command, Etcdctl.of(self.server).command(*arguments), stdin)
 
 
 class Running:
-    """A command in the background, its output in files; ended at the latest with the `with` block."""
+    """A background command that writes its output to files. Leaving the `with` block kills it."""
 
     def __init__(self, session: Session, text: str, command: list[str], has_stdin: bool) -> None:
         self.session = session
@@ -135,16 +135,16 @@ class Running:
                 stdin=subprocess.PIPE if has_stdin else subprocess.DEVNULL,
                 stdout=output,
                 stderr=errors,
-                # A shell's background job ignores it, and etcdctl would do so too.
+                # A shell's background job ignores SIGINT, and etcdctl would inherit that.
                 preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
             )
 
     def output(self) -> str:
-        """What it wrote to stdout so far."""
+        """Returns the command's stdout so far."""
         return self._output_path.read_text(errors="backslashreplace")
 
     def wait_output(self, pattern: str, count: int = 1) -> re.Match[str]:
-        """Wait until the pattern is in the output so many times; the last of them."""
+        """Waits until the output matches `pattern` `count` times, and returns the last match."""
         matches: list[re.Match[str]] = []
 
         def has_come() -> bool:
@@ -155,13 +155,13 @@ class Running:
         return matches[-1]
 
     def type(self, line: str) -> None:
-        """One line to its stdin."""
+        """Writes one line to the command's stdin."""
         assert self.process.stdin is not None
         self.process.stdin.write(f"{line}\n".encode())
         self.process.stdin.flush()
 
     def finish(self, signal_number: int | None = None) -> None:
-        """Wait for its end, after a signal if one is given, and note what it wrote."""
+        """Sends the signal, if any, waits for the command to exit, and records its output."""
         if signal_number is not None:
             self.process.send_signal(signal_number)
         status = self.process.wait(OUTPUT_TIMEOUT_S)
@@ -180,14 +180,14 @@ class Running:
 
 
 def commands_of(text: str) -> Iterator[str]:
-    """The commands of a script, one a line; lines that start with # head its sections."""
+    """Yields the commands of a script, one per line, skipping blank lines and # comments."""
     for line in text.splitlines():
         if line.strip() and not line.strip().startswith("#"):
             yield line.strip()
 
 
 def play_text(text: str) -> Callable[[Session], None]:
-    """A script that is nothing but commands."""
+    """Returns a function that runs the commands in `text` on a session."""
 
     def play(session: Session) -> None:
         for command in commands_of(text):
@@ -197,7 +197,7 @@ def play_text(text: str) -> Callable[[Session], None]:
 
 
 def check_same(servers: Sequence[EtcdServer], play: Callable[[Session], None]) -> None:
-    """Plays on all servers at once; fails with every line whose output is not the first server's."""
+    """Runs `play` on both servers concurrently. Fails with a report of every command whose output differs."""
     sessions = [Session(server) for server in servers]
     with ThreadPoolExecutor(len(sessions)) as pool:
         for done in [pool.submit(play, session) for session in sessions]:

@@ -1,6 +1,7 @@
-"""What etcd promises of watches and of single keys, checked on recorded histories of concurrent clients and kill -9.
+"""Checks etcd's watch and linearizability guarantees on histories recorded from concurrent clients and crashes.
 
-`history` (what is recorded), `replay` (the order in which everything happened), `watch_checks`, `linearizability`,
-`traffic` (who records it). The checkers know nothing of servers; `test_checkers` shows that each one finds what it is
-there for. The idea and the names of the promises are etcd's robustness suite's; the code is our own.
+`history` defines the records, and `clients` and `traffic` produce them. `replay` reconstructs the order of all writes.
+`watch_checks` and `linearizability` are the checkers. They know nothing of servers, and `test_checkers` shows that each
+finds its violations. The approach and the names of the guarantees come from etcd's robustness tests. The code is our
+own.
 """

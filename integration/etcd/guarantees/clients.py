@@ -1,4 +1,4 @@
-"""A client that records: each operation with its times and its result, each watch with all that it delivered."""
+"""Clients that record each operation with its times and result, and each watch with everything that it delivered."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ CALL_TIMEOUT_S = 5.0
 RECONNECT_S = 0.1
 FIRST_ID = 10
 PROGRESS_OF_ALL = -1
-# Nothing happened: the server says so. Anything else leaves the result open.
+# These codes mean that the request had no effect. After any other error its outcome is unknown.
 DECIDED = (
     grpc.StatusCode.NOT_FOUND,
     grpc.StatusCode.OUT_OF_RANGE,
@@ -49,12 +49,12 @@ OPTIONS = (
 
 
 def open_channel(address: str) -> Any:
-    """grpcio has no types."""
+    """Opens an asyncio channel that reconnects quickly and never retries a call."""
     return grpc.aio.insecure_channel(address, OPTIONS)
 
 
 class RecordingClient:
-    """One operation at a time, as one thread of a program would."""
+    """Sends and records one operation at a time, as one thread of a program would."""
 
     def __init__(self, address: str, operations: list[Operation]) -> None:
         self.channel = open_channel(address)
@@ -64,7 +64,7 @@ class RecordingClient:
         await self.channel.close()
 
     async def do(self, request: Request) -> Result | None:
-        """The result, or None when it is unknown or was refused."""
+        """Sends and records a request. Returns its result, or None if it was refused or its outcome is unknown."""
         called = time.monotonic_ns()
         try:
             result = await self._ask(request)
@@ -123,7 +123,7 @@ class RecordingClient:
         return Result(done.header.revision, False, _pair(kvs[0]) if kvs else None)
 
     async def grant(self, lease: int, ttl_s: int) -> bool:
-        """Whether it is there for sure."""
+        """Grants a lease. Returns True if the server confirmed it."""
         try:
             request = rpc_pb2.LeaseGrantRequest(ID=lease, TTL=ttl_s)
             await self._unary("Lease/LeaseGrant", request, rpc_pb2.LeaseGrantResponse)
@@ -132,7 +132,7 @@ class RecordingClient:
         return True
 
     async def compact(self, revision: int) -> None:
-        """What becomes of it does not matter: watches and reads behind it are told."""
+        """Requests a compaction and ignores errors. The watches and reads that it affects report it themselves."""
         try:
             request = rpc_pb2.CompactionRequest(revision=revision)
             await self._unary("KV/Compact", request, rpc_pb2.CompactionResponse)
@@ -152,14 +152,14 @@ def _serialize(message: Any) -> bytes:
 
 
 class _Watch:
-    """One watch of a stream, over all its connections."""
+    """The state of one watch across reconnects."""
 
     def __init__(self, template: WatchRecord) -> None:
         self.template = template
         self.next_revision = template.first_revision
         self.reached = template.first_revision - 1
         self.record: WatchRecord | None = None
-        """While it is created on the server."""
+        """The record for the current connection. It is None until the server has created the watch."""
 
     def begin(self) -> WatchRecord:
         self.record = replace(self.template, first_revision=self.next_revision, deliveries=[])
@@ -177,7 +177,7 @@ class _Watch:
         self.next_revision = self.reached + 1
 
     def end(self, response: rpc_pb2.WatchResponse) -> None:
-        """Cancelled for a compaction: it begins again where that ends."""
+        """Records a cancellation caused by a compaction. The watch restarts at the compacted revision."""
         assert self.record is not None and response.compact_revision, f"the watch was cancelled: {response}"
         self.record.deliveries.append(Delivery(0, compact_revision=response.compact_revision))
         self.record = None
@@ -185,10 +185,10 @@ class _Watch:
 
 
 class Watcher:
-    """One stream with a watch or more, over cut connections and compactions; each connection makes records of its own.
+    """Keeps a stream of watches running across disconnects and compactions, with new records for each connection.
 
-    The templates say what to watch, and from where. A watch resumes behind the last revision that it reached for sure:
-    that of an event whose response was complete, or of progress.
+    The templates define the keys and start revisions. A watch resumes after the last revision that it is known to have
+    reached: that of a complete response with events, or of a progress response.
     """
 
     def __init__(self, address: str, templates: Sequence[WatchRecord], progress_s: float, fragments: bool) -> None:
@@ -242,7 +242,7 @@ class Watcher:
                 elif response.canceled:
                     watch.end(response)
                     ended.add(response.watch_id)
-                    # Until the client cancels it too, etcd keeps the id for taken, and progress waits for this watch.
+                    # Until the client also cancels the watch, etcd reserves its id and withholds progress responses.
                     cancellation = rpc_pb2.WatchCancelRequest(watch_id=response.watch_id)
                     await self._send(call, rpc_pb2.WatchRequest(cancel_request=cancellation))
                     await self._send(call, self._creation(by_id, watch))
@@ -253,7 +253,7 @@ class Watcher:
             await asyncio.gather(asking, return_exceptions=True)
 
     async def _send(self, call: Any, request: rpc_pb2.WatchRequest) -> None:
-        """grpcio fails a write that begins before the last one has ended."""
+        """Sends one request at a time, because grpcio fails a write that overlaps the previous one."""
         async with self._sending:
             await call.write(request)
 

@@ -1,6 +1,6 @@
-"""What clients record: their operations with the time of call and return, and everything that watches delivered.
+"""The records that clients keep: operations with their call and return times, and everything that watches delivered.
 
-Every value that is written is unique, so a value tells the operation that wrote it.
+Every written value is unique, so a value identifies the operation that wrote it.
 """
 
 from __future__ import annotations
@@ -8,13 +8,13 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 NEVER = 1 << 62
-"""The return of an operation whose result is unknown: it may take effect at any time, or not at all."""
+"""The return time of an operation with an unknown result. It may take effect at any later time, or never."""
 OPEN_END = b"\0"
 
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """A key as it was seen; `key` is empty nowhere."""
+    """A key-value pair as a client saw it. `key` is never empty."""
 
     key: bytes
     value: bytes
@@ -31,7 +31,7 @@ class Get:
 
 @dataclass(frozen=True, slots=True)
 class PutAll:
-    """One put, or several keys in one transaction, in this order."""
+    """A put of one key, or a transaction that puts several keys in this order."""
 
     pairs: tuple[tuple[bytes, bytes], ...]
     lease: int = 0
@@ -44,7 +44,11 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Exchange:
-    """A transaction: if the key is at this mod_revision (0: missing) put the value, or delete without one; else get."""
+    """A compare-and-swap transaction.
+
+    If the key has this mod_revision (0 for a missing key), it puts `value`, or deletes the key if `value` is None.
+    Otherwise it reads the key.
+    """
 
     key: bytes
     expected_revision: int
@@ -53,7 +57,7 @@ class Exchange:
 
 @dataclass(frozen=True, slots=True)
 class Revoke:
-    """Deletes the keys that hang on the lease then. Its answer does not say whether there were any."""
+    """Revokes a lease, which deletes its attached keys. The response does not show whether there were any."""
 
     lease: int
 
@@ -63,7 +67,11 @@ Request = Get | PutAll | Delete | Exchange | Revoke
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """`revision` is the header's. `pair`: what a get, or the else branch, found. `has_changed`: a revision was made."""
+    """The result of an operation.
+
+    `revision` is from the response header. `has_changed` is True if the operation created a revision. `pair` is what a
+    get, or the else branch of an exchange, found.
+    """
 
     revision: int
     has_changed: bool
@@ -72,7 +80,7 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """Without a result it may or may not have happened, at any time after the call."""
+    """A request with its times and result. Without a result, it may have taken effect at any time after the call."""
 
     request: Request
     called: int
@@ -82,32 +90,32 @@ class Operation:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """`pair` of a deletion has only key and mod_revision."""
+    """A watch event. For a deletion, `pair` has only the key and mod_revision."""
 
     is_delete: bool
     pair: Pair
     previous: Pair | None
-    """What the server said was there before, if it was asked to."""
+    """The previous pair as the server reported it, if the watch asked for it."""
     is_create: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """One response of a watch. Without events it is progress: nothing at or below `revision` is still to come."""
+    """One watch response. Without events it reports progress: all events up to `revision` have been delivered."""
 
     revision: int
     events: tuple[Event, ...] = ()
     compact_revision: int = 0
-    """Not 0: the watch was cancelled, as what it wanted is compacted."""
+    """If not 0, the watch was cancelled because the history before this revision is compacted."""
     is_fragment: bool = False
-    """The next delivery goes on with the same revisions."""
+    """True if the next delivery continues this response."""
     received: int = 0
-    """When it came."""
+    """The arrival time, in monotonic nanoseconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Compaction:
-    """History up to this revision, itself left out, may be gone from the call on."""
+    """A compaction request. From the time `called`, the history before `revision` may be gone."""
 
     revision: int
     called: int
@@ -115,7 +123,7 @@ class Compaction:
 
 @dataclass(slots=True)
 class WatchRecord:
-    """One watch on one connection. `first_revision`: asked for, or one more than the header of its creation said."""
+    """One watch on one connection. `first_revision` is the requested one, or the creation header's revision plus 1."""
 
     key: bytes
     range_end: bytes
@@ -136,7 +144,7 @@ class WatchRecord:
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """Which promise was broken, and where."""
+    """The name of a violated guarantee, and a description of the violation."""
 
-    promise: str
+    guarantee: str
     text: str

@@ -1,8 +1,8 @@
-"""Whether operations on one key could have happened one after the other, each at a moment between call and return.
+"""Checks that the operations on each key are linearizable.
 
-A key is modelled as (value, mod_revision, lease): deterministic but for the revision of a write of unknown result,
-which the first operation that tells it fixes. Operations of unknown result may be placed at any time after the call,
-or left out. The search is that of Wing and Gong with Lowe's memory of what was tried.
+A key is modelled as (value, mod_revision, lease). The model is deterministic, except that the revision of a write with
+an unknown result stays open until an operation reports it. Such a write may take effect at any time after its call, or
+never. The search is Wing and Gong's algorithm with Lowe's memoisation.
 """
 
 from __future__ import annotations
@@ -24,12 +24,16 @@ from integration.etcd.guarantees.history import (
 )
 
 STEPS_MAX = 2_000_000
-"""The search is exponential in the operations that overlap; no history here comes near it."""
+"""The search is exponential in the number of overlapping operations. No history here comes near this limit."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyState:
-    """`value` None: missing, with `revision` that of the deletion. `revision` None: nobody has told yet."""
+    """The model of one key.
+
+    If `value` is None, the key is missing and `revision` is that of the deletion. `revision` is None while it is
+    unknown.
+    """
 
     value: bytes | None
     revision: int | None
@@ -37,7 +41,7 @@ class KeyState:
 
 
 def check_keys(operations: Sequence[Operation], initial: dict[bytes, Pair]) -> list[Violation]:
-    """Each key by itself, and then what the revisions say of all of them together."""
+    """Checks each key for linearizability, and then the order of revisions across all keys."""
     found: list[Violation] = []
     leases = _keys_by_lease(operations)
     of_key: dict[bytes, list[Operation]] = {}
@@ -51,12 +55,12 @@ def check_keys(operations: Sequence[Operation], initial: dict[bytes, Pair]) -> l
 
 
 def check_revisions(operations: Sequence[Operation]) -> list[Violation]:
-    """Revisions go with real time: who is called after another's return sees its revision at least."""
+    """Checks that an operation called after another has returned sees at least that operation's revision."""
     found: list[Violation] = []
     answered = [operation for operation in operations if operation.result is not None]
     returns = sorted(answered, key=lambda operation: operation.returned)
     floor = 0
-    witness: Operation | None = None
+    predecessor: Operation | None = None
     position = 0
     for operation in sorted(answered, key=lambda operation: operation.called):
         while position < len(returns) and returns[position].returned < operation.called:
@@ -64,12 +68,12 @@ def check_revisions(operations: Sequence[Operation]) -> list[Violation]:
             assert result is not None
             if result.revision > floor:
                 floor = result.revision
-                witness = returns[position]
+                predecessor = returns[position]
             position += 1
         result = operation.result
         assert result is not None
         if result.revision < floor or (result.has_changed and result.revision == floor):
-            found.append(Violation("linearizable", f"{operation} was called after the return of {witness}"))
+            found.append(Violation("linearizable", f"{operation} was called after the return of {predecessor}"))
     return found
 
 
@@ -102,11 +106,11 @@ def is_linearizable(key: bytes, operations: Sequence[Operation], before: Pair | 
 
 
 def _candidates(ordered: Sequence[Operation], done: int) -> list[int]:
-    """Those that may come next: called before any that is left has returned."""
+    """Returns the positions of the operations that may come next: those called before any remaining one returned."""
     found: list[int] = []
     first_return = NEVER + 1
     position = 0
-    # The operations that are done from the beginning on are passed over at once.
+    # Skip the leading operations that are already linearized.
     lowest_open = ~done & (done + 1)
     position = lowest_open.bit_length() - 1
     for at in range(position, len(ordered)):
@@ -122,7 +126,7 @@ def _candidates(ordered: Sequence[Operation], done: int) -> list[int]:
 
 
 def step(key: bytes, operation: Operation, state: KeyState) -> KeyState | None:
-    """The key after the operation, or None when it cannot have happened here."""
+    """Returns the key's state after the operation, or None if the operation is impossible in `state`."""
     request, result = operation.request, operation.result
     revision = None if result is None else result.revision
     if isinstance(request, Get):
@@ -153,7 +157,7 @@ def _exchange(request: Exchange, operation: Operation, state: KeyState) -> KeySt
     else:
         holds = state.revision == request.expected_revision
     if result is None:
-        # What nobody has told yet is taken as equal: a search for some order may choose.
+        # An unknown revision is assumed to match. The search needs only one valid order, so it may choose.
         if holds is False:
             return state
         return KeyState(request.value, None, 0)

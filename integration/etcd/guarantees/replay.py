@@ -1,7 +1,7 @@
-"""The order in which everything happened: every revision with its events, from what clients were told.
+"""Reconstructs every revision and its events from the responses that clients received.
 
-A revision that an operation was answered with is that operation's. One that nobody was answered with must be an
-operation of unknown result: which one, the events say that watches delivered of it.
+A revision in a write's response belongs to that write. Any other revision must belong to an operation with an unknown
+result, which is identified by the events that watches delivered for the revision.
 """
 
 from __future__ import annotations
@@ -27,9 +27,11 @@ from integration.etcd.guarantees.history import (
 
 @dataclass(slots=True)
 class Replay:
-    """`events` by revision, with what was there before each; `violations` of answers that fit no order.
+    """The reconstructed history.
 
-    `settled`: the operations, those of unknown result with the revision that was found to be theirs, or left out.
+    `events` has the events of each revision, with their previous pairs. `violations` lists the responses that fit no
+    order. `settled` has the operations. One with an unknown result gets the revision that was matched to it, or is
+    omitted.
     """
 
     first_revision: int
@@ -40,14 +42,14 @@ class Replay:
 
 
 def replay(operations: Sequence[Operation], watches: Sequence[WatchRecord], state: dict[bytes, Pair]) -> Replay:
-    """`state`: what was there before the first operation, all of it below the first revision that one made."""
+    """Reconstructs the history. `state` has the pairs that existed before the first operation."""
     answered: dict[int, Operation] = {}
     unknown: list[Operation] = []
     violations: list[Violation] = []
     settled: list[Operation] = []
     for operation in sorted(operations, key=lambda operation: operation.called):
-        is_told = operation.result is not None and not isinstance(operation.request, Revoke)
-        if not is_told and not isinstance(operation.request, Get):
+        has_known_effect = operation.result is not None and not isinstance(operation.request, Revoke)
+        if not has_known_effect and not isinstance(operation.request, Get):
             unknown.append(operation)
         if operation.result is None:
             continue
@@ -69,7 +71,7 @@ def replay(operations: Sequence[Operation], watches: Sequence[WatchRecord], stat
         if revision in answered:
             changes = _changes(answered[revision].request, now)
             if not changes:
-                violations.append(Violation("revisions", f"{answered[revision]} changes nothing in its place"))
+                violations.append(Violation("revisions", f"{answered[revision]} changes nothing at its revision"))
         elif revision in observed:
             changes = observed[revision]
             owner = _take_unknown(unknown, changes, revision, now)
@@ -78,16 +80,14 @@ def replay(operations: Sequence[Operation], watches: Sequence[WatchRecord], stat
             elif owner.result is None:
                 settled.append(replace(owner, result=Result(revision, not isinstance(owner.request, Revoke))))
         else:
-            violations.append(
-                Violation("reliable", f"revision {revision} was answered to nobody and delivered by no watch")
-            )
+            violations.append(Violation("reliable", f"revision {revision} is in no response and no watch event"))
             continue
         done.events[revision] = tuple(_apply(change, revision, now) for change in changes)
     return done
 
 
 _Change = tuple[bytes, bytes | None, int]
-"""Key, value (None: deleted), lease."""
+"""A key, its new value (None for a deletion) and its lease."""
 
 
 def _changes(request: Request, now: dict[bytes, Pair]) -> list[_Change]:
@@ -122,7 +122,7 @@ def _apply(change: _Change, revision: int, now: dict[bytes, Pair]) -> Event:
 
 
 def _observed(watches: Sequence[WatchRecord]) -> dict[int, list[_Change]]:
-    """What the watch that saw most of a revision saw of it, in its order."""
+    """Returns the changes of each revision, as delivered by the watch that saw the most of them."""
     found: dict[int, list[_Change]] = {}
     for watch in watches:
         of_watch: dict[int, list[_Change]] = {}
@@ -131,7 +131,7 @@ def _observed(watches: Sequence[WatchRecord]) -> dict[int, list[_Change]]:
                 pair = event.pair
                 change = (pair.key, None if event.is_delete else pair.value, pair.lease)
                 changes = of_watch.setdefault(pair.mod_revision, [])
-                # Delivered twice is for the checks of watches to find.
+                # Duplicates are ignored here. The watch checks report them.
                 if change not in changes:
                     changes.append(change)
         for revision, changes in of_watch.items():
@@ -143,7 +143,7 @@ def _observed(watches: Sequence[WatchRecord]) -> dict[int, list[_Change]]:
 def _take_unknown(
     unknown: list[Operation], changes: list[_Change], revision: int, now: dict[bytes, Pair]
 ) -> Operation | None:
-    """The first called of those that could have made these changes: all that could are alike but for their times."""
+    """Removes and returns the earliest operation that could have made these changes. Candidates differ only in time."""
     for position, operation in enumerate(unknown):
         if operation.result is not None and operation.result.revision < revision:
             continue

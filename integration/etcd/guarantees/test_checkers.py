@@ -1,4 +1,4 @@
-"""The checkers are worth what they find: each kind of violation, in an otherwise clean history, and nothing else."""
+"""Tests the checkers: each kind of violation is planted in a clean history, and must be the only one reported."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def put(key: bytes, value: bytes, lease: int = 0) -> PutAll:
 
 
 def clean_operations() -> list[Operation]:
-    """a put at 2, a and b at 3 in one transaction, b deleted at 4, a put at 5 on a lease, gone with it at 6."""
+    """Returns a history of revisions 2 to 6: put a, put a and b, delete b, put a with a lease, revoke the lease."""
     return [
         did(put(b"a", b"1"), 0, 1, 2),
         did(PutAll(((b"a", b"2"), (b"b", b"3"))), 2, 3, 3),
@@ -53,16 +53,16 @@ def clean_operations() -> list[Operation]:
 
 
 def events_of(operations: list[Operation]) -> dict[int, tuple[Event, ...]]:
-    # The revocation's revision is told by watches only.
+    # Only a watch reveals the revision of the revocation.
     gone = Event(True, Pair(b"a", b"", 0, 6, 0), None, False)
-    teller = WatchRecord(b"a", OPEN_END, 6, False, deliveries=[Delivery(6, (gone,))])
-    truth = replay(operations, [teller], {})
+    revocation_watch = WatchRecord(b"a", OPEN_END, 6, False, deliveries=[Delivery(6, (gone,))])
+    truth = replay(operations, [revocation_watch], {})
     assert not truth.violations
     return truth.events
 
 
 def clean_watch() -> tuple[WatchRecord, Replay]:
-    """Watches everything, with what was there before; progress comes between 4 and 5, and at the end."""
+    """Returns a correct watch of all keys with previous pairs, and the replay. Progress follows revisions 4 and 6."""
     events = events_of(clean_operations())
     deliveries = [Delivery(3, events[2]), Delivery(3, events[3]), Delivery(4, events[4]), Delivery(4)]
     deliveries += [Delivery(6, events[5] + events[6]), Delivery(6)]
@@ -70,18 +70,18 @@ def clean_watch() -> tuple[WatchRecord, Replay]:
     return watch, Replay(2, 6, events)
 
 
-def promises(watch: WatchRecord, truth: Replay) -> set[str]:
-    return {violation.promise for violation in check_watches([watch], truth)}
+def guarantees(watch: WatchRecord, truth: Replay) -> set[str]:
+    return {violation.guarantee for violation in check_watches([watch], truth)}
 
 
 def test_a_clean_history_has_no_violation() -> None:
     watch, truth = clean_watch()
-    assert promises(watch, truth) == set()
+    assert guarantees(watch, truth) == set()
     assert replay(clean_operations(), [watch], {}).violations == []
     assert check_keys(clean_operations(), {}) == []
 
 
-def test_the_replay_knows_creations_versions_and_what_was_before() -> None:
+def test_the_replay_derives_creations_versions_and_previous_pairs() -> None:
     events = events_of(clean_operations())
     assert events[3] == (
         Event(False, Pair(b"a", b"2", 2, 3, 2), Pair(b"a", b"1", 2, 2, 1), False),
@@ -93,71 +93,71 @@ def test_the_replay_knows_creations_versions_and_what_was_before() -> None:
 def test_events_out_of_order_are_found() -> None:
     watch, truth = clean_watch()
     watch.deliveries[0], watch.deliveries[1] = watch.deliveries[1], watch.deliveries[0]
-    assert promises(watch, truth) == {"ordered"}
+    assert guarantees(watch, truth) == {"ordered"}
 
 
 def test_an_event_ahead_of_its_header_is_found() -> None:
     watch, truth = clean_watch()
     watch.deliveries[2] = replace(watch.deliveries[2], revision=3)
-    assert promises(watch, truth) == {"ordered"}
+    assert guarantees(watch, truth) == {"ordered"}
 
 
 def test_an_event_that_comes_twice_is_found() -> None:
     watch, truth = clean_watch()
     watch.deliveries.insert(1, watch.deliveries[0])
-    assert promises(watch, truth) == {"unique"}
+    assert guarantees(watch, truth) == {"unique"}
 
 
 def test_a_revision_in_two_responses_is_found_unless_they_are_fragments() -> None:
     watch, truth = clean_watch()
     first, second = watch.deliveries[1].events
     watch.deliveries[1:2] = [Delivery(3, (first,)), Delivery(3, (second,))]
-    assert promises(watch, truth) == {"atomic"}
+    assert guarantees(watch, truth) == {"atomic"}
     watch.deliveries[1] = replace(watch.deliveries[1], is_fragment=True)
-    assert promises(watch, truth) == set()
+    assert guarantees(watch, truth) == set()
 
 
-def test_a_revision_of_which_a_part_is_missing_is_found() -> None:
+def test_a_partly_delivered_revision_is_found() -> None:
     watch, truth = clean_watch()
     watch.deliveries[1] = Delivery(3, watch.deliveries[1].events[:1])
-    assert promises(watch, truth) == {"atomic"}
+    assert guarantees(watch, truth) == {"atomic"}
 
 
 def test_a_missing_revision_is_found() -> None:
     watch, truth = clean_watch()
     del watch.deliveries[2]
-    assert promises(watch, truth) == {"reliable"}
+    assert guarantees(watch, truth) == {"reliable"}
 
 
 def test_a_progress_response_that_overtakes_an_event_is_found() -> None:
-    """Issue 15220 of etcd. The event that it overtook is late; if it never comes at all it is missing."""
+    """See etcd issue 15220. An overtaken event is late if it still arrives, and missing otherwise."""
     watch, truth = clean_watch()
     watch.deliveries[3] = Delivery(5)
-    assert promises(watch, truth) == {"bookmarkable"}
+    assert guarantees(watch, truth) == {"bookmarkable"}
     del watch.deliveries[4]
-    assert promises(watch, truth) == {"reliable"}
+    assert guarantees(watch, truth) == {"reliable"}
 
 
 def test_a_progress_response_that_goes_back_is_found() -> None:
-    """Issue 15271 of etcd: a watch that goes back in time."""
+    """See etcd issue 15271, in which a watch goes back in time."""
     watch, truth = clean_watch()
     watch.deliveries[3] = Delivery(2)
-    assert promises(watch, truth) == {"bookmarkable"}
+    assert guarantees(watch, truth) == {"bookmarkable"}
 
 
 def test_a_watch_that_begins_too_late_or_too_early_is_found() -> None:
     watch, truth = clean_watch()
     del watch.deliveries[0]
-    assert promises(watch, truth) == {"resumable"}
+    assert guarantees(watch, truth) == {"resumable"}
     watch, truth = clean_watch()
     late = replace(watch, first_revision=3)
-    assert promises(late, truth) == {"resumable"}
+    assert guarantees(late, truth) == {"resumable"}
 
 
 def test_a_cancellation_for_a_compaction_that_is_not_ahead_is_found() -> None:
     watch, truth = clean_watch()
     watch.deliveries.append(Delivery(0, compact_revision=2))
-    assert promises(watch, truth) == {"resumable"}
+    assert guarantees(watch, truth) == {"resumable"}
 
 
 @pytest.mark.parametrize(
@@ -165,13 +165,13 @@ def test_a_cancellation_for_a_compaction_that_is_not_ahead_is_found() -> None:
 )
 def test_an_event_that_was_not_asked_for_is_found(asked: dict[str, bytes | bool]) -> None:
     watch, truth = clean_watch()
-    assert promises(replace(watch, **asked), truth) == {"filter"}  # type: ignore[arg-type]  # one field each
+    assert guarantees(replace(watch, **asked), truth) == {"filter"}
 
 
 def damaged(watch: WatchRecord, at: int, **changes: object) -> WatchRecord:
-    """The first event of one delivery changed."""
+    """Changes fields of the first event of one delivery, and returns the watch."""
     events = watch.deliveries[at].events
-    event = replace(events[0], **changes)  # type: ignore[arg-type]  # the fields of an event
+    event = replace(events[0], **changes)
     watch.deliveries[at] = replace(watch.deliveries[at], events=(event, *events[1:]))
     return watch
 
@@ -179,59 +179,59 @@ def damaged(watch: WatchRecord, at: int, **changes: object) -> WatchRecord:
 def test_a_wrong_previous_pair_is_found_where_it_was_asked_for() -> None:
     watch, truth = clean_watch()
     wrong = damaged(watch, 1, previous=Pair(b"a", b"0", 2, 2, 1))
-    assert promises(wrong, truth) == {"previous"}
-    assert promises(replace(wrong, with_previous=False), truth) == set()
+    assert guarantees(wrong, truth) == {"previous"}
+    assert guarantees(replace(wrong, with_previous=False), truth) == set()
 
 
 def test_a_previous_pair_may_be_missing_only_once_it_may_be_compacted() -> None:
     watch, truth = clean_watch()
     missing = damaged(watch, 1, previous=None)
     missing.deliveries[1] = replace(missing.deliveries[1], received=10)
-    assert {found.promise for found in check_watches([missing], truth, [Compaction(3, 11)])} == {"previous"}
-    assert {found.promise for found in check_watches([missing], truth, [Compaction(2, 9)])} == {"previous"}
+    assert {found.guarantee for found in check_watches([missing], truth, [Compaction(3, 11)])} == {"previous"}
+    assert {found.guarantee for found in check_watches([missing], truth, [Compaction(2, 9)])} == {"previous"}
     assert check_watches([missing], truth, [Compaction(3, 9)]) == []
 
 
 def test_a_wrong_creation_flag_is_found() -> None:
     watch, truth = clean_watch()
-    assert promises(damaged(watch, 0, is_create=False), truth) == {"create"}
+    assert guarantees(damaged(watch, 0, is_create=False), truth) == {"create"}
 
 
 @pytest.mark.parametrize("wrong", [{"value": b"x"}, {"version": 9}, {"create_revision": 3}, {"lease": 1}])
 def test_wrong_contents_are_found(wrong: dict[str, object]) -> None:
     watch, truth = clean_watch()
-    pair = replace(watch.deliveries[1].events[0].pair, **wrong)  # type: ignore[arg-type]  # one field each
-    assert promises(damaged(watch, 1, pair=pair), truth) == {"contents"}
+    pair = replace(watch.deliveries[1].events[0].pair, **wrong)
+    assert guarantees(damaged(watch, 1, pair=pair), truth) == {"contents"}
 
 
 def test_an_event_of_a_revision_that_did_not_touch_the_key_is_found() -> None:
     watch, truth = clean_watch()
     wrong = Event(False, Pair(b"c", b"1", 2, 2, 1), None, True)
     watch.deliveries[0] = Delivery(3, (*watch.deliveries[0].events, wrong))
-    assert promises(watch, truth) == {"contents"}
+    assert guarantees(watch, truth) == {"contents"}
 
 
 def test_an_acknowledged_write_that_no_watch_delivers_is_found() -> None:
     watch, _ = clean_watch()
     del watch.deliveries[2]
     truth = replay(clean_operations(), [watch], {})
-    assert promises(watch, truth) == {"reliable"}
+    assert guarantees(watch, truth) == {"reliable"}
 
 
 def test_an_event_of_no_operation_is_found() -> None:
     watch, _ = clean_watch()
     operations = [operation for operation in clean_operations() if not isinstance(operation.request, Revoke)]
-    assert [violation.promise for violation in replay(operations, [watch], {}).violations] == ["reliable"]
+    assert [violation.guarantee for violation in replay(operations, [watch], {}).violations] == ["reliable"]
 
 
-def test_a_revision_of_nobody_is_found() -> None:
+def test_a_revision_of_no_operation_is_found() -> None:
     operations = [did(put(b"a", b"1"), 0, 1, 2), did(put(b"a", b"2"), 2, 3, 4)]
-    assert [violation.promise for violation in replay(operations, [], {}).violations] == ["reliable"]
+    assert [violation.guarantee for violation in replay(operations, [], {}).violations] == ["reliable"]
 
 
 def test_two_answers_with_one_revision_are_found() -> None:
     operations = [did(put(b"a", b"1"), 0, 1, 2), did(put(b"b", b"2"), 0, 3, 2)]
-    assert [violation.promise for violation in replay(operations, [], {}).violations] == ["revisions"]
+    assert [violation.guarantee for violation in replay(operations, [], {}).violations] == ["revisions"]
 
 
 def test_a_write_of_unknown_result_may_have_happened_or_not() -> None:
@@ -253,10 +253,10 @@ def test_a_write_of_unknown_result_may_have_happened_or_not() -> None:
 
 def test_a_lost_write_is_found() -> None:
     operations = [did(put(b"a", b"1"), 0, 1, 2), got(b"a", 2, 3, 2, None)]
-    assert [violation.promise for violation in check_keys(operations, {})] == ["linearizable"]
+    assert [violation.guarantee for violation in check_keys(operations, {})] == ["linearizable"]
 
 
-def test_a_stale_read_is_found_and_one_that_overlaps_is_none() -> None:
+def test_a_stale_read_is_found_unless_it_overlaps_the_write() -> None:
     one = Pair(b"a", b"1", 2, 2, 1)
     first, second = did(put(b"a", b"1"), 0, 1, 2), did(put(b"a", b"2"), 2, 5, 3)
     assert is_linearizable(b"a", [first, second, got(b"a", 3, 4, 2, one)], None)
@@ -265,13 +265,13 @@ def test_a_stale_read_is_found_and_one_that_overlaps_is_none() -> None:
 
 
 def test_a_revision_that_goes_back_over_all_keys_is_found() -> None:
-    """Issue 17780 of etcd: revisions fall after a crash."""
+    """See etcd issue 17780, in which revisions decrease after a crash."""
     operations = [did(put(b"a", b"1"), 0, 1, 9), did(put(b"b", b"2"), 2, 3, 8)]
     assert check_revisions(operations)
     assert not check_revisions([operations[0], did(put(b"b", b"2"), 0, 3, 8)])
 
 
-def test_exchanges_go_by_the_revision() -> None:
+def test_an_exchange_succeeds_only_at_the_expected_revision() -> None:
     first = did(put(b"a", b"1"), 0, 1, 2)
     one, two = Pair(b"a", b"1", 2, 2, 1), Pair(b"a", b"2", 2, 3, 2)
     won = did(Exchange(b"a", 2, b"2"), 2, 3, 3)
@@ -285,13 +285,13 @@ def test_exchanges_go_by_the_revision() -> None:
     assert not is_linearizable(b"a", [first, create], None), "created although it was there"
 
 
-def test_deletes_say_whether_there_was_a_key() -> None:
+def test_a_delete_must_report_whether_the_key_existed() -> None:
     first = did(put(b"a", b"1"), 0, 1, 2)
     assert is_linearizable(b"a", [first, did(Delete(b"a"), 2, 3, 3), did(Delete(b"a"), 4, 5, 3, False)], None)
     assert not is_linearizable(b"a", [first, did(Delete(b"a"), 2, 3, 2, False)], None)
 
 
-def test_a_lease_takes_the_keys_that_hang_on_it_and_no_others() -> None:
+def test_a_revocation_must_delete_exactly_the_attached_keys() -> None:
     on_lease, revoked = did(put(b"a", b"1", lease=7), 0, 1, 2), did(Revoke(7), 2, 3, 3, False)
     missing = got(b"a", 4, 5, 3, None)
     assert check_keys([on_lease, revoked, missing], {}) == []
@@ -304,7 +304,7 @@ def test_a_lease_takes_the_keys_that_hang_on_it_and_no_others() -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_any_history_of_a_correct_register_passes_and_one_wrong_read_in_it_does_not(seed: int) -> None:
-    """Ten clients at once, each operation at a moment between its call and its return; some results are unknown."""
+    """Operations overlap, each takes effect between its call and its return, and some results are unknown."""
     random = Random(seed)
     operations: list[Operation] = []
     state: Pair | None = None

@@ -1,4 +1,4 @@
-"""etcd's promises under concurrent clients, with kill -9 of the server in between: on etcdcore, and on etcd itself."""
+"""Checks etcd's guarantees under concurrent clients, kills, restarts and pauses, on etcdcore and on etcd itself."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 
 from integration.etcd.guarantees.clients import RecordingClient, Watcher
 from integration.etcd.guarantees.history import Get, Operation, PutAll, WatchRecord
-from integration.etcd.guarantees.traffic import OPERATIONS_MIN, Recording, Traffic, judge
+from integration.etcd.guarantees.traffic import OPERATIONS_MIN, Recording, Traffic, check_recording
 from integration.etcd.snapshot.tools import bbolt
 from integration.peers.etcd import Etcdctl, EtcdServer
 from tests.scale import scaled
@@ -30,11 +30,11 @@ def record(server: EtcdServer, seed: int, disturb: Callable[[], Awaitable[None]]
 
 
 def check(recording: Recording, kill_count: int) -> None:
-    truth, broken = judge(recording)
-    assert not broken, f"{len(broken)} promises broken:\n" + "\n".join(
+    truth, broken = check_recording(recording)
+    assert not broken, f"{len(broken)} guarantees broken:\n" + "\n".join(
         text[:SHOWN_CHARACTERS_MAX] for text in broken[:SHOWN_MAX]
     )
-    # The run was worth judging.
+    # Make sure that the run exercised everything that is checked.
     answered = [operation for operation in recording.operations if operation.result is not None]
     assert len(answered) >= OPERATIONS_MIN
     assert truth.last_revision == recording.last_revision
@@ -43,7 +43,7 @@ def check(recording: Recording, kill_count: int) -> None:
     assert any(delivery.compact_revision for delivery in deliveries), "no watch was overtaken by a compaction"
     assert any(not delivery.events and not delivery.compact_revision for delivery in deliveries), "no progress"
     if kill_count:
-        assert any(has_unknown_result(operation) for operation in recording.operations), "no operation was cut off"
+        assert any(has_unknown_result(operation) for operation in recording.operations), "no operation was interrupted"
         resumed = [watch for watch in recording.watches if watch.with_previous and watch.deliveries]
         assert len(resumed) > kill_count
 
@@ -53,8 +53,8 @@ def has_unknown_result(operation: Operation) -> bool:
 
 
 @pytest.mark.parametrize("seed", range(1, 1 + scaled(2)))
-def test_the_promises_hold_over_kills(etcd: EtcdServer, seed: int) -> None:
-    """Issues 13766, 14370, 15220, 15271, 17247, 17780, 18089, 19179 and 20221 of etcd are of these kinds."""
+def test_the_guarantees_hold_across_kills(etcd: EtcdServer, seed: int) -> None:
+    """Targets bugs like etcd issues 13766, 14370, 15220, 15271, 17247, 17780, 18089, 19179 and 20221."""
 
     async def disturb() -> None:
         for pause_s in (2.0, 1.0, 3.0, 0.5):
@@ -66,8 +66,8 @@ def test_the_promises_hold_over_kills(etcd: EtcdServer, seed: int) -> None:
     check(record(etcd, seed, disturb), 4)
 
 
-def test_the_promises_hold_over_orderly_restarts_and_pauses(etcd: EtcdServer) -> None:
-    """Issue 20418 of etcd: reads after the process was paused."""
+def test_the_guarantees_hold_across_graceful_restarts_and_pauses(etcd: EtcdServer) -> None:
+    """Targets etcd issue 20418: stale reads after the process was paused."""
 
     async def disturb() -> None:
         for pause_s in (0.5, 3.0):
@@ -82,8 +82,10 @@ def test_the_promises_hold_over_orderly_restarts_and_pauses(etcd: EtcdServer) ->
     check(record(etcd, 3, disturb), 0)
 
 
-def test_the_promises_hold_over_kills_amid_defragmentation_and_snapshots(etcd: EtcdServer, tmp_path: Path) -> None:
-    """Issues 14685 (crash in defragment), 18055 (two snapshots in a short time) and 20271 (damaged pages) of etcd."""
+def test_the_guarantees_hold_across_kills_during_defragmentation_and_snapshots(
+    etcd: EtcdServer, tmp_path: Path
+) -> None:
+    """Targets etcd issues 14685 (crash in defragment), 18055 (two snapshots in a short time), 20271 (damaged pages)."""
     etcdctl = Etcdctl.of(etcd)
 
     async def disturb() -> None:
@@ -105,8 +107,8 @@ def test_the_promises_hold_over_kills_amid_defragmentation_and_snapshots(etcd: E
     assert bbolt("check", str(tmp_path / "last.db")).checked().strip() == "OK"
 
 
-def test_a_watcher_that_a_compaction_overtook_begins_again_and_gets_progress(etcd: EtcdServer) -> None:
-    """The recording client itself is tested, on a stream with a watch that goes on."""
+def test_a_watcher_overtaken_by_a_compaction_restarts_and_gets_progress(etcd: EtcdServer) -> None:
+    """Tests the recording client itself. A second watch on the same stream is not affected by the compaction."""
 
     async def run() -> list[int]:
         client = RecordingClient(etcd.address, [])
@@ -130,8 +132,8 @@ def test_a_watcher_that_a_compaction_overtook_begins_again_and_gets_progress(etc
     assert asyncio.run(run()) == [2, 11, 11]
 
 
-def test_the_judge_finds_an_acknowledged_write_that_is_taken_out_of_a_real_history(etcd: EtcdServer) -> None:
-    """And a stale read, and an event out of its place: what it passes, it does not pass by looking away."""
+def test_the_checkers_find_a_write_removed_from_a_real_history(etcd: EtcdServer) -> None:
+    """They must also find a missing and a reordered watch response."""
 
     async def disturb() -> None:
         await asyncio.sleep(4.0)
@@ -144,14 +146,14 @@ def test_the_judge_finds_an_acknowledged_write_that_is_taken_out_of_a_real_histo
         if isinstance(operation.request, PutAll) and operation.result is not None
     )
     taken = recording.operations.pop(position)
-    _, broken = judge(recording)
+    _, broken = check_recording(recording)
     assert any(text.startswith("reliable") for text in broken)
     recording.operations.insert(position, taken)
     watch = max(recording.watches, key=lambda watch: len(watch.deliveries))
     with_events = [at for at, delivery in enumerate(watch.deliveries) if delivery.events]
     moved = watch.deliveries.pop(with_events[len(with_events) // 2])
-    _, broken = judge(recording)
+    _, broken = check_recording(recording)
     assert broken
     watch.deliveries.append(moved)
-    _, broken = judge(recording)
+    _, broken = check_recording(recording)
     assert any(text.startswith("ordered") for text in broken)

@@ -1,4 +1,4 @@
-"""Concurrent clients of every kind for some time, while somebody kills the server; what they recorded."""
+"""Runs and records concurrent clients of every kind while a test disturbs the server."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ RETRY_S = 0.1
 KEPT_REVISIONS = 40
 DRAIN_S = 120.0
 OPERATIONS_MIN = 300
-"""With fewer answers a run is not worth judging: a busy machine of two cores makes a thousand in four seconds."""
+"""The fewest responses that make a run meaningful. A busy two-core machine makes a thousand in four seconds."""
 
 
 @dataclass(slots=True)
 class Recording:
-    """Everything; `last_revision` is what a read said in the end."""
+    """Everything that one run recorded. `last_revision` comes from a final read."""
 
     operations: list[Operation] = field(default_factory=list)
     watches: list[WatchRecord] = field(default_factory=list)
@@ -48,7 +48,7 @@ class Recording:
 
 
 class Traffic:
-    """`run` while `disturb` does what it wants with the server, which is on its own from the start again."""
+    """A random workload that runs while `disturb` kills or pauses the server. `disturb` must leave it running."""
 
     def __init__(self, address: str, seed: int) -> None:
         self._address = address
@@ -58,7 +58,7 @@ class Traffic:
         self._value_count = 0
         self._first_revision = 0
         self._compacted = 0
-        # Of everything: what it has reached may be compacted, and all watches together know every revision.
+        # `_whole` watches all keys and sees every revision. Only revisions that it has passed are compacted.
         self._whole: list[Watcher] = []
         self._past: list[Watcher] = []
 
@@ -76,7 +76,10 @@ class Traffic:
             working += [group.create_task(self._compact(probe)), group.create_task(self._watch_the_past())]
             await disturb()
             await until(
-                lambda: self._is_worth_judging(watchers), DRAIN_S, lambda: f"{len(operations)} are enough", poll_s=0.02
+                lambda: self._has_enough_coverage(watchers),
+                DRAIN_S,
+                lambda: f"{len(operations)} are enough",
+                poll_s=0.02,
             )
             self._is_over.set()
             await asyncio.wait(working)
@@ -98,8 +101,8 @@ class Traffic:
             self._recording.watches += watcher.records
         return self._recording
 
-    def _is_worth_judging(self, watchers: list[Watcher]) -> bool:
-        """Whether all that is judged has happened, however slow the machine is."""
+    def _has_enough_coverage(self, watchers: list[Watcher]) -> bool:
+        """Returns True once the run has enough responses, a compacted watch and a progress response."""
         answered = sum(operation.result is not None for operation in self._recording.operations)
         records = [record for watcher in (*watchers, *self._past) for record in watcher.records]
         deliveries = [delivery for record in records for delivery in record.deliveries]
@@ -119,7 +122,7 @@ class Traffic:
             ([prefix], 0.05, False),
             ([one_key], 0.1, False),
             ([deletions, puts], 0.15, True),
-            # Progress of a stream is of all its watches at once: none may be behind it.
+            # A stream's progress covers all its watches, so none of them may be behind it.
             (
                 [everything, prefix, one_key, deletions, *(WatchRecord(key, b"", start, False) for key in KEYS)],
                 0.02,
@@ -127,7 +130,7 @@ class Traffic:
             ),
         ]
         found = [Watcher(self._address, *kind) for kind in kinds]
-        # The second never asks for progress: what it has reached is that of its last event.
+        # The second watcher never requests progress, so its position is that of its last event.
         self._whole = found[:2]
         return found
 
@@ -172,7 +175,7 @@ class Traffic:
         return Revoke(leases.pop())
 
     def _value(self, random: Random) -> bytes:
-        """Unique: by it the checks know who wrote it."""
+        """Returns a unique value, by which the checkers identify the write."""
         self._value_count += 1
         return b"%d:" % self._value_count + b"x" * random.choice((0, 10, 3000))
 
@@ -186,7 +189,7 @@ class Traffic:
                 await client.compact(target)
 
     async def _watch_the_past(self) -> None:
-        """Short watches from a revision that is past already, some of them compacted meanwhile."""
+        """Runs short watches from past revisions, some of which are already compacted."""
         while not self._is_over.is_set():
             reached = max(watcher.reached for watcher in self._whole)
             start = self._random.randrange(self._first_revision + 1, reached + 2)
@@ -200,9 +203,9 @@ class Traffic:
                 continue
 
 
-def judge(recording: Recording) -> tuple[Replay, list[str]]:
-    """The history, and every promise that it breaks, in words."""
+def check_recording(recording: Recording) -> tuple[Replay, list[str]]:
+    """Returns the reconstructed history, and a description of each violated guarantee."""
     truth = replay(recording.operations, recording.watches, {})
     violations = truth.violations + check_watches(recording.watches, truth, recording.compactions)
     violations += check_keys(truth.settled, {})
-    return truth, [f"{violation.promise}: {violation.text}" for violation in violations]
+    return truth, [f"{violation.guarantee}: {violation.text}" for violation in violations]

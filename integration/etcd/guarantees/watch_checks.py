@@ -1,19 +1,19 @@
-"""The promises of watches, each by its name, against the replayed history.
+"""Checks recorded watches against the replayed history.
 
-| promise | what it says |
+| guarantee | meaning |
 |---|---|
-| ordered | revisions never fall along a watch |
-| unique | no event comes twice |
-| atomic | all events of one revision that a watch wants come together |
-| reliable | none is left out between two that were delivered, nor below a progress response |
-| resumable | a watch begins exactly at the revision that it asked for |
-| bookmarkable | after a progress response nothing comes that is at or below its revision |
-| filter | only events of the interval, and of the kinds, that were asked for |
-| previous | the pair before is what was there before; none only if what was there is compacted |
-| create | an event is a creation exactly when there was no key |
-| contents | key, value, version, lease and revisions are what was written |
+| ordered | revisions never decrease along a watch |
+| unique | no event is delivered twice |
+| atomic | all matching events of one revision are delivered together |
+| reliable | no event is missing between two delivered events, or below a progress response |
+| resumable | a watch begins exactly at the requested revision |
+| bookmarkable | no event at or below the revision of a progress response follows that response |
+| filter | only events of the requested interval and kinds are delivered |
+| previous | the previous pair is correct, and is absent only if it was compacted |
+| create | an event is a creation exactly when the key did not exist |
+| contents | key, value, version, lease and revisions match the write |
 
-Source: etcd tests/robustness, the watch API's guarantees in etcd's documentation.
+Source: etcd's tests/robustness, and the watch guarantees in etcd's documentation.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ def check_watches(
 ) -> list[Violation]:
     found: list[Violation] = []
     for watch in watches:
-        for promise, text in _check(watch, truth, compactions):
+        for guarantee, text in _check(watch, truth, compactions):
             name = f"watch of {watch.key!r}..{watch.range_end!r} from {watch.first_revision}"
-            found.append(Violation(promise, f"{name}: {text}"))
+            found.append(Violation(guarantee, f"{name}: {text}"))
     return found
 
 
@@ -49,7 +49,8 @@ def _check_order(watch: WatchRecord) -> Iterator[tuple[str, str]]:
     bookmark = 0
     seen: set[tuple[bytes, int]] = set()
     ended_revision = 0
-    """The last revision of the delivery before, which was not a fragment: it is complete."""
+    """The last revision of the previous delivery, or 0 if that was a fragment. No more events may have this revision.
+    """
     for delivery in watch.deliveries:
         if delivery.compact_revision:
             if delivery.compact_revision <= watch.first_revision:
@@ -80,7 +81,7 @@ def _check_order(watch: WatchRecord) -> Iterator[tuple[str, str]]:
 
 
 def _check_completeness(watch: WatchRecord, truth: Replay) -> Iterator[tuple[str, str]]:
-    """Everything wanted between the first revision and the last that was reached must be there."""
+    """Checks that every matching event from the first revision to the last one reached was delivered."""
     delivered: set[tuple[bytes, int]] = set()
     reached = 0
     of_reached: list[bytes] = []

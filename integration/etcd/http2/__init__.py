@@ -1,4 +1,4 @@
-"""Our HTTP/2 and gRPC server alone, with an echo service: grpcio's client, h2spec, raw sockets, and its speed.
+"""Tests our HTTP/2 and gRPC server in isolation, with an echo service, grpcio's client, h2spec and raw sockets.
 
-The same calls run against both servers that carry gRPC. May import `integration.peers`.
+The gRPC tests run on both transports: our server and grpcio's. May import `integration.peers`.
 """

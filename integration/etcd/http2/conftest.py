@@ -1,4 +1,4 @@
-"""An echo server of either carrier in a process of its own, and a channel to it."""
+"""Fixtures: an echo server process on each gRPC transport, and a channel to it."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from integration.etcd.http2.echo_process import EchoProcess
 
 @pytest.fixture(scope="module", params=["ours", "grpcio"])
 def echo(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[EchoProcess]:
-    """One server for a module's tests, on each carrier in turn."""
+    """An echo server that a module's tests share, once for each transport."""
     with EchoProcess(request.param, tmp_path_factory.mktemp("echo")) as started:
         yield started
 
 
 @pytest.fixture
 def channel(echo: EchoProcess) -> Iterator[grpc.Channel]:
-    """A connection of this test's own."""
+    """This test's own connection to the echo server."""
     options = [("grpc.use_local_subchannel_pool", 1), ("grpc.max_receive_message_length", -1)]
     with grpc.insecure_channel(f"127.0.0.1:{echo.port}", options=options) as opened:
         yield opened
@@ -28,5 +28,5 @@ def channel(echo: EchoProcess) -> Iterator[grpc.Channel]:
 
 @pytest.fixture
 def log_dir(tmp_path: Path) -> Path:
-    """Where a test's own servers write."""
+    """The folder for the logs of servers that a test starts itself."""
     return tmp_path

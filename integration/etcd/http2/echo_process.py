@@ -1,4 +1,4 @@
-"""The echo server as a child process that tells its port."""
+"""Runs the echo server as a child process and reads the port that it prints."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ STOP_TIMEOUT_S = 60.0
 
 
 class EchoProcess:
-    """`with EchoProcess("ours", folder) as server`; its log is in the folder."""
+    """An echo server process, used as `with EchoProcess("ours", folder) as server`. It logs to a file in the folder."""
 
-    def __init__(self, carrier: str, folder: Path, *options: str, url: str = "http://127.0.0.1:0") -> None:
-        self.carrier = carrier
+    def __init__(self, transport: str, folder: Path, *options: str, url: str = "http://127.0.0.1:0") -> None:
+        self.transport = transport
         self.log_path = folder / "echo.log"
-        command = [sys.executable, "-m", "integration.etcd.http2.echo_server", "--carrier", carrier, *options, url]
+        command = [sys.executable, "-m", "integration.etcd.http2.echo_server", "--transport", transport, *options, url]
         with self.log_path.open("wb") as log:
             self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
 
@@ -36,16 +36,16 @@ class EchoProcess:
         self.stop()
 
     def begin_stop(self) -> None:
-        """Ask it to stop gracefully."""
+        """Asks the server to stop gracefully."""
         assert self._process.stdin is not None
         self._process.stdin.close()
 
     def wait(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
-        """Its exit status. Raises subprocess.TimeoutExpired."""
+        """Waits for the process and returns its exit status. Raises subprocess.TimeoutExpired."""
         return self._process.wait(timeout_s)
 
     def stop(self) -> None:
-        """Gracefully, then by force."""
+        """Stops the server gracefully. If that times out, kills it and raises."""
         if self._process.poll() is None:
             self.begin_stop()
             try:
@@ -58,11 +58,11 @@ class EchoProcess:
         self._process.stdout.close()
 
     def memory_bytes(self) -> int:
-        """Resident memory."""
+        """Returns the resident memory of the process."""
         resident: int = psutil.Process(self._process.pid).memory_info().rss
         return resident
 
     def cpu_s(self) -> float:
-        """Processor time used so far."""
+        """Returns the CPU time that the process has used."""
         times = psutil.Process(self._process.pid).cpu_times()
         return float(times.user + times.system)

@@ -1,6 +1,6 @@
-"""The echo service as a process: `python -m integration.etcd.http2.echo_server --carrier ours URL`.
+"""Runs the echo service: `python -m integration.etcd.http2.echo_server --transport ours URL`.
 
-Prints the port it got, then serves until its standard input ends.
+Prints its port, then serves until its standard input ends.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from etcdcore.rpc.listener import ALPN_PROTOCOLS, Listener
 from integration.etcd.http2.echo_service import echo_table
 
 STOP_GRACE_S = 3.0
-"""By default."""
+"""The default of --stop-grace."""
 
 
 @final
 class EchoHttp(HttpHandler):
-    """Tells what it was asked; `/slow` never answers, `/raise` is a bug, `/pieces` answers bit by bit."""
+    """Replies with a summary of the request. `/slow` never replies, `/raise` raises, and `/pieces` streams."""
 
     async def handle(self, request: HttpRequest) -> HttpResponse:
         if request.path == "/slow":
@@ -35,19 +35,19 @@ class EchoHttp(HttpHandler):
         if request.path == "/raise":
             raise ValueError("a bug of the handler")
         body = b"".join([piece async for piece in request.body])
-        told = f"{request.method} {request.path} {dict(request.query)} {request.common_name} {len(body)}\n".encode()
+        summary = f"{request.method} {request.path} {dict(request.query)} {request.common_name} {len(body)}\n".encode()
         if request.path == "/pieces":
-            return HttpResponse(200, {"Content-Type": "text/plain"}, _pieces(told))
-        return HttpResponse(200, {"Content-Type": "text/plain"}, told)
+            return HttpResponse(200, {"Content-Type": "text/plain"}, _pieces(summary))
+        return HttpResponse(200, {"Content-Type": "text/plain"}, summary)
 
 
-async def _pieces(told: bytes) -> AsyncIterator[bytes]:
+async def _pieces(summary: bytes) -> AsyncIterator[bytes]:
     for _ in range(1000):
-        yield told * 10
+        yield summary * 10
 
 
 async def serve_grpcio(url: str, limits: RpcLimits, grace_s: float) -> None:
-    """grpcio's server, until standard input ends."""
+    """Serves with grpcio until standard input ends."""
     server = GrpcioServer(echo_table(), limits)
     (port,) = await server.start([url])
     print(port, flush=True)
@@ -56,7 +56,7 @@ async def serve_grpcio(url: str, limits: RpcLimits, grace_s: float) -> None:
 
 
 async def serve_ours(url: str, limits: RpcLimits, grace_s: float, tls: ssl.SSLContext | None) -> None:
-    """Ours, until standard input ends."""
+    """Serves with our own listener until standard input ends."""
     async with asyncio.TaskGroup() as group:
         listener = Listener(group, echo_table(), EchoHttp(), limits)
         print(await listener.start(url, tls), flush=True)
@@ -65,7 +65,7 @@ async def serve_ours(url: str, limits: RpcLimits, grace_s: float, tls: ssl.SSLCo
 
 
 def tls_context(certificate: str, key: str, authority: str) -> ssl.SSLContext:
-    """A server's, which asks for a certificate if there is an authority to verify it."""
+    """Returns a server's TLS context. It requires a client certificate if `authority` names a CA file."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(certificate, key)
     context.set_alpn_protocols(list(ALPN_PROTOCOLS))
@@ -76,11 +76,10 @@ def tls_context(certificate: str, key: str, authority: str) -> ssl.SSLContext:
 
 
 def main() -> None:
-    """One server of either kind."""
-    # Standard output is for the port alone: nobody reads what else came there.
+    # The parent reads only the port from standard output, so the log goes to standard error.
     structlog.configure(logger_factory=structlog.PrintLoggerFactory(sys.stderr))
     parser = argparse.ArgumentParser()
-    parser.add_argument("--carrier", choices=["ours", "grpcio"], required=True)
+    parser.add_argument("--transport", choices=["ours", "grpcio"], required=True)
     parser.add_argument("--streams-max", type=int, default=RpcLimits().streams_max)
     parser.add_argument("--ping-interval", type=float, default=RpcLimits().ping_interval_s)
     parser.add_argument("--ping-timeout", type=float, default=RpcLimits().ping_timeout_s)
@@ -93,7 +92,7 @@ def main() -> None:
         ping_interval_s=arguments.ping_interval,
         ping_timeout_s=arguments.ping_timeout,
     )
-    if arguments.carrier == "grpcio":
+    if arguments.transport == "grpcio":
         uvloop.run(serve_grpcio(arguments.url, limits, arguments.stop_grace))
     else:
         tls = tls_context(*arguments.tls) if arguments.tls else None

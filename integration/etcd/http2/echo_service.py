@@ -1,4 +1,4 @@
-"""A service with one method for each thing a carrier has to get right."""
+"""A gRPC test service with one method for each behaviour that a transport must support."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Echo(UnaryMethod):
 
 @final
 class EchoLater(UnaryMethod):
-    """Answers in a later turn of the loop."""
+    """Echoes the request in a later event-loop iteration."""
 
     def call(self, request: bytes, call: Call) -> None:
         asyncio.get_running_loop().call_later(0.01, call.reply, request)
@@ -27,7 +27,7 @@ class EchoLater(UnaryMethod):
 
 @final
 class Fail(UnaryMethod):
-    """The request is `code text`."""
+    """Fails with the status in the request, which has the form `code text`."""
 
     def call(self, request: bytes, call: Call) -> None:
         code, _, text = request.decode().partition(" ")
@@ -42,7 +42,7 @@ class Raise(UnaryMethod):
 
 @final
 class Large(UnaryMethod):
-    """The request is the size of the answer."""
+    """Replies with as many bytes as the request specifies."""
 
     def call(self, request: bytes, call: Call) -> None:
         call.reply(bytes(int(request)))
@@ -50,16 +50,16 @@ class Large(UnaryMethod):
 
 @final
 class Describe(UnaryMethod):
-    """Metadata, peer and certificate name as JSON."""
+    """Replies with the call's metadata, peer address and certificate name as JSON."""
 
     def call(self, request: bytes, call: Call) -> None:
-        told = {"metadata": dict(call.metadata), "peer": call.peer, "common_name": call.common_name}
-        call.reply(json.dumps(told).encode())
+        description = {"metadata": dict(call.metadata), "peer": call.peer, "common_name": call.common_name}
+        call.reply(json.dumps(description).encode())
 
 
 @final
 class Tally:
-    """What the silent methods have seen."""
+    """Counts cancelled calls and sent messages across all methods."""
 
     def __init__(self) -> None:
         self.cancelled_count = 0
@@ -78,7 +78,7 @@ class CountCancelled(UnaryMethod):
 
 @final
 class Silent(UnaryMethod):
-    """Never answers; counts those who give up."""
+    """Never replies, and counts the calls that are cancelled."""
 
     def __init__(self, path: str, tally: Tally) -> None:
         super().__init__(path)
@@ -94,10 +94,10 @@ class SilentListener(CallListener):
         self._tally = tally
 
     def message_received(self, message: bytes) -> None:
-        """Nothing is said about it."""
+        """Ignores the message."""
 
     def input_ended(self) -> None:
-        """Nor about this."""
+        """Keeps the call open."""
 
     def call_cancelled(self) -> None:
         self._tally.cancelled_count += 1
@@ -118,7 +118,7 @@ class SilentStream(StreamMethod):
 
 @final
 class EchoStream(StreamMethod):
-    """Every message comes back; the end as well."""
+    """Echoes every message, and finishes when the client does."""
 
     def open(self, call: Call) -> CallListener:
         return _EchoStreamListener(call)
@@ -139,15 +139,15 @@ class _EchoStreamListener(CallListener):
         self._call.finish()
 
     def call_cancelled(self) -> None:
-        """Nothing is held."""
+        """Does nothing, because the listener holds no state."""
 
     def writable(self) -> None:
-        """Echoes are not held back: a client that sends without reading is the carrier's to bound."""
+        """Does nothing. The transport must itself limit a client that sends without reading."""
 
 
 @final
 class Collect(StreamMethod):
-    """All messages in one, when the client has ended."""
+    """Replies with the concatenation of all messages once the client has finished."""
 
     def open(self, call: Call) -> CallListener:
         return _CollectListener(call)
@@ -169,12 +169,12 @@ class _CollectListener(CallListener):
         self._pieces.clear()
 
     def writable(self) -> None:
-        """One answer is never held back."""
+        """Does nothing, because the single reply never waits for flow control."""
 
 
 @final
 class Flood(StreamMethod):
-    """The request is `count size`: so many messages, numbered, as fast as the client takes them."""
+    """Streams numbered messages as fast as the client reads them. The request has the form `count size`."""
 
     def __init__(self, path: str, tally: Tally) -> None:
         super().__init__(path)
@@ -223,7 +223,7 @@ class CountSent(UnaryMethod):
 
 
 def echo_table() -> MethodTable:
-    """All of them."""
+    """Returns a table with all methods of the service."""
     table, tally = MethodTable(), Tally()
     for method in (Echo, EchoLater, Fail, Raise, Large, Describe):
         table.add(method(f"{SERVICE}{method.__name__}"))

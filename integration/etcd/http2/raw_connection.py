@@ -1,4 +1,4 @@
-"""A socket that speaks HTTP/2 frames, right or wrong."""
+"""A socket that sends and receives raw HTTP/2 frames, valid or not."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Frame = tuple[int, int, int, bytes]
 
 
 class RawConnection:
-    """Greeted with `settings`, unless told otherwise."""
+    """An HTTP/2 client connection. It sends the preface and `settings` unless `greets` is False."""
 
     def __init__(self, port: int, greets: bool = True, settings: tuple[tuple[int, int], ...] = ()) -> None:
         self.socket: Final = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
@@ -39,11 +39,11 @@ class RawConnection:
         self.socket.sendall(data)
 
     def encode_fields(self, fields: list[tuple[str, str]]) -> bytes:
-        """A header block. The blocks have to be sent in the order they were made."""
+        """Returns an HPACK header block. Blocks must be sent in the order in which they were encoded."""
         return self._encoder.encode(fields)
 
     def call_head(self, stream_id: int, method: str, *more: tuple[str, str], is_end: bool = False) -> bytes:
-        """The HEADERS frame of a gRPC call. The blocks have to be sent in the order they were made."""
+        """Returns the HEADERS frame of a gRPC call. Frames must be sent in the order in which they were encoded."""
         fields = [
             (":method", "POST"),
             (":scheme", "http"),
@@ -57,12 +57,12 @@ class RawConnection:
         return encode_frame(HEADERS, flags, stream_id, self.encode_fields(fields))
 
     def call(self, stream_id: int, method: str, message: bytes = b"") -> bytes:
-        """A whole unary call."""
+        """Returns the frames of a complete unary call."""
         body = len(message).to_bytes(5, "big") + message
         return self.call_head(stream_id, method) + encode_frame(0, FLAG_END_STREAM, stream_id, body)
 
     def receive(self) -> Frame | None:
-        """The next frame; None at the connection's end."""
+        """Returns the next frame, or None once the connection is closed."""
         while len(self._received) < 9 or len(self._received) < 9 + int.from_bytes(self._received[:3], "big"):
             try:
                 data = self.socket.recv(65_536)
@@ -77,7 +77,7 @@ class RawConnection:
         return frame[3], frame[4], int.from_bytes(frame[5:9], "big"), frame[9:]
 
     def wait_for(self, kind: int, stream_id: int | None = None) -> Frame:
-        """The next frame of a kind."""
+        """Skips frames until one of this kind arrives, on `stream_id` if given, and returns it."""
         deadline = time.monotonic() + TIMEOUT_S
         while True:
             frame = self.receive()
@@ -87,9 +87,9 @@ class RawConnection:
             assert time.monotonic() < deadline, f"no frame of kind {kind}"
 
     def wait_for_end(self) -> tuple[int, str] | None:
-        """Error code and text of the GOAWAY before the end, if there was one."""
-        said = None
+        """Reads until the connection closes. Returns the error code and text of the last GOAWAY, or None."""
+        goaway = None
         while (frame := self.receive()) is not None:
             if frame[0] == GOAWAY:
-                said = int.from_bytes(frame[3][4:8], "big"), frame[3][8:].decode()
-        return said
+                goaway = int.from_bytes(frame[3][4:8], "big"), frame[3][8:].decode()
+        return goaway

@@ -1,4 +1,4 @@
-"""Bad clients: each ends within bounded time and memory, and a good one beside it does not notice."""
+"""Tests that a misbehaving client costs bounded time and memory, and does not disturb a well-behaved one."""
 
 from __future__ import annotations
 
@@ -38,21 +38,21 @@ from integration.etcd.http2.echo_process import EchoProcess
 from integration.etcd.http2.raw_connection import RawConnection
 
 ANSWER_S_MAX = 30.0
-"""For each call of the good client, on a machine that does other things as well."""
+"""The timeout of each call of the well-behaved client. It allows for a busy machine."""
 MEMORY_BYTES_MAX = 96 << 20
-"""More than before, whatever one bad client does: what it may make us keep at once, and some for the allocator."""
+"""The memory growth allowed in one test: what one client may make the server buffer, plus allocator overhead."""
 FLOOD_FRAMES = 200_000
 
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EchoProcess]:
-    """Ours; grpcio's bounds are its own affair."""
+    """An echo server on our own transport. grpcio's limits are not tested here."""
     with EchoProcess("ours", tmp_path_factory.mktemp("abuse")) as started:
         yield started
 
 
 class Bystander:
-    """Calls all the time on a connection of its own, and remembers a call that failed or had no answer in time."""
+    """A well-behaved client that calls in a loop on its own connection, and keeps the first failure or timeout."""
 
     def __init__(self, port: int) -> None:
         self._channel = grpc.insecure_channel(f"127.0.0.1:{port}", [("grpc.use_local_subchannel_pool", 1)])
@@ -76,7 +76,7 @@ class Bystander:
                 return
 
     def end(self) -> None:
-        """Raises if it was disturbed."""
+        """Stops the client, and fails if any of its calls failed."""
         self._stop.set()
         self._thread.join(60)
         self._channel.close()
@@ -86,7 +86,7 @@ class Bystander:
 
 @pytest.fixture(autouse=True)
 def _others_do_not_notice(server: EchoProcess) -> Iterator[None]:
-    """Around every test: a good client, and the server's memory."""
+    """Runs a well-behaved client during every test, and checks the server's memory growth afterwards."""
     bystander = Bystander(server.port)
     before = server.memory_bytes()
     yield
@@ -96,13 +96,13 @@ def _others_do_not_notice(server: EchoProcess) -> Iterator[None]:
 
 
 def flood(connection: RawConnection, frame: Callable[[int], bytes]) -> tuple[int, str] | None:
-    """Sends until the server has enough; how it ended."""
+    """Sends frames until the server closes the connection. Returns the GOAWAY's code and text, or None."""
     with suppress(ConnectionError, TimeoutError):
         for start in range(0, FLOOD_FRAMES, 500):
             connection.send(b"".join(frame(number) for number in range(start, start + 500)))
     with suppress(TimeoutError):
         return connection.wait_for_end()
-    raise AssertionError("the flood was let go on")
+    raise AssertionError("the server did not end the flood")
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def flood(connection: RawConnection, frame: Callable[[int], bytes]) -> tuple[int
     ],
     ids=["pong", "settings", "settings ack", "priority", "window update", "unknown"],
 )
-def test_a_flood_of_frames_is_ended(server: EchoProcess, frame: bytes) -> None:
+def test_a_flood_of_frames_closes_the_connection(server: EchoProcess, frame: bytes) -> None:
     with RawConnection(server.port) as connection:
         assert flood(connection, lambda number: frame) in (
             None,
@@ -125,13 +125,13 @@ def test_a_flood_of_frames_is_ended(server: EchoProcess, frame: bytes) -> None:
         )
 
 
-def test_a_flood_of_pings_is_too_many(server: EchoProcess) -> None:
+def test_a_flood_of_pings_gets_too_many_pings(server: EchoProcess) -> None:
     with RawConnection(server.port) as connection:
         connection.send(encode_ping(bytes(8), False) * 10)
         assert connection.wait_for_end() == (ENHANCE_YOUR_CALM, "too_many_pings")
 
 
-def test_pings_between_answers_are_not(server: EchoProcess) -> None:
+def test_pings_between_responses_are_allowed(server: EchoProcess) -> None:
     with RawConnection(server.port) as connection:
         for number in range(1, 400, 2):
             connection.send(connection.call(number, "Echo", b"x"))
@@ -140,7 +140,7 @@ def test_pings_between_answers_are_not(server: EchoProcess) -> None:
             assert connection.wait_for(PING)[1] == FLAG_ACK
 
 
-def test_rapid_resets_are_ended(server: EchoProcess) -> None:
+def test_rapid_resets_close_the_connection(server: EchoProcess) -> None:
     """CVE-2023-44487."""
     with RawConnection(server.port) as connection:
         ended = flood(
@@ -154,7 +154,7 @@ def test_rapid_resets_are_ended(server: EchoProcess) -> None:
         assert ended in (None, (ENHANCE_YOUR_CALM, "too many control or empty frames"))
 
 
-def test_empty_data_frames_are_ended(server: EchoProcess) -> None:
+def test_a_flood_of_empty_data_frames_closes_the_connection(server: EchoProcess) -> None:
     with RawConnection(server.port) as connection:
         connection.send(connection.call_head(1, "Collect"))
         assert flood(connection, lambda number: encode_frame(DATA, 0, 1, b"")) in (
@@ -164,7 +164,7 @@ def test_empty_data_frames_are_ended(server: EchoProcess) -> None:
 
 
 @pytest.mark.parametrize("part", [b"", b"\x00\x01a\x01b" * 1000], ids=["empty", "long"])
-def test_continuations_without_end_are_ended(server: EchoProcess, part: bytes) -> None:
+def test_endless_continuations_close_the_connection(server: EchoProcess, part: bytes) -> None:
     """CVE-2024-27316."""
     with RawConnection(server.port) as connection:
         connection.send(encode_frame(HEADERS, 0, 1, b"\x82"))
@@ -182,8 +182,8 @@ def test_a_header_bomb_is_refused_and_the_connection_lives(server: EchoProcess) 
         assert connection.wait_for(HEADERS, 3)
 
 
-def test_garbage_ends_at_once(server: EchoProcess) -> None:
-    """Fifty connections that were cut for their silence, after 20 s each, would outlast the test."""
+def test_garbage_closes_the_connection_without_waiting_for_a_timeout(server: EchoProcess) -> None:
+    """If each of the fifty connections lasted until its 20 s timeout, the test itself would time out."""
     rng = random.Random(4)
     for _ in range(50):
         with RawConnection(server.port) as connection, suppress(ConnectionError):
@@ -191,17 +191,17 @@ def test_garbage_ends_at_once(server: EchoProcess) -> None:
             connection.wait_for_end()
 
 
-def test_streams_past_the_limit_are_refused_alone(tmp_path: Path) -> None:
+def test_only_the_streams_past_the_limit_are_refused(tmp_path: Path) -> None:
     with EchoProcess("ours", tmp_path, "--streams-max", "10") as small, RawConnection(small.port) as connection:
         connection.send(b"".join(connection.call(2 * number + 1, "Silent") for number in range(11)))
         assert connection.wait_for(RST_STREAM)[2] == 21
-        connection.send(encode_rst_stream(1, CANCEL) + connection.call(23, "Echo", b"room again"))
-        assert connection.wait_for(DATA, 23)[3][5:] == b"room again"
+        connection.send(encode_rst_stream(1, CANCEL) + connection.call(23, "Echo", b"accepted"))
+        assert connection.wait_for(DATA, 23)[3][5:] == b"accepted"
 
 
-@pytest.mark.parametrize("turn", range(3))
-def test_unfinished_messages_are_bounded_by_the_connection(server: EchoProcess, turn: int) -> None:
-    """Forty calls of almost 2 MiB each: the bound is 64 MiB, and what goes past it fails; none of it stays behind."""
+@pytest.mark.parametrize("repetition", range(3))
+def test_unfinished_messages_are_bounded_by_the_connection(server: EchoProcess, repetition: int) -> None:
+    """Starts forty calls of almost 2 MiB. Those past the 64 MiB limit fail, and repeating the test shows no leak."""
     before = server.memory_bytes()
     with RawConnection(server.port, settings=((SETTINGS_INITIAL_WINDOW_SIZE, 1 << 20),)) as connection:
         size = (2 << 20) - 100
@@ -216,8 +216,8 @@ def test_unfinished_messages_are_bounded_by_the_connection(server: EchoProcess, 
     time.sleep(0.5)
 
 
-def test_a_client_that_takes_no_answers_is_not_asked_for_more(server: EchoProcess) -> None:
-    """Its windows are closed: answers wait, then calls do, then the socket does."""
+def test_a_client_with_closed_windows_uses_bounded_memory(server: EchoProcess) -> None:
+    """Backpressure holds back the responses first, then the calls, then the socket."""
     before = server.memory_bytes()
     with RawConnection(server.port, settings=((SETTINGS_INITIAL_WINDOW_SIZE, 0),)) as connection:
         connection.socket.settimeout(1.0)
@@ -229,7 +229,7 @@ def test_a_client_that_takes_no_answers_is_not_asked_for_more(server: EchoProces
         assert server.memory_bytes() - before < 64 << 20, f"after {sent} calls"
 
 
-def test_a_client_that_reads_nothing_is_not_read_either(server: EchoProcess) -> None:
+def test_the_server_stops_reading_from_a_client_that_does_not_read(server: EchoProcess) -> None:
     before = server.memory_bytes()
     with RawConnection(server.port, settings=((SETTINGS_INITIAL_WINDOW_SIZE, 0x7FFFFFFF),)) as connection:
         connection.send(encode_window_update(0, 0x7FFF0000 - 65_535))
@@ -250,10 +250,10 @@ def test_an_echo_stream_that_is_not_read_is_bounded(server: EchoProcess) -> None
         assert server.memory_bytes() - before < 32 << 20
         connection.send(encode_frame(DATA, 0, 1, message) * 40)
         code = int.from_bytes(connection.wait_for(RST_STREAM, 1)[3], "big")
-        assert code == 3, "a client that goes on past its window is reset"
+        assert code == 3, "a client that exceeds its window is reset"
 
 
-def test_plain_requests_at_once_are_bounded(server: EchoProcess) -> None:
+def test_concurrent_plain_http_requests_are_bounded(server: EchoProcess) -> None:
     with RawConnection(server.port) as connection:
         block = b"\x82\x86\x44\x05/slow"
         connection.send(b"".join(encode_frame(HEADERS, 5, 2 * number + 1, block) for number in range(257)))
@@ -266,9 +266,9 @@ def test_plain_requests_at_once_are_bounded(server: EchoProcess) -> None:
         assert connection.wait_for(HEADERS, 515)
 
 
-@pytest.mark.parametrize("turn", range(3))
-def test_bodies_that_no_handler_takes_are_bounded(server: EchoProcess, turn: int) -> None:
-    """`/slow` reads nothing: each stream may send its window, all together no more than the bound."""
+@pytest.mark.parametrize("repetition", range(3))
+def test_unread_request_bodies_are_bounded(server: EchoProcess, repetition: int) -> None:
+    """`/slow` reads no body. Each stream may fill its window, but their total is limited."""
     before = server.memory_bytes()
     with RawConnection(server.port) as connection:
         block, piece = b"\x83\x86\x44\x05/slow", bytes(16_384)
@@ -279,8 +279,8 @@ def test_bodies_that_no_handler_takes_are_bounded(server: EchoProcess, turn: int
     time.sleep(0.5)
 
 
-def test_slow_beginnings_are_cut_in_time(server: EchoProcess) -> None:
-    """Slow loris: no byte, half a preface, half a frame. All are cut; a whole connection that is idle is not."""
+def test_incomplete_prefaces_and_frames_time_out(server: EchoProcess) -> None:
+    """A slowloris client sends nothing, half a preface or half a frame. An established idle connection stays open."""
     beginnings = [
         b"",
         b"PR",
@@ -303,7 +303,7 @@ def test_slow_beginnings_are_cut_in_time(server: EchoProcess) -> None:
         assert idle.wait_for(DATA, 1)[3][5:] == b"still here"
 
 
-def test_a_thousand_connections_that_say_nothing_cost_little(server: EchoProcess) -> None:
+def test_a_thousand_silent_connections_use_little_memory(server: EchoProcess) -> None:
     before = server.memory_bytes()
     connections = [socket.create_connection(("127.0.0.1", server.port)) for _ in range(1000)]
     time.sleep(1)

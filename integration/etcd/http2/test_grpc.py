@@ -1,4 +1,4 @@
-"""gRPC as its client sees it, the same on both carriers. Source: grpc/doc/PROTOCOL-HTTP2.md."""
+"""Tests gRPC from the client's side on both transports. Source: grpc/doc/PROTOCOL-HTTP2.md."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ TIMEOUT_S = 60.0
 
 
 def ask(channel: grpc.Channel, method: str, request: bytes = b"", timeout_s: float = TIMEOUT_S) -> bytes:
-    """One unary call."""
+    """Makes a unary call and returns the response."""
     answer: bytes = channel.unary_unary(SERVICE + method)(request, timeout=timeout_s)
     return answer
 
 
 def refusal(call: Callable[[], object]) -> tuple[grpc.StatusCode, str]:
-    """How a call that must fail does."""
+    """Runs a call that must fail, and returns its status code and text."""
     with pytest.raises(grpc.RpcError) as caught:
         call()
     return caught.value.code(), caught.value.details()
 
 
 def wait_for_count(channel: grpc.Channel, method: str, at_least: int) -> int:
-    """Asks until the server has counted so many."""
+    """Polls a counting method until it reaches `at_least`, and returns the count."""
     wait_until(lambda: int(ask(channel, method)) >= at_least, TIMEOUT_S, f"{method} reaches {at_least}")
     return int(ask(channel, method))
 
 
 @pytest.mark.parametrize("size", [0, 1, 5, 16_379, 16_384, 65_535, 1_500_000])
-def test_a_message_of_any_size_comes_back(channel: grpc.Channel, size: int) -> None:
+def test_a_message_of_any_size_is_echoed(channel: grpc.Channel, size: int) -> None:
     message = bytes(range(256)) * (size // 256) + bytes(size % 256)
     assert ask(channel, "Echo", message) == message
 
@@ -82,36 +82,36 @@ def test_a_message_past_the_limit_is_refused(channel: grpc.Channel) -> None:
     assert "eceived message larger than max" in details
 
 
-def test_a_message_within_the_limit_is_taken(channel: grpc.Channel) -> None:
+def test_a_message_within_the_limit_is_accepted(channel: grpc.Channel) -> None:
     assert len(ask(channel, "Echo", bytes(2 << 20))) == 2 << 20
 
 
 def test_metadata_arrives_with_lower_case_names(channel: grpc.Channel) -> None:
     sent = (("token", "abc.1"), ("key-bin", b"\x00\xff"), ("repeated", "first"), ("repeated", "second"))
     call = channel.unary_unary(SERVICE + "Describe")
-    told = json.loads(call(b"", timeout=TIMEOUT_S, metadata=sent))
-    assert told["metadata"]["token"] == "abc.1"
-    assert told["metadata"]["key-bin"].rstrip("=") == "AP8"
-    assert told["metadata"]["repeated"].startswith("first")
-    assert told["peer"].startswith("127.0.0.1:")
-    assert told["common_name"] == ""
+    described = json.loads(call(b"", timeout=TIMEOUT_S, metadata=sent))
+    assert described["metadata"]["token"] == "abc.1"
+    assert described["metadata"]["key-bin"].rstrip("=") == "AP8"
+    assert described["metadata"]["repeated"].startswith("first")
+    assert described["peer"].startswith("127.0.0.1:")
+    assert described["common_name"] == ""
 
 
 def test_a_deadline_ends_a_call_on_both_sides(channel: grpc.Channel) -> None:
     before = int(ask(channel, "CountCancelled"))
     started = time.monotonic()
     code, _ = refusal(lambda: ask(channel, "Silent", timeout_s=0.3))
-    # Whose clock says it first: the client's, or the server's by a reset.
+    # The code depends on which comes first: the client's own timer or the server's reset.
     assert code in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
     assert time.monotonic() - started < TIMEOUT_S
     wait_for_count(channel, "CountCancelled", before + 1)
 
 
-def test_a_cancelled_call_is_told_to_its_service(channel: grpc.Channel) -> None:
+def test_a_service_is_notified_of_a_cancelled_call(channel: grpc.Channel) -> None:
     before = int(ask(channel, "CountCancelled"))
     calls = [channel.unary_unary(SERVICE + "Silent").future(b"") for _ in range(10)]
     calls += [channel.stream_stream(SERVICE + "SilentStream")(iter([b"x"])) for _ in range(10)]
-    ask(channel, "Echo")  # on the same connection, so the server has heard of them by its answer
+    ask(channel, "Echo")  # It uses the same connection, so its reply shows that the server has received the calls.
     for call in calls:
         call.cancel()
     wait_for_count(channel, "CountCancelled", before + 20)
@@ -123,7 +123,7 @@ def test_a_lost_connection_cancels_its_calls(echo: EchoProcess, channel: grpc.Ch
     other = grpc.insecure_channel(f"127.0.0.1:{echo.port}", options=options)
     ask(other, "Echo")  # connects: calls that wait for a connection are sent in any order
     waiting = [other.unary_unary(SERVICE + "Silent").future(b"") for _ in range(5)]
-    ask(other, "Echo")  # the server has heard of them by its answer
+    ask(other, "Echo")  # The reply shows that the server has received the calls.
     other.close()
     assert all(call.cancelled() or call.code() is not None for call in waiting)
     wait_for_count(channel, "CountCancelled", before + 5)
@@ -135,17 +135,17 @@ def test_a_stream_carries_messages_both_ways_in_order(channel: grpc.Channel) -> 
     assert list(answers) == messages
 
 
-def test_a_stream_answers_while_its_client_still_speaks(channel: grpc.Channel) -> None:
-    may_go_on = threading.Event()
+def test_a_stream_responds_while_its_client_is_still_sending(channel: grpc.Channel) -> None:
+    may_continue = threading.Event()
 
-    def speak() -> Iterator[bytes]:
+    def requests() -> Iterator[bytes]:
         yield b"one"
-        assert may_go_on.wait(TIMEOUT_S)
+        assert may_continue.wait(TIMEOUT_S)
         yield b"two"
 
-    answers = channel.stream_stream(SERVICE + "EchoStream")(speak(), timeout=TIMEOUT_S)
+    answers = channel.stream_stream(SERVICE + "EchoStream")(requests(), timeout=TIMEOUT_S)
     assert next(answers) == b"one"
-    may_go_on.set()
+    may_continue.set()
     assert list(answers) == [b"two"]
 
 
@@ -168,7 +168,7 @@ def test_a_server_stream_sends_everything_in_order(channel: grpc.Channel) -> Non
 
 
 def test_a_slow_reader_holds_its_stream_back(echo: EchoProcess, channel: grpc.Channel) -> None:
-    """2 GB are on offer; the server makes what the windows take, and others are served meanwhile."""
+    """The method could send 2 GB. The server produces only what the windows allow, and serves other calls."""
     ask(channel, "Echo")
     before, sent_before = echo.memory_bytes(), int(ask(channel, "CountSent"))
     answers = channel.unary_stream(SERVICE + "Flood")(b"200000 10000", timeout=TIMEOUT_S)
@@ -180,12 +180,12 @@ def test_a_slow_reader_holds_its_stream_back(echo: EchoProcess, channel: grpc.Ch
     answers.cancel()
 
 
-def test_a_thousand_calls_at_once_on_one_connection(channel: grpc.Channel) -> None:
+def test_one_connection_serves_a_thousand_concurrent_calls(channel: grpc.Channel) -> None:
     futures = [channel.unary_unary(SERVICE + "EchoLater").future(b"%d" % number) for number in range(1000)]
     assert [int(future.result(TIMEOUT_S)) for future in futures] == list(range(1000))
 
 
-def test_many_streams_at_once_on_one_connection(channel: grpc.Channel) -> None:
+def test_one_connection_serves_many_concurrent_streams(channel: grpc.Channel) -> None:
     silent = [channel.stream_stream(SERVICE + "SilentStream")(iter([b"x"])) for _ in range(200)]
     streams = [channel.unary_stream(SERVICE + "Flood")(b"100 100", timeout=TIMEOUT_S) for _ in range(200)]
     assert all(len(list(stream)) == 100 for stream in streams)

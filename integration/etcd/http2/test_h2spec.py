@@ -1,4 +1,4 @@
-"""h2spec, every case of RFC 7540 and RFC 7541 that it has, against our server. etcd 3.6 passes 46 of 73, grpcio 32."""
+"""Runs all of h2spec's RFC 7540 and RFC 7541 cases against our server. etcd 3.6 passes 46 of 73, and grpcio 32."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SUMMARY = re.compile(r"(\d+) tests, (\d+) passed, (\d+) skipped, (\d+) failed")
 
 
 def run_h2spec(port: int, *options: str) -> tuple[str, tuple[int, int, int, int]]:
-    """Its output, and how many tests there were, passed, were skipped and failed."""
+    """Runs h2spec. Returns its output and the numbers of total, passed, skipped and failed cases."""
     program = golang.install(golang.H2SPEC)
     command = [str(program), "-h", "127.0.0.1", "-p", str(port), "-o", str(CASE_TIMEOUT_S), *options]
     done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)

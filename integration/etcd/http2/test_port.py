@@ -1,4 +1,4 @@
-"""One port for gRPC and plain HTTP over both versions, on TCP, unix sockets and TLS; and how it is left."""
+"""Tests one port that serves gRPC, HTTP/1.1 and HTTP/2 over TCP, Unix sockets and TLS, and its shutdown."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ TIMEOUT_S = 60.0
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EchoProcess]:
-    """Ours on TCP."""
+    """An echo server on our own transport, listening on TCP."""
     with EchoProcess("ours", tmp_path_factory.mktemp("port")) as started:
         yield started
 
 
 def _get(connection: RawConnection, stream_id: int, path: str, *, is_end: bool = True) -> bytes:
-    """A HEADERS frame without a dynamic table."""
+    """Returns the HEADERS frame of a GET request, encoded without the dynamic table."""
     block = b"\x82\x86\x04" + bytes([len(path)]) + path.encode()
     return encode_frame(HEADERS, FLAG_END_HEADERS | (FLAG_END_STREAM if is_end else 0), stream_id, block)
 
@@ -67,12 +67,12 @@ def test_http_1_is_served_on_the_port(server: EchoProcess, body: bytes) -> None:
         client.request("POST", "/some%20where?a=1&a=2&b=", body)
         response = client.getresponse()
         assert response.status == 200 and response.headers["Content-Type"] == "text/plain"
-        told = response.read().decode()
-        assert told == f"POST /some where {{'a': ['1', '2'], 'b': ['']}}  {len(body)}\n"
+        summary = response.read().decode()
+        assert summary == f"POST /some where {{'a': ['1', '2'], 'b': ['']}}  {len(body)}\n"
     client.close()
 
 
-def test_http_1_answers_in_pieces(server: EchoProcess) -> None:
+def test_http_1_streams_a_response(server: EchoProcess) -> None:
     client = http.client.HTTPConnection("127.0.0.1", server.port, timeout=TIMEOUT_S)
     client.request("GET", "/pieces")
     assert client.getresponse().read() == b"GET /pieces {}  0\n" * 10_000
@@ -88,13 +88,13 @@ def test_plain_http_2_is_served_on_the_port(server: EchoProcess) -> None:
         assert _read_body(connection, 5) == b"GET /x {}  6\n"
 
 
-def test_plain_http_2_answers_in_pieces(server: EchoProcess) -> None:
+def test_plain_http_2_streams_a_response(server: EchoProcess) -> None:
     with RawConnection(server.port) as connection:
         connection.send(_get(connection, 1, "/pieces"))
         assert _read_body(connection, 1) == b"GET /pieces {}  0\n" * 10_000
 
 
-def test_a_handler_that_raises_is_an_internal_error_over_both(server: EchoProcess) -> None:
+def test_a_handler_that_raises_is_an_internal_error_in_both_http_versions(server: EchoProcess) -> None:
     client = http.client.HTTPConnection("127.0.0.1", server.port, timeout=TIMEOUT_S)
     client.request("GET", "/raise")
     assert client.getresponse().status == 500
@@ -104,7 +104,7 @@ def test_a_handler_that_raises_is_an_internal_error_over_both(server: EchoProces
         assert _read_body(connection, 1) == b"internal error\n"
 
 
-def test_a_request_given_up_leaves_nothing_behind(server: EchoProcess) -> None:
+def test_cancelled_requests_do_not_block_later_ones(server: EchoProcess) -> None:
     with RawConnection(server.port) as connection:
         for stream_id in range(1, 200, 2):
             connection.send(_get(connection, stream_id, "/slow") + encode_rst_stream(stream_id, 8))
@@ -122,14 +122,14 @@ def test_the_first_bytes_may_come_one_by_one(server: EchoProcess, first: bytes) 
         assert client.recv(1000).startswith(b"HTTP/1.1 200 OK")
 
 
-def test_the_second_socket_of_a_port_is_refused_with_its_address(server: EchoProcess, tmp_path: Path) -> None:
+def test_a_second_server_on_the_same_port_fails_with_address_in_use(server: EchoProcess, tmp_path: Path) -> None:
     second = EchoProcess("ours", tmp_path, url=f"http://127.0.0.1:{server.port}")
     assert second.wait(TIMEOUT_S) != 0
     second.stop()
     assert "ddress already in use" in second.log_path.read_text()
 
 
-def test_a_unix_socket_carries_both(tmp_path: Path) -> None:
+def test_a_unix_socket_serves_grpc_and_http(tmp_path: Path) -> None:
     path = tmp_path / "etcd.sock"
     stale = socket.socket(socket.AF_UNIX)
     stale.bind(str(path))
@@ -144,7 +144,7 @@ def test_a_unix_socket_carries_both(tmp_path: Path) -> None:
     assert not path.exists()
 
 
-def test_tls_tells_services_who_the_client_is(tmp_path: Path) -> None:
+def test_services_get_the_common_name_of_the_clients_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     pair, client_pair = authority.issue("server"), authority.issue("client", "alice")
     options = ("--tls", pair.cert_file, pair.key_file, authority.ca_file)
@@ -155,8 +155,8 @@ def test_tls_tells_services_who_the_client_is(tmp_path: Path) -> None:
             Path(client_pair.cert_file).read_bytes(),
         )
         with grpc.secure_channel(f"127.0.0.1:{server.port}", credentials) as channel:
-            told = json.loads(channel.unary_unary("/test.Echo/Describe")(b"", timeout=TIMEOUT_S))
-            assert told["common_name"] == "alice"
+            described = json.loads(channel.unary_unary("/test.Echo/Describe")(b"", timeout=TIMEOUT_S))
+            assert described["common_name"] == "alice"
             large = channel.unary_unary("/test.Echo/Echo")(bytes(2 << 20), timeout=TIMEOUT_S)
             assert len(large) == 2 << 20
         context = ssl.create_default_context(cafile=authority.ca_file)
@@ -172,7 +172,7 @@ def test_tls_tells_services_who_the_client_is(tmp_path: Path) -> None:
             other.getresponse()
 
 
-def test_a_silent_client_is_pinged_and_cut_if_it_does_not_answer(tmp_path: Path) -> None:
+def test_a_silent_client_is_pinged_and_disconnected_if_it_does_not_answer(tmp_path: Path) -> None:
     options = ("--ping-interval", "0.5", "--ping-timeout", "3")
     with EchoProcess("ours", tmp_path, *options) as server, RawConnection(server.port) as connection:
         for _ in range(3):
@@ -182,7 +182,7 @@ def test_a_silent_client_is_pinged_and_cut_if_it_does_not_answer(tmp_path: Path)
         connection.wait_for_end()
 
 
-def test_a_client_that_pings_too_often_is_told_so(server: EchoProcess) -> None:
+def test_a_client_that_pings_too_often_gets_a_goaway(server: EchoProcess) -> None:
     with RawConnection(server.port) as connection:
         connection.send(connection.call(1, "Silent"))
         for _ in range(4):
@@ -191,8 +191,8 @@ def test_a_client_that_pings_too_often_is_told_so(server: EchoProcess) -> None:
         assert connection.wait_for_end() == (0xB, "too_many_pings")
 
 
-def test_stopping_lets_calls_end(tmp_path: Path) -> None:
-    """The connection ends with its last call, the server with its last connection, long before the grace is over."""
+def test_stopping_lets_open_calls_finish(tmp_path: Path) -> None:
+    """The connection closes after its last call, and the server then exits without waiting out the grace period."""
     with EchoProcess("ours", tmp_path, "--stop-grace", "3600") as server, RawConnection(server.port) as ending:
         ending.send(ending.call_head(1, "EchoStream"))
         ending.send(encode_frame(DATA, 0, 1, b"\0\0\0\0\x01x"))
@@ -208,10 +208,10 @@ def test_stopping_lets_calls_end(tmp_path: Path) -> None:
         assert server.wait() == 0
 
 
-def test_stopping_cuts_calls_that_outlast_the_grace(tmp_path: Path) -> None:
+def test_stopping_aborts_calls_that_outlast_the_grace_period(tmp_path: Path) -> None:
     with EchoProcess("ours", tmp_path, "--stop-grace", "0.5") as server, RawConnection(server.port) as long:
         long.send(long.call(1, "Silent") + encode_ping(bytes(8), False))
-        long.wait_for(PING)  # so the server has heard of the call
+        long.wait_for(PING)  # The reply shows that the server has received the call.
         server.begin_stop()
         long.wait_for_end()
         assert server.wait() == 0

@@ -39,11 +39,11 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 
 /**
- * jetcd against one server: `JetcdCheck endpoint controlUrl memberCount`. Each check says `ok name` or `FAILED name: why`; the exit
+ * Tests one server with jetcd: `JetcdCheck endpoint controlUrl memberCount`. Each check prints `ok name` or `FAILED name: why`; the exit
  * status is the number of those that failed. POST controlUrl/restart kills the server and starts it again.
  */
 public final class JetcdCheck {
-    private static final long PATIENCE_S = 60;
+    private static final long TIMEOUT_S = 60;
     private static int failures = 0;
     private static int memberCount;
 
@@ -96,7 +96,7 @@ public final class JetcdCheck {
     }
 
     private static <T> T get(CompletableFuture<T> future) throws Exception {
-        return future.get(PATIENCE_S, TimeUnit.SECONDS);
+        return future.get(TIMEOUT_S, TimeUnit.SECONDS);
     }
 
     private static void equal(Object got, Object want) {
@@ -168,7 +168,7 @@ public final class JetcdCheck {
             }
         };
         try (CloseableClient alive = leases.keepAlive(id, observer)) {
-            equal(renewed.await(PATIENCE_S, TimeUnit.SECONDS), true);
+            equal(renewed.await(TIMEOUT_S, TimeUnit.SECONDS), true);
             equal(get(client.getKVClient().get(bytes("l"))).getCount(), 1L);
         }
         get(leases.revoke(id));
@@ -196,7 +196,7 @@ public final class JetcdCheck {
 
         WatchEvent event() throws Exception {
             while (true) {
-                WatchResponse response = responses.poll(PATIENCE_S, TimeUnit.SECONDS);
+                WatchResponse response = responses.poll(TIMEOUT_S, TimeUnit.SECONDS);
                 if (response == null) {
                     throw new AssertionError("no event came; errors: " + errors);
                 }
@@ -233,7 +233,7 @@ public final class JetcdCheck {
         Seen seen = new Seen();
         try (Watch.Watcher watcher = client.getWatchClient()
             .watch(bytes("c"), WatchOption.builder().withRevision(first).build(), seen)) {
-            Throwable error = seen.errors.poll(PATIENCE_S, TimeUnit.SECONDS);
+            Throwable error = seen.errors.poll(TIMEOUT_S, TimeUnit.SECONDS);
             equal(error instanceof CompactedException, true);
             equal(((CompactedException) error).getCompactedRevision(), last);
         }
@@ -282,7 +282,7 @@ public final class JetcdCheck {
                     return;
                 }
             }
-            throw new AssertionError("no progress was told");
+            throw new AssertionError("no progress was reported");
         }
     }
 
@@ -319,9 +319,9 @@ public final class JetcdCheck {
             }
         });
         CampaignResponse won = get(elections.campaign(bytes("e"), lease, bytes("1")));
-        equal(observed.poll(PATIENCE_S, TimeUnit.SECONDS), "1");
+        equal(observed.poll(TIMEOUT_S, TimeUnit.SECONDS), "1");
         get(elections.proclaim(won.getLeader(), bytes("2")));
-        equal(observed.poll(PATIENCE_S, TimeUnit.SECONDS), "2");
+        equal(observed.poll(TIMEOUT_S, TimeUnit.SECONDS), "2");
         equal(get(elections.leader(bytes("e"))).getKv().getValue(), bytes("2"));
         get(elections.resign(won.getLeader()));
     }

@@ -1,4 +1,4 @@
-"""jetcd, the Java client, on both servers: KV, leases, watches over a restart, locks, elections, maintenance, auth."""
+"""Runs jetcd, the Java client, on both servers: KV, leases, watches, locks, elections, maintenance and auth."""
 
 import subprocess
 from pathlib import Path
@@ -16,12 +16,12 @@ CHECKS = 13
 
 
 @pytest.mark.timeout(TIMEOUT_S + 300)
-def test_jetcd_finds_what_it_expects(etcd: EtcdServer) -> None:
+def test_the_jetcd_checks_pass(etcd: EtcdServer) -> None:
     check_by_jetcd(etcd)
 
 
 def check_by_jetcd(etcd: EtcdServer, member_count: int = 1) -> None:
-    """All that JetcdCheck.java does, at one server."""
+    """Runs JetcdCheck.java against one server, and fails unless every check passes."""
     java = require_program("java", "default-jdk-headless")
     jars = maven.install_jars("jetcd", COORDINATES)
     source = Path(__file__).with_name("JetcdCheck.java")

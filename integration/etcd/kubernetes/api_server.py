@@ -1,4 +1,4 @@
-"""A kube-apiserver of the published modules as a child process, spoken to by its JSON interface."""
+"""Runs a kube-apiserver, built from the published Go modules, as a child process, and calls its JSON API."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ CONTROLLERS = (
 
 
 class ApiServer:
-    """The apiserver's HTTP side, as an administrator."""
+    """An HTTP client of the API server, authenticated as an administrator."""
 
     def __init__(self, port: int) -> None:
         self.url = f"https://127.0.0.1:{port}"
@@ -40,7 +40,7 @@ class ApiServer:
         self._context.verify_mode = ssl.CERT_NONE
 
     def open(self, path: str, method: str = "GET", body: object = None) -> Any:
-        """The open answer. A `body` of bytes is YAML, any other becomes JSON."""
+        """Sends a request and returns the open response. A `body` of bytes is sent as YAML, and any other as JSON."""
         is_yaml = isinstance(body, bytes)
         headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": f"application/{'yaml' if is_yaml else 'json'}"}
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
@@ -48,12 +48,12 @@ class ApiServer:
         return urllib.request.urlopen(request, timeout=30, context=self._context)
 
     def ask(self, path: str, method: str = "GET", body: object = None) -> Any:
-        """The answer's JSON."""
+        """Sends a request and returns the decoded JSON response."""
         with self.open(path, method, body) as answer:
             return json.load(answer)
 
     def is_ready(self) -> bool:
-        """Whether it says so itself."""
+        """Returns True if `/readyz` responds with status 200."""
         try:
             with self.open("/readyz") as answer:
                 return bool(answer.status == 200)
@@ -63,7 +63,7 @@ class ApiServer:
 
 @contextmanager
 def started_api_server(etcd: EtcdServer, folder: Path) -> Iterator[ApiServer]:
-    """One that keeps everything in `etcd`; its certificates and its log are in `folder`."""
+    """Runs an API server that stores its data in `etcd`. Its certificates and its log go to `folder`."""
     key = folder / "account.key"
     openssl = require_program("openssl", "openssl")
     subprocess.run([openssl, "genrsa", "-out", str(key), "2048"], check=True, capture_output=True)
@@ -102,7 +102,7 @@ def started_api_server(etcd: EtcdServer, folder: Path) -> Iterator[ApiServer]:
 
 @contextmanager
 def started_controllers(server: ApiServer, folder: Path) -> Iterator[None]:
-    """The controllers that make pods of workloads, endpoints of Services, and keep account of disruptions."""
+    """Runs the controllers that create pods for workloads and endpoints for Services, and that track disruptions."""
     access = folder / "controllers.json"
     cluster = {"name": "it", "cluster": {"server": server.url, "insecure-skip-tls-verify": True}}
     context = {"name": "it", "context": {"cluster": "it", "user": "it"}}

@@ -1,4 +1,4 @@
-// Package kubernetes drives the apiserver's etcd3 store through its public interface, as the apiserver makes it.
+// Package kubernetes drives the apiserver's etcd3 store through its public interface, configured as in the apiserver.
 // ETCD_ENDPOINT is the server's address. Each test works under a prefix of its own.
 package kubernetes
 
@@ -242,7 +242,7 @@ func TestWatchFromAVersionAndOverACompaction(t *testing.T) {
 	}
 }
 
-func TestProgressIsToldOnRequest(t *testing.T) {
+func TestProgressIsReportedOnRequest(t *testing.T) {
 	store, client, ctx := setup(t)
 	create(t, ctx, store, "a", 0)
 	watching, err := store.Watch(ctx, "/pods/ns/", storage.ListOptions{ResourceVersion: "", Recursive: true, ProgressNotify: true, Predicate: storage.Everything})
@@ -271,7 +271,7 @@ func TestProgressIsToldOnRequest(t *testing.T) {
 	}
 }
 
-func TestObjectsWithATimeToLiveGo(t *testing.T) {
+func TestObjectsWithATimeToLiveExpire(t *testing.T) {
 	store, _, ctx := setup(t)
 	create(t, ctx, store, "event", 1)
 	watching, err := store.Watch(ctx, "/pods/ns/event", storage.ListOptions{ResourceVersion: "", Predicate: storage.Everything})

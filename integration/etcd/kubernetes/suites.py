@@ -1,4 +1,4 @@
-"""The apiserver's own tests of its storage; only the server that they start is another."""
+"""Runs the apiserver's own storage tests, changed only in which server they start."""
 
 import json
 from pathlib import Path
@@ -11,11 +11,10 @@ TESTS_MIN = 40
 
 
 def check_suite(target: str, suite: str, folder: Path) -> None:
-    """Runs a package's tests against a server for each of them.
+    """Runs one package of tests, each of which starts its own server.
 
-    A few of them wait for a fixed time, and miss it now and then on a busy machine (TestDelayedWatchDelivery, on the
-    real etcd). What the real one fails is run once more, alone, since it says nothing of ours; what ours fails has
-    failed.
+    A few tests wait for a fixed time and sometimes fail on a busy machine, such as TestDelayedWatchDelivery on the real
+    etcd. Failures on the real etcd are therefore run once more. Failures on etcdcore are final.
     """
     binary = go_tests.apiserver_binary(suite)
     command = json.dumps(TARGETS[target](folder).program())

@@ -1,4 +1,4 @@
-"""A kube-apiserver, unchanged, on both servers: it starts, and creates, changes, lists and watches ConfigMaps."""
+"""Runs an unchanged kube-apiserver on both servers, and creates, changes, lists and watches ConfigMaps."""
 
 import json
 import threading

@@ -1,5 +1,7 @@
-"""The apiserver's own tests of its watch cache, which lives on progress notifications. They take minutes and say of the
-real etcd what `test_etcd3_suite` says already, so they run on ours only."""
+"""Runs the apiserver's own tests of its watch cache, which depends on progress notifications.
+
+They take minutes, so they run only on etcdcore. `test_etcd3_suite` already checks the setup against the real etcd.
+"""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The apiserver's own tests of its etcd3 store, on both servers."""
+"""Runs the apiserver's own tests of its etcd3 store on both servers."""
 
 from pathlib import Path
 

@@ -1,1 +1,1 @@
-"""Starting, stopping and being abused: flags, exit codes, signals, TLS, other clients in the same process."""
+"""Tests the server as a process: flags, configuration files, discovery, exit codes, signals, logs and TLS."""

@@ -1,6 +1,6 @@
-"""Run by test_side_by_side: etcdcore and aetcd in one process, each used as its users do.
+"""A script for test_side_by_side that uses etcdcore and aetcd in one process.
 
-Both have classes for `etcdserverpb.RangeRequest`; aetcd's are in protobuf's default pool.
+Both define `etcdserverpb.RangeRequest`. aetcd registers its classes in protobuf's default pool.
 """
 
 import asyncio

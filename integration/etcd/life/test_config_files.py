@@ -1,6 +1,6 @@
-"""Configuration files that people have start both servers or neither: etcd is asked each time.
+"""Checks that etcdcore accepts and refuses the same configuration files as the real etcd.
 
-The sample is retyped from etcd's etcd.conf.yml.sample: the same keys and values in the same order.
+SAMPLE has the keys and values of etcd's etcd.conf.yml.sample, in the same order.
 """
 
 from collections.abc import Mapping
@@ -82,7 +82,7 @@ listen-peer-urls: http://127.0.0.1:{peer}
 initial-advertise-peer-urls: http://127.0.0.1:{peer}
 initial-cluster: m1=http://127.0.0.1:{peer}
 """
-# What etcd 3.6 passes over, and ways to write values that it takes; no key twice in one file.
+# Keys that etcd 3.6 ignores, and value syntaxes that it accepts.
 OLD_KEYS = BASE + "enable-v2: true\nproxy: 'off'\ndebug: true\nno-such-key: {a: [1]}\ncert-file: x\n5: 6\n? a\n: b\n"
 TABS = BASE + "max-wals:\t6\t# c\nlog-outputs: [\tstderr ]\nmetrics: extended\t\n"
 NUMBERS = BASE + (
@@ -102,14 +102,14 @@ JSON = (
     '"listen-peer-urls": "http://127.0.0.1:PEER", "initial-advertise-peer-urls": "http://127.0.0.1:PEER", '
     '"initial-cluster": "m1=http://127.0.0.1:PEER"}'
 )
-TAKEN: Mapping[str, str] = {
+ACCEPTED: Mapping[str, str] = {
     "etcd's own sample": SAMPLE,
-    "keys that nobody knows": OLD_KEYS,
+    "unknown keys": OLD_KEYS,
     "tabs": TABS,
     "forms of numbers": NUMBERS,
     "other types": OTHER_TYPES,
     "letters of either case, and aliases": LETTERS,
-    "a mark in front, a key twice, two documents": DOCUMENTS,
+    "a byte order mark, a key twice, two documents": DOCUMENTS,
     "JSON": JSON,
 }
 REFUSED = (
@@ -172,28 +172,28 @@ def _command(kind: str) -> list[str]:
 
 
 def _child(kind: str, folder: Path, text: str) -> ChildProcess:
-    """A server of its own folder and ports with that file, not started yet."""
-    place = folder / kind
-    place.mkdir()
-    for name, value in (("folder", str(place)), ("client", str(free_port())), ("peer", str(free_port()))):
+    """Returns a server, not yet started, with its own folder and ports and with `text` as its configuration file."""
+    server_folder = folder / kind
+    server_folder.mkdir()
+    for name, value in (("folder", str(server_folder)), ("client", str(free_port())), ("peer", str(free_port()))):
         text = text.replace("{" + name + "}", value).replace(name.upper(), value)
-    path = place / "etcd.yaml"
+    path = server_folder / "etcd.yaml"
     path.write_text(text, encoding="utf-8")
-    return ChildProcess([*_command(kind), "--config-file", str(path)], place / "log")
+    return ChildProcess([*_command(kind), "--config-file", str(path)], server_folder / "log")
 
 
-def _has_decided(child: ChildProcess) -> bool:
+def _has_started_or_exited(child: ChildProcess) -> bool:
     return READY in child.log_text() or not child.is_running()
 
 
-@pytest.mark.parametrize("text", TAKEN.values(), ids=TAKEN.keys())
-def test_a_file_that_etcd_starts_with_starts_ours(text: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("text", ACCEPTED.values(), ids=ACCEPTED.keys())
+def test_a_file_that_etcd_accepts_is_accepted_by_etcdcore(text: str, tmp_path: Path) -> None:
     children = [_child(kind, tmp_path, text) for kind in ("etcd", "etcdcore")]
     try:
         for child in children:
             child.spawn()
         for child in children:
-            wait_until(partial(_has_decided, child), START_S, "the server starts or ends")
+            wait_until(partial(_has_started_or_exited, child), START_S, "the server starts or ends")
             assert READY in child.log_text(), child.log_tail()
     finally:
         for child in children:
@@ -201,26 +201,26 @@ def test_a_file_that_etcd_starts_with_starts_ours(text: str, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("line", REFUSED, ids=lambda line: line.replace("\n", " ").strip())
-def test_a_file_that_etcd_refuses_is_refused_by_ours(line: str, tmp_path: Path) -> None:
+def test_a_file_that_etcd_refuses_is_refused_by_etcdcore(line: str, tmp_path: Path) -> None:
     for kind in ("etcd", "etcdcore"):
         child = _child(kind, tmp_path, BASE + line + "\n")
         try:
             child.spawn()
-            wait_until(partial(_has_decided, child), START_S, "the server starts or ends")
+            wait_until(partial(_has_started_or_exited, child), START_S, "the server starts or ends")
             assert not child.is_running(), f"{kind} starts with {line!r}"
         finally:
             child.kill()
         if kind == "etcdcore":
-            said = child.log_text()
-            assert "Traceback" not in said
-            assert said.strip(), "a word of why"
+            log = child.log_text()
+            assert "Traceback" not in log
+            assert log.strip(), "the log gives a reason"
 
 
 def test_a_key_without_effect_is_named_in_the_log(tmp_path: Path) -> None:
     child = _child("etcdcore", tmp_path, OLD_KEYS)
     try:
         child.spawn()
-        wait_until(partial(_has_decided, child), START_S, "the server starts or ends")
+        wait_until(partial(_has_started_or_exited, child), START_S, "the server starts or ends")
         for key in ("enable-v2", "proxy", "debug", "no-such-key"):
             assert f"key '{key}' of the configuration file is unknown and has no effect" in child.log_text()
         assert "belongs under client-transport-security" in child.log_text()

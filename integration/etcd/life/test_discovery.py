@@ -1,4 +1,4 @@
-"""A cluster of one put together through another etcd, the discovery cluster: etcd itself and ours do the same."""
+"""Tests bootstrapping through a discovery cluster, on the real etcd and on etcdcore."""
 
 import json
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from tests.waiting import wait_until
 
 REGISTRY = "/_etcd/registry"
 END_S = 60
-# How each server's log words the same event.
+# Each server's log message for the same event.
 JOINED = {"etcd": "discovery joined cluster", "etcdcore": "discovery found all members"}
 SKIPPED = {"etcd": "discovery token is ignored", "etcdcore": "discovery skipped"}
 REGISTERED = {"etcd": "register member itself success", "etcdcore": "discovery registered this member"}
@@ -20,20 +20,20 @@ CONFLICT = {"etcd": "multiple discovery or bootstrap flags", "etcdcore": "both d
 
 
 class _Discovered:
-    """Starts servers with a token, without the flag that a server under test has otherwise."""
+    """A server that is configured for discovery, and so has no --initial-cluster flag."""
 
     def __init__(self, target: str, folder: Path, *flags: str) -> None:
         self.server: EtcdServer = TARGETS[target](folder, flags)
         at = self.server.child.command.index("--initial-cluster")
         del self.server.child.command[at : at + 2]
 
-    def and_members(self) -> "_Discovered":
-        """With the members named as well."""
+    def with_initial_cluster(self) -> "_Discovered":
+        """Adds --initial-cluster again, which conflicts with discovery."""
         self.server.child.command.append(f"--initial-cluster=default={self.server.peer_url}")
         return self
 
     def refusal(self) -> str:
-        """The log of a server that does not start."""
+        """Starts the server, expects exit status 1, and returns its log."""
         child = self.server.child
         child.spawn()
         wait_until(lambda: not child.is_running(), END_S, "it ends")
@@ -63,7 +63,7 @@ def test_a_member_registers_itself_and_starts(target: str, registry: Etcdctl, tm
         assert etcdctl("put", "a", "b").strip() == "OK"
         listed = json.loads(etcdctl("member", "list", "-w", "json", "--hex"))
         found = registry("get", members_key, "--prefix").split("\n")
-        # Told apart by their ids, which are made of the URLs and the token.
+        # Members are registered under their ids, which derive from the URLs and the token.
         assert found[:2] == [f"{members_key}/{listed['members'][0]['ID']}", f"default={server.peer_url}"]
         assert JOINED[target] in server.child.log_text()
 
@@ -71,7 +71,7 @@ def test_a_member_registers_itself_and_starts(target: str, registry: Etcdctl, tm
         assert "failed to join discovery cluster (discovery: cluster is full" in full
         assert registry("get", members_key, "--prefix").split("\n") == found
 
-        # With its data there, nobody is asked again.
+        # A member that has data does not contact the discovery cluster again.
         registry("del", f"{REGISTRY}/{token}/", "--prefix")
         server.restart()
         assert SKIPPED[target] in server.child.log_text()
@@ -87,13 +87,13 @@ def test_a_token_without_a_usable_size_is_refused(target: str, registry: Etcdctl
     assert "failed to join discovery cluster (discovery: size key is bad" in log
     log = _Discovered(target, tmp_path / "half", "--discovery-token", "t").refusal()
     assert "--discovery-token and --discovery-endpoints" in log
-    log = _Discovered(target, tmp_path / "both", *_flags(registry, "t")).and_members().refusal()
+    log = _Discovered(target, tmp_path / "both", *_flags(registry, "t")).with_initial_cluster().refusal()
     assert CONFLICT[target] in log
 
 
 @pytest.mark.parametrize("target", target_names())
 def test_three_members_find_each_other(target: str, registry: Etcdctl, tmp_path: Path) -> None:
-    """They know the token alone, and come at different times."""
+    """They know only the token, and start at different times."""
     registry("put", f"{REGISTRY}/three-{target}/_config/size", "3")
     flags = _flags(registry, f"three-{target}")
     servers = [_Discovered(target, tmp_path / name, *flags, f"--name={name}").server for name in ("m1", "m2", "m3")]
@@ -110,7 +110,7 @@ def test_three_members_find_each_other(target: str, registry: Etcdctl, tmp_path:
             server.kill()
 
 
-def test_a_discovery_cluster_that_does_not_answer_is_waited_for(tmp_path: Path) -> None:
+def test_a_member_waits_for_an_unreachable_discovery_cluster(tmp_path: Path) -> None:
     with RealEtcd(tmp_path / "registry") as registry:
         Etcdctl.of(registry)("put", f"{REGISTRY}/late/_config/size", "1")
         registry.stop()
@@ -132,7 +132,7 @@ def test_a_discovery_cluster_that_does_not_answer_is_waited_for(tmp_path: Path) 
 
 @pytest.mark.parametrize("how", ["verified", "skipped"])
 @pytest.mark.parametrize("target", target_names())
-def test_the_discovery_cluster_may_want_tls_and_a_user(target: str, how: str, tmp_path: Path) -> None:
+def test_discovery_works_with_tls_and_a_password(target: str, how: str, tmp_path: Path) -> None:
     authority = Authority(tmp_path / "pki")
     pair, mine = authority.issue("server"), authority.issue("member", "")
     files = [Path(name) for name in (authority.ca_file, pair.cert_file, pair.key_file, mine.cert_file, mine.key_file)]
@@ -147,13 +147,13 @@ def test_the_discovery_cluster_may_want_tls_and_a_user(target: str, how: str, tm
         flags.append("--discovery-insecure-skip-tls-verify" if how == "skipped" else f"--discovery-cacert={files[0]}")
         with _Discovered(target, tmp_path / "one", *flags).server as server:
             assert Etcdctl.of(server)("put", "a", "b").strip() == "OK"
-            if target == "etcdcore":  # etcd's log has its command line, the password with it
+            if target == "etcdcore":  # etcd logs its command line, including the password.
                 assert "secret" not in server.child.log_text()
             members = etcdctl("get", f"{REGISTRY}/t/members", "--prefix", "--user=root:secret")
             assert f"default={server.peer_url}" in members
 
 
-def test_ours_can_be_the_discovery_cluster(tmp_path: Path) -> None:
+def test_etcdcore_can_be_the_discovery_cluster(tmp_path: Path) -> None:
     with OurEtcd(tmp_path / "registry") as registry:
         Etcdctl.of(registry)("put", f"{REGISTRY}/t/_config/size", "1")
         flags = ["--discovery-token=t", f"--discovery-endpoints={registry.address}"]

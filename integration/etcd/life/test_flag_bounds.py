@@ -1,4 +1,4 @@
-"""A number or a duration that etcd starts with does not keep our server from starting."""
+"""Checks that etcdcore starts with the extreme numbers and durations that etcd accepts."""
 
 import pytest
 
@@ -6,9 +6,9 @@ from etcdcore.config.flags.table import FLAGS, REFUSED
 from etcdcore.config.flags.values import DURATION, SIGNED, UNSIGNED
 from integration.peers.etcd import Etcdctl, OurEtcd, RealEtcd
 
-# etcd bounds the first two itself. It crashes or cannot serve with the others at some extremes.
-APART = {"heartbeat-interval", "election-timeout", "max-concurrent-streams", "max-request-bytes"}
-OURS_ALONE = {"max-response-bytes"}
+# etcd limits the first two itself. With extreme values of the others it crashes or cannot serve.
+EXCLUDED = {"heartbeat-interval", "election-timeout", "max-concurrent-streams", "max-request-bytes"}
+ETCDCORE_ONLY = {"max-response-bytes"}
 
 
 def every_flag(values, without=()):
@@ -18,7 +18,7 @@ def every_flag(values, without=()):
         if flag.kind in values
         and flag.effect != REFUSED
         and not flag.renamed
-        and flag.name not in (*APART, *OURS_ALONE, *without)
+        and flag.name not in (*EXCLUDED, *ETCDCORE_ONLY, *without)
     ]
 
 
@@ -54,7 +54,7 @@ def test_a_server_with_extreme_values_serves(case, kind, tmp_path):
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_grpcio_serves_with_them_too(case, tmp_path):
+def test_the_grpcio_server_serves_with_extreme_values(case, tmp_path):
     with OurEtcd(tmp_path, [*CASES[case], "--grpc-server=grpcio"]) as server:
         assert Etcdctl.of(server)("put", "key", "value").strip() == "OK"
 

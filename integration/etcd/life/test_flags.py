@@ -1,4 +1,4 @@
-"""etcd's own `--help` and exit codes are the measure of ours."""
+"""Compares etcdcore's flags, defaults and exit codes with those of etcd and its `--help`."""
 
 import os
 import re
@@ -15,7 +15,7 @@ from integration.peers import golang
 from integration.peers.build import our_python
 
 OURS = [*our_python(), "-m", "etcdcore"]
-# In the help, but no value that could be given.
+# Defaults in etcd's help that are not valid flag values, and their equivalents.
 NOT_A_DEFAULT = {"math.MaxUint32": "4294967295", "${name}.etcd": ""}
 DEFAULTS_OF_OUR_OWN = {
     "backend-batch-interval": "the help shows the unset value, which means 100ms",
@@ -28,13 +28,13 @@ def _run(
 ) -> subprocess.CompletedProcess[str]:
     clean = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
     command = [*program, *arguments]
-    # No server that starts by mistake outlives the test.
+    # The timeout kills a server that starts by mistake.
     return subprocess.run(command, cwd=folder, env=clean | environment, capture_output=True, text=True, timeout=60)
 
 
 @pytest.fixture(scope="module")
 def help_of_etcd(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str | None]:
-    """Default by flag; None where the help shows none."""
+    """The default of each flag in etcd's help, or None if the help shows none."""
     etcd = [str(golang.install(golang.ETCD))]
     text = _run(etcd, ["--help"], tmp_path_factory.mktemp("help")).stdout
     flags = {}
@@ -44,7 +44,7 @@ def help_of_etcd(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str | No
     return flags
 
 
-def test_no_flag_of_etcds_help_is_unknown_and_each_default_is_etcds(help_of_etcd: dict[str, str | None]) -> None:
+def test_every_flag_in_etcds_help_is_known_and_has_etcds_default(help_of_etcd: dict[str, str | None]) -> None:
     for name, default in help_of_etcd.items():
         flag = FLAGS.get(name)
         assert flag is not None, f"--{name} is unknown"
@@ -54,7 +54,7 @@ def test_no_flag_of_etcds_help_is_unknown_and_each_default_is_etcds(help_of_etcd
         assert parse_value(flag.kind, flag.default) == parse_value(flag.kind, shown), name
 
 
-def test_each_flag_with_etcds_default_is_taken_alone(help_of_etcd: dict[str, str | None]) -> None:
+def test_each_flag_is_accepted_with_its_default_value(help_of_etcd: dict[str, str | None]) -> None:
     for name in help_of_etcd:
         flag = FLAGS[name]
         if not flag.default and flag.kind in (SWITCH, DURATION):
@@ -64,9 +64,7 @@ def test_each_flag_with_etcds_default_is_taken_alone(help_of_etcd: dict[str, str
         build_settings(line.values, [])
 
 
-def test_each_flag_that_is_refused_says_so_in_one_line_when_it_is_given(
-    help_of_etcd: dict[str, str | None], tmp_path: Path
-) -> None:
+def test_each_unsupported_flag_is_refused_in_one_line(help_of_etcd: dict[str, str | None], tmp_path: Path) -> None:
     refused = [FLAGS[name] for name in help_of_etcd if FLAGS[name].effect == REFUSED]
     assert refused
     for flag in refused:

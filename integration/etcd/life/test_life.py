@@ -1,4 +1,4 @@
-"""A server's life as a process: started wrongly, stopped under load, killed, asked twice to end."""
+"""Tests the server process: failed starts, signals, shutdown under load and listeners."""
 
 import asyncio
 import json
@@ -47,19 +47,17 @@ async def _all_values(address: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGINT, signal.SIGKILL])
-def test_a_server_that_ends_under_load_loses_nothing_that_it_acknowledged(
-    our_etcd: OurEtcd, ending: signal.Signals
-) -> None:
+def test_a_server_stopped_under_load_keeps_every_acknowledged_write(our_etcd: OurEtcd, ending: signal.Signals) -> None:
     acknowledged: dict[str, str] = {}
 
-    async def story() -> None:
+    async def scenario() -> None:
         async with connect(our_etcd.client_url) as client, asyncio.TaskGroup() as group:
             for writer in range(WRITERS):
                 group.create_task(_load(client, acknowledged, writer))
             await until(lambda: len(acknowledged) >= 20 * WRITERS)
             os.kill(our_etcd.child.pid, ending)
 
-    asyncio.run(story())
+    asyncio.run(scenario())
     process = our_etcd.child.process
     assert process is not None
     assert process.wait(60) == -ending, "the signal is raised again, as etcd does"
@@ -69,10 +67,10 @@ def test_a_server_that_ends_under_load_loses_nothing_that_it_acknowledged(
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_a_watch_is_cut_as_unavailable_when_its_server_ends(target: str, tmp_path: Path) -> None:
+def test_a_watch_fails_as_unavailable_when_its_server_stops(target: str, tmp_path: Path) -> None:
     with TARGETS[target](tmp_path / "server") as server:
 
-        async def story() -> None:
+        async def scenario() -> None:
             channel = RemoteChannel([server.client_url], None)
             try:
                 stream = channel.stream("/etcdserverpb.Watch/Watch", {})
@@ -86,7 +84,7 @@ def test_a_watch_is_cut_as_unavailable_when_its_server_ends(target: str, tmp_pat
             finally:
                 await channel.close()
 
-        asyncio.run(story())
+        asyncio.run(scenario())
         assert server.child.process is not None
         assert server.child.process.wait(60) == -signal.SIGTERM
 
@@ -123,7 +121,7 @@ def _ports(client: int, peer: int) -> list[str]:
     return ["--listen-client-urls", client_url, "--advertise-client-urls", client_url, "--listen-peer-urls", peer_url]
 
 
-def test_a_taken_port_is_one_line_with_cause_and_cure(our_etcd: OurEtcd, tmp_path: Path) -> None:
+def test_a_port_in_use_is_reported_in_one_line_with_cause_and_remedy(our_etcd: OurEtcd, tmp_path: Path) -> None:
     for client, peer in ((our_etcd.client_port, free_port()), (free_port(), our_etcd.peer_port)):
         ended = _start(["--name", "x", *_ports(client, peer)], tmp_path)
         assert ended.returncode == 1
@@ -149,7 +147,9 @@ def test_a_data_directory_in_use_is_one_line_that_names_the_process(our_etcd: Ou
         (["--cert-file", "none.pem", "--key-file", "none.key"], ""),
     ],
 )
-def test_a_cluster_that_cannot_be_is_refused_in_one_line(flags: list[str], text: str, tmp_path: Path) -> None:
+def test_an_invalid_cluster_configuration_is_refused_with_its_reason(
+    flags: list[str], text: str, tmp_path: Path
+) -> None:
     if not text:
         flags = [*flags, "--listen-metrics-urls", f"https://127.0.0.1:{free_port()}"]
         text = "none.pem"
@@ -158,8 +158,7 @@ def test_a_cluster_that_cannot_be_is_refused_in_one_line(flags: list[str], text:
     assert text in ended.stderr and "Traceback" not in ended.stderr
 
 
-def test_what_only_matters_to_a_new_cluster_is_ignored_by_one_that_exists(tmp_path: Path) -> None:
-    """etcd ignores the initial- flags once there is a log."""
+def test_initial_cluster_flags_are_ignored_once_a_member_has_a_log(tmp_path: Path) -> None:
     with OurEtcd(tmp_path / "server", name="x") as first:
         Etcdctl.of(first)("put", "a", "b")
         first.stop()
@@ -218,18 +217,18 @@ def test_both_grpc_servers_serve_etcdctl(server_kind: str, tmp_path: Path) -> No
         assert "is healthy" in etcdctl.run("endpoint", "health").output + etcdctl.run("endpoint", "health").errors
 
 
-def test_who_started_it_is_told_when_it_is_ready(tmp_path: Path) -> None:
-    """systemd's sd_notify, which etcd's unit file asks for (Type=notify)."""
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as told:
-        told.bind(str(tmp_path / "notify"))
-        told.settimeout(60)
+def test_systemd_is_notified_when_the_server_is_ready(tmp_path: Path) -> None:
+    """etcd's unit file has Type=notify, which requires sd_notify."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notifications:
+        notifications.bind(str(tmp_path / "notify"))
+        notifications.settimeout(60)
         server = OurEtcd(tmp_path / "server")
         server.child.environment["NOTIFY_SOCKET"] = str(tmp_path / "notify")
         with server:
-            assert told.recv(100) == b"READY=1"
+            assert notifications.recv(100) == b"READY=1"
 
 
-def test_a_unix_socket_is_an_address(tmp_path: Path) -> None:
+def test_the_server_listens_on_a_unix_socket(tmp_path: Path) -> None:
     socket_path = tmp_path / "s.sock"
     flags = ["--listen-client-urls", f"unix://{socket_path}", "--advertise-client-urls", f"unix://{socket_path}"]
     flags += ["--listen-peer-urls", f"http://127.0.0.1:{free_port()}"]

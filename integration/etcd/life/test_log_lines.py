@@ -1,4 +1,4 @@
-"""Event names and fields that tools look for in etcd's log are in ours too; the real etcd is the reference."""
+"""Checks that etcdcore logs the events and fields that tools expect in etcd's log. The real etcd is the reference."""
 
 import json
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from integration.peers.process import ChildProcess, free_port
 from tests.waiting import wait_until
 
 STARTING = "starting an etcd server"
-# What differs between two servers of one machine anyway, and what is of Go.
+# Fields that differ between any two servers on one machine, or that describe the Go build.
 OWN_VALUES = {
     "git-sha", "go-version", "data-dir", "member-dir", "initial-advertise-peer-urls", "listen-peer-urls",
     "advertise-client-urls", "listen-client-urls", "initial-cluster",
@@ -34,18 +34,18 @@ def _lines(server: EtcdServer) -> list[dict[str, object]]:
     return [json.loads(line) for line in server.child.log_text().splitlines() if line.startswith("{")]
 
 
-def _said(kind: type[EtcdServer], folder: Path, flags: Sequence[str]) -> list[dict[str, object]]:
-    """Until it is ready, or has ended."""
+def _startup_log(kind: type[EtcdServer], folder: Path, flags: Sequence[str]) -> list[dict[str, object]]:
+    """Starts a server and returns what it logs until it is ready or exits."""
     server = kind(folder / kind.kind, flags, name="m1")
     try:
         server.child.spawn()
-        wait_until(partial(_has_decided, server), START_S, f"{kind.kind} starts or ends")
+        wait_until(partial(_has_started_or_exited, server), START_S, f"{kind.kind} starts or ends")
         return _lines(server)
     finally:
         server.kill()
 
 
-def _has_decided(server: EtcdServer) -> bool:
+def _has_started_or_exited(server: EtcdServer) -> bool:
     return READY in server.child.log_text() or not server.child.is_running()
 
 
@@ -56,13 +56,13 @@ def _only(lines: list[dict[str, object]], message: str) -> dict[str, object]:
 
 
 def _through_deprecated(line: dict[str, object]) -> str:
-    """`--<flag> is deprecated`, without the advice that follows."""
+    """Returns a message up to the word "deprecated", without the advice that follows."""
     return "".join(str(line["msg"]).partition("deprecated")[:2])
 
 
 @pytest.mark.parametrize("flags", [(), EXTRA], ids=["defaults", "settings"])
 def test_the_starting_line_has_every_setting_under_etcds_name(flags: tuple[str, ...], tmp_path: Path) -> None:
-    theirs, ours = (_said(kind, tmp_path, flags) for kind in (RealEtcd, OurEtcd))
+    theirs, ours = (_startup_log(kind, tmp_path, flags) for kind in (RealEtcd, OurEtcd))
     real, found = _only(theirs, STARTING), _only(ours, STARTING)
     for key in ("ts", "caller"):
         del real[key], found[key]
@@ -76,13 +76,13 @@ def test_the_starting_line_has_every_setting_under_etcds_name(flags: tuple[str, 
         assert skipped["experimental-bootstrap-defrag-threshold-bytes"] == 100 << 20
 
 
-def test_each_flag_that_etcd_calls_deprecated_gets_a_warning_that_begins_alike(tmp_path: Path) -> None:
-    """Those that etcd says nothing about have a line here all the same."""
+def test_each_flag_that_etcd_deprecates_gets_a_warning_with_the_same_beginning(tmp_path: Path) -> None:
+    """etcdcore may also warn about flags that etcd accepts silently."""
     flags = ["--max-snapshots=5", "--v2-deprecation=gone"]
     for flag in FLAGS.values():
         if flag.renamed and "lease-checkpoint" not in flag.name:
             flags.append(f"--{flag.name}={flag.default}")
-    theirs, ours = (_said(kind, tmp_path, flags) for kind in (RealEtcd, OurEtcd))
+    theirs, ours = (_startup_log(kind, tmp_path, flags) for kind in (RealEtcd, OurEtcd))
     expected = {_through_deprecated(line) for line in theirs if "deprecated" in str(line["msg"])}
     assert len(expected) > 15
     warned = {_through_deprecated(line) for line in ours if line["level"] == "warn"}
@@ -90,9 +90,9 @@ def test_each_flag_that_etcd_calls_deprecated_gets_a_warning_that_begins_alike(t
 
 
 @pytest.mark.parametrize("flag", ["listen-metrics-urls", "listen-client-http-urls"])
-def test_a_secure_url_without_certificates_is_blamed_on_its_flag(flag: str, tmp_path: Path) -> None:
+def test_an_https_url_without_certificates_is_refused_with_its_flag_named(flag: str, tmp_path: Path) -> None:
     for kind in (RealEtcd, OurEtcd):
-        lines = _said(kind, tmp_path, [f"--{flag}=https://127.0.0.1:1"])
+        lines = _startup_log(kind, tmp_path, [f"--{flag}=https://127.0.0.1:1"])
         assert READY not in [line["msg"] for line in lines], kind
     assert f"--{flag} https://127.0.0.1:1 with the scheme https: --cert-file" in str(lines[-1]["error"])
 

@@ -1,4 +1,4 @@
-"""A process that imports another etcd client beside ours works: our generated classes live in a pool of their own."""
+"""Tests that a process can import another etcd client too, because our protobuf classes use a separate pool."""
 
 import subprocess
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""TLS on both of etcd's ports, with etcdctl and our own client, on ours and on etcd."""
+"""Tests TLS on the client and peer ports, with etcdctl and our own client, on etcdcore and on etcd."""
 
 import asyncio
 import json
@@ -18,8 +18,8 @@ from integration.peers.process import free_port
 from tests.certificates import Authority, Pair
 from tests.waiting import wait_until
 
-SOON = ("--command-timeout=2s", "--dial-timeout=2s")
-"""For who is not let in: etcdctl tries again for as long as it may."""
+SHORT_TIMEOUTS = ("--command-timeout=2s", "--dial-timeout=2s")
+"""Short timeouts for clients that will be rejected, because etcdctl retries until its timeout."""
 
 
 @pytest.fixture
@@ -64,7 +64,7 @@ def test_etcdctl_and_plain_http_work_over_tls(target: str, authority: Authority,
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_only_clients_with_a_certificate_of_the_authority_come_in(
+def test_only_clients_with_a_certificate_from_the_trusted_ca_are_accepted(
     target: str, authority: Authority, tmp_path: Path
 ) -> None:
     alice = authority.issue("alice", "alice")
@@ -72,49 +72,49 @@ def test_only_clients_with_a_certificate_of_the_authority_come_in(
     with TARGETS[target](tmp_path / "server", certificates=_certificates(authority, alice)) as server:
         assert _etcdctl(server, authority, alice)("put", "a", "b").strip() == "OK"
         for pair in (None, mallory):
-            assert _etcdctl(server, authority, pair).run("get", "a", *SOON).status != 0
+            assert _etcdctl(server, authority, pair).run("get", "a", *SHORT_TIMEOUTS).status != 0
         with pytest.raises((ssl.SSLError, urllib.error.URLError, ConnectionError)):
             _get(server.client_url + "/health", authority)
         assert '"health":"true"' in _get(server.client_url + "/health", authority, alice)
 
 
-@pytest.mark.parametrize("is_grpc_alone", [False, True])
+@pytest.mark.parametrize("is_grpc_only", [False, True])
 @pytest.mark.parametrize("target", target_names())
-def test_revoked_certificates_and_wrong_names_stay_outside(
-    target: str, is_grpc_alone: bool, authority: Authority, tmp_path: Path
+def test_revoked_certificates_and_wrong_names_are_rejected(
+    target: str, is_grpc_only: bool, authority: Authority, tmp_path: Path
 ) -> None:
-    """Also on a port for gRPC alone, where older servers did not look at the list."""
+    """This includes a gRPC-only port, on which older etcd versions did not check the revocation list."""
     alice = authority.issue("alice", "alice", ("good.example.net",))
     bob = authority.issue("bob", "bob", ("good.example.net",))
     eve = authority.issue("eve", "eve", ("bad.example.net",))
     flags = ["--client-crl-file", authority.revoke(bob), "--client-cert-allowed-hostname", "good.example.net"]
-    if is_grpc_alone:
+    if is_grpc_only:
         flags += ["--listen-client-http-urls", f"https://127.0.0.1:{free_port()}"]
     with TARGETS[target](tmp_path / "server", flags, certificates=_certificates(authority, alice)) as server:
         assert _etcdctl(server, authority, alice)("put", "a", "b").strip() == "OK"
         for pair in (bob, eve):
-            assert _etcdctl(server, authority, pair).run("get", "a", *SOON).status != 0
-        if target == "etcd" and is_grpc_alone:
-            return  # there the library shakes hands, and says it in its own words
+            assert _etcdctl(server, authority, pair).run("get", "a", *SHORT_TIMEOUTS).status != 0
+        if target == "etcd" and is_grpc_only:
+            return  # There the gRPC library does the handshake, and logs a different message.
         text = "rejected connection on client endpoint"
-        wait_until(lambda: text in server.child.log_text(), 60, "the log tells of them, in etcd's words")
+        wait_until(lambda: text in server.child.log_text(), 60, "the rejection is logged with etcd's message")
         line = next(line for line in server.child.log_text().splitlines() if text in line)
-        told = json.loads(line)
-        assert told["level"] == "warn" and str(told["remote-addr"]).startswith("127.0.0.1:")
-        assert told["server-name"] == "" and told["error"]
+        event = json.loads(line)
+        assert event["level"] == "warn" and str(event["remote-addr"]).startswith("127.0.0.1:")
+        assert event["server-name"] == "" and event["error"]
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_a_handshake_that_fails_is_in_the_log_with_who_and_why(
+def test_a_failed_handshake_is_logged_with_address_and_reason(
     target: str, authority: Authority, tmp_path: Path
 ) -> None:
     alice = authority.issue("alice", "alice")
     mallory = Authority(tmp_path / "other", "other").issue("mallory", "mallory")
-    nobody = ssl.create_default_context(cafile=authority.ca_file)
+    anonymous = ssl.create_default_context(cafile=authority.ca_file)
     stranger = ssl.create_default_context(cafile=authority.ca_file)
     stranger.load_cert_chain(mallory.cert_file, mallory.key_file)
     cases: tuple[tuple[ssl.SSLContext | None, str], ...] = (
-        (nobody, "tls: client didn't provide a certificate"),
+        (anonymous, "tls: client didn't provide a certificate"),
         (stranger, "tls: failed to verify certificate: "),
         (None, "tls: first record does not look like a TLS handshake"),
     )
@@ -122,24 +122,24 @@ def test_a_handshake_that_fails_is_in_the_log_with_who_and_why(
         for context, reason in cases:
             with socket.create_connection(("127.0.0.1", server.client_port), timeout=60) as client:
                 mine = f"127.0.0.1:{client.getsockname()[1]}"
-                client.sendall(b"GET /health HTTP/1.1\r\n\r\n") if context is None else _shake(client, context)
-                wait_until(lambda: f'"{mine}"' in server.child.log_text(), 60, "the log tells of it")  # noqa: B023
-            told = json.loads(next(line for line in server.child.log_text().splitlines() if f'"{mine}"' in line))
-            assert (told["level"], told["msg"]) == ("warn", "rejected connection on client endpoint")
-            assert told["server-name"] == ("" if context is None else "localhost")
-            assert told["error"].startswith(reason)
+                client.sendall(b"GET /health HTTP/1.1\r\n\r\n") if context is None else _handshake(client, context)
+                wait_until(lambda: f'"{mine}"' in server.child.log_text(), 60, "the rejection is logged")  # noqa: B023
+            event = json.loads(next(line for line in server.child.log_text().splitlines() if f'"{mine}"' in line))
+            assert (event["level"], event["msg"]) == ("warn", "rejected connection on client endpoint")
+            assert event["server-name"] == ("" if context is None else "localhost")
+            assert event["error"].startswith(reason)
         assert _etcdctl(server, authority, alice)("put", "a", "b").strip() == "OK"
 
 
-def _shake(client: socket.socket, context: ssl.SSLContext) -> None:
-    """With TLS 1.3 a client thinks that it is in until it reads."""
+def _handshake(client: socket.socket, context: ssl.SSLContext) -> None:
+    """Does a TLS handshake and reads, because with TLS 1.3 a client learns of its rejection only when it reads."""
     with suppress(OSError), context.wrap_socket(client.dup(), server_hostname="localhost") as secure:
         secure.recv(1)
 
 
 @pytest.mark.parametrize("target", target_names())
 def test_a_new_certificate_is_used_without_a_restart(target: str, authority: Authority, tmp_path: Path) -> None:
-    """etcd's TestTLSReload."""
+    """See etcd's TestTLSReload."""
     with TARGETS[target](tmp_path / "server", certificates=_certificates(authority)) as server:
         address = ("127.0.0.1", server.client_port)
         before = ssl.get_server_certificate(address)
@@ -166,7 +166,7 @@ def test_a_certificates_common_name_is_the_user(target: str, authority: Authorit
         assert refused.status != 0 and "permission denied" in refused.errors + refused.output
 
 
-def test_auto_tls_makes_a_certificate_that_stays(tmp_path: Path) -> None:
+def test_auto_tls_keeps_its_certificate_across_restarts(tmp_path: Path) -> None:
     class Secure(OurEtcd):
         @property
         def client_url(self) -> str:
@@ -198,7 +198,7 @@ def _until_answers(etcdctl: Etcdctl) -> None:
 def test_our_client_speaks_tls_with_a_certificate(target: str, authority: Authority, tmp_path: Path) -> None:
     alice = authority.issue("alice", "alice")
 
-    async def story(address: str) -> None:
+    async def scenario(address: str) -> None:
         tls = ClientTls(authority.ca_file, alice.cert_file, alice.key_file)
         async with connect(address, tls=tls) as client:
             await client.put("a", "b")
@@ -208,7 +208,7 @@ def test_our_client_speaks_tls_with_a_certificate(target: str, authority: Author
                 await stranger.get("a")
 
     with TARGETS[target](tmp_path / "server", certificates=_certificates(authority, alice)) as server:
-        asyncio.run(story(server.client_url))
+        asyncio.run(scenario(server.client_url))
 
 
 def test_the_peer_port_is_secured_by_its_own_flags(authority: Authority, tmp_path: Path) -> None:
@@ -237,7 +237,7 @@ def _mixed(target: str, authority: Authority, folder: Path, plain: str, secure: 
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_one_port_takes_connections_with_and_without_tls(target: str, authority: Authority, tmp_path: Path) -> None:
+def test_one_port_accepts_connections_with_and_without_tls(target: str, authority: Authority, tmp_path: Path) -> None:
     port = free_port()
     plain, secure = f"http://127.0.0.1:{port}", f"https://127.0.0.1:{port}"
     server = _mixed(target, authority, tmp_path / "server", plain, secure)
@@ -248,12 +248,12 @@ def test_one_port_takes_connections_with_and_without_tls(target: str, authority:
         assert '"health":"true"' in _get(f"{secure}/health", authority)
         with urllib.request.urlopen(f"{plain}/health", timeout=60) as answer:
             assert b'"health":"true"' in answer.read()
-        # Who ends a handshake, says nothing or speaks nothing known keeps nobody from coming in.
+        # Clients that abort a handshake, stay silent or send garbage must not block other clients.
         with pytest.raises((ssl.SSLError, urllib.error.URLError)):
             urllib.request.urlopen(f"{secure}/health", timeout=60)
-        for said in (b"\x16", b"\x16\x03\x01\x00\x05junk!", b"\xff" * 100):
+        for garbage in (b"\x16", b"\x16\x03\x01\x00\x05junk!", b"\xff" * 100):
             with socket.create_connection(("127.0.0.1", port)) as odd:
-                odd.sendall(said)
+                odd.sendall(garbage)
         assert Etcdctl(secure, f"--cacert={authority.ca_file}")("get", "a", "--print-value-only").strip() == "b"
         members = Etcdctl(plain)("member", "list")
         assert plain in members and secure in members
@@ -261,7 +261,7 @@ def test_one_port_takes_connections_with_and_without_tls(target: str, authority:
         with pytest.raises(TimeoutError):
             silent.recv(1)
         if isinstance(server, OurEtcd):
-            # etcd waits for the silent one, for good.
+            # etcd's shutdown would wait forever for the silent client.
             server.stop()
             silent.settimeout(60)
             with suppress(ConnectionResetError):
@@ -269,7 +269,9 @@ def test_one_port_takes_connections_with_and_without_tls(target: str, authority:
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_a_unix_socket_takes_both_too(target: str, authority: Authority, tmp_path: Path) -> None:
+def test_a_unix_socket_accepts_connections_with_and_without_tls(
+    target: str, authority: Authority, tmp_path: Path
+) -> None:
     path = tmp_path / "etcd.sock"
     port = free_port()
     server = authority.issue("server")
@@ -290,7 +292,9 @@ def test_a_unix_socket_takes_both_too(target: str, authority: Authority, tmp_pat
 
 
 @pytest.mark.parametrize("target", target_names())
-def test_grpc_and_http_alone_do_not_share_an_address(target: str, authority: Authority, tmp_path: Path) -> None:
+def test_the_grpc_only_and_http_only_listeners_cannot_share_an_address(
+    target: str, authority: Authority, tmp_path: Path
+) -> None:
     url = f"http://127.0.0.1:{free_port()}"
     refused = TARGETS[target](tmp_path / "server", ["--listen-client-urls", url, "--listen-client-http-urls", url])
     refused.child.spawn()

@@ -1,4 +1,4 @@
-"""Which certificates a CA file trusts, on etcd and on ours: at the ports, in the proxy and in discovery."""
+"""Tests which certificates a CA file trusts, at the ports, in the proxy and in discovery, on etcd and on etcdcore."""
 
 import ssl
 import urllib.request
@@ -15,7 +15,7 @@ ANCHORS = ["root without key usage", "intermediate alone", "trusted certificate"
 
 
 class Site:
-    """`issuer` signs for the site, `sibling` is another intermediate of the root, and `ca_file` is the file to test."""
+    """A test PKI. `issuer` signs the certificates, `sibling` is an untrusted intermediate, and `ca_file` is tested."""
 
     def __init__(self, folder, anchor):
         root = Authority(folder / "root", "root")

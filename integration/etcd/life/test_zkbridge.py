@@ -1,4 +1,4 @@
-"""`zkbridge serve --etcd-addr`: the member that holds the znodes serves etcd's API too."""
+"""Tests `zkbridge serve --etcd-addr`, with which the member that stores the znodes also serves etcd's API."""
 
 import asyncio
 import time
@@ -18,15 +18,15 @@ from zkbridge.keyspace.records import encode_children, encode_session, encode_zn
 from zkbridge.testing import RunningServer, ServerDidNotStart
 from zkbridge.tree.acl import AclEntry
 
-PATIENCE_S = 120.0
+TIMEOUT_S = 120.0
 
 
 class Bridge:
-    """A server with both ports, and a kazoo client of the one."""
+    """A zkbridge server with a ZooKeeper port and an etcd port, and a connected kazoo client."""
 
     def __init__(self, folder: Path) -> None:
         self.etcd_addr = f"127.0.0.1:{free_port()}"
-        # Short ticks, but sessions that outlive a pause of this machine.
+        # Ticks are short, but sessions are long enough to survive a pause of the machine.
         flags = {"etcd-addr": self.etcd_addr, "tick-time": "200", "max-session-timeout": "30000"}
         self.server = RunningServer(folder, flags)
         self.server.start()
@@ -34,13 +34,13 @@ class Bridge:
 
     def new_kazoo(self) -> KazooClient:
         kazoo = KazooClient(self.server.hosts, timeout=20.0)
-        kazoo.start(timeout=PATIENCE_S)
+        kazoo.start(timeout=TIMEOUT_S)
         return kazoo
 
-    def etcd(self, story: Callable[[Client], Awaitable[None]]) -> None:
+    def etcd(self, scenario: Callable[[Client], Awaitable[None]]) -> None:
         async def act() -> None:
-            async with asyncio.timeout(PATIENCE_S), connect(self.etcd_addr) as client:
-                await story(client)
+            async with asyncio.timeout(TIMEOUT_S), connect(self.etcd_addr) as client:
+                await scenario(client)
 
         asyncio.run(act())
 
@@ -57,7 +57,7 @@ def bridge(tmp_path: Path) -> Iterator[Bridge]:
 
 
 def _still_serves(bridge: Bridge) -> None:
-    """The process lives, and a client old or new writes and reads."""
+    """Checks that a new client can write and read."""
     kazoo = bridge.new_kazoo()
     try:
         path = f"/after-{time.monotonic_ns()}"
@@ -68,10 +68,10 @@ def _still_serves(bridge: Bridge) -> None:
         kazoo.close()
 
 
-def test_znodes_are_keys_of_an_etcd_client_and_their_changes_its_events(bridge: Bridge) -> None:
+def test_etcd_clients_see_znodes_as_keys_and_their_changes_as_events(bridge: Bridge) -> None:
     bridge.kazoo.create("/app", b"hello")
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         found = await client.get("/zk/n/app")
         assert found.count == 1 and b"hello" in found.kvs[0].value
         stat = bridge.kazoo.get("/app")[1]
@@ -82,33 +82,33 @@ def test_znodes_are_keys_of_an_etcd_client_and_their_changes_its_events(bridge: 
             assert b"again" in events[0].kv.value
             assert events[0].kv.mod_revision == bridge.kazoo.get("/app")[1].mzxid
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     assert "/zk/n/app" in Etcdctl(bridge.etcd_addr)("get", "/zk/", "--prefix", "--keys-only")
 
 
 def test_foreign_keys_move_the_zxid_and_nothing_else(bridge: Bridge) -> None:
     before = bridge.kazoo.create("/a", b"", include_data=True)[1].czxid
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         for number in range(50):
             await client.put(f"elsewhere/{number}", "x")
         assert (await client.delete("elsewhere/", prefix=True)).deleted == 50
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     after = bridge.kazoo.create("/b", b"", include_data=True)[1].czxid
     assert after == before + 52
     assert set(bridge.kazoo.get_children("/")) == {"a", "b", "zookeeper"}
 
 
-def test_a_session_whose_key_is_deleted_behind_the_bridges_back_ends_and_others_go_on(bridge: Bridge) -> None:
+def test_a_foreign_delete_of_a_session_key_ends_only_that_session(bridge: Bridge) -> None:
     victim = bridge.new_kazoo()
     victim.create("/mine", b"", ephemeral=True)
     session = f"/zk/s{victim.client_id[0] & 0xFFFFFFFFFFFFFFFF:016x}"
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         assert (await client.delete(session)).deleted == 1
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     bridge.kazoo.create("/goes-on", b"")
     with pytest.raises((SessionExpiredError, ConnectionLoss)):
         victim.create("/too-late", b"")
@@ -117,15 +117,15 @@ def test_a_session_whose_key_is_deleted_behind_the_bridges_back_ends_and_others_
     _still_serves(bridge)
 
 
-def test_a_session_whose_lease_is_revoked_behind_the_bridges_back_loses_its_ephemerals(bridge: Bridge) -> None:
+def test_a_foreign_revocation_of_a_sessions_lease_deletes_its_ephemerals(bridge: Bridge) -> None:
     victim = bridge.new_kazoo()
     victim.create("/mine", b"", ephemeral=True)
     lease_id = victim.client_id[0]
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         await client.lease_revoke(lease_id)
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     wait_until(lambda: bridge.kazoo.exists("/mine") is None)
     victim.stop()
     victim.close()
@@ -133,25 +133,25 @@ def test_a_session_whose_lease_is_revoked_behind_the_bridges_back_loses_its_ephe
 
 
 @pytest.mark.parametrize("key", ["/zk/w", "/zk/format", "/zk/n/parent", "/zk/c/parent", "/zk/n/parent/child"])
-def test_a_key_of_the_tree_deleted_by_a_foreign_hand_stops_nobody(bridge: Bridge, key: str) -> None:
+def test_the_server_survives_a_foreign_delete_of_a_tree_key(bridge: Bridge, key: str) -> None:
     bridge.kazoo.create("/parent", b"")
     bridge.kazoo.create("/parent/child", b"")
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         assert (await client.delete(key)).deleted == 1
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     if key == "/zk/n/parent/child":
         with pytest.raises(NoNodeError):
             bridge.kazoo.get("/parent/child")
     _still_serves(bridge)
 
 
-def test_what_no_tree_could_be_is_passed_over_and_mended_by_the_next_write(bridge: Bridge) -> None:
+def test_invalid_foreign_writes_are_ignored_and_the_next_write_repairs_the_key(bridge: Bridge) -> None:
     bridge.kazoo.create("/a", b"good")
     bridge.kazoo.create("/a/b", b"")
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         for key in (
             "n/a",
             "n/x",
@@ -169,22 +169,22 @@ def test_what_no_tree_could_be_is_passed_over_and_mended_by_the_next_write(bridg
         await client.put(b"/zk/n/\xff", b"")
         await client.delete("/zk/n/a")
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     assert bridge.kazoo.get("/a")[0] == b"good"
-    bridge.kazoo.set("/a", b"mended")
+    bridge.kazoo.set("/a", b"repaired")
     _still_serves(bridge)
     assert bridge.kazoo.get_children("/a") == ["b"]
     log = bridge.server.log_path.read_text()
     assert "foreign_write_ignored" in log and "no parent" in log
 
 
-def test_a_restart_on_a_bad_key_names_it_and_etcdcore_on_the_same_data_mends_it(bridge: Bridge, tmp_path: Path) -> None:
+def test_a_start_fails_on_a_bad_key_and_succeeds_after_etcdcore_deletes_it(bridge: Bridge, tmp_path: Path) -> None:
     bridge.kazoo.create("/a", b"good")
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         await client.put("/zk/n/bad", b"\xff\xfe garbage")
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     bridge.kazoo.stop()
     bridge.server.stop()
     with pytest.raises(ServerDidNotStart, match=r"/zk/n/bad.*etcdcore"):
@@ -200,9 +200,9 @@ def test_a_restart_on_a_bad_key_names_it_and_etcdcore_on_the_same_data_mends_it(
 
 
 def test_etcd_clients_and_kazoo_work_side_by_side(bridge: Bridge) -> None:
-    """Both write at once; each sees all of its own, and the znodes' order is the store's."""
+    """Both write concurrently. Each sees all its own writes, and the zxids follow the order of creation."""
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         async def foreign() -> None:
             for number in range(200):
                 await client.put(f"other/{number}", str(number))
@@ -216,14 +216,14 @@ def test_etcd_clients_and_kazoo_work_side_by_side(bridge: Bridge) -> None:
             group.create_task(own())
         assert (await client.get("other/", prefix=True)).count == 200
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     stats = [bridge.kazoo.exists(f"/k{number}") for number in range(200)]
     zxids = [stat.czxid for stat in stats if stat is not None]
     assert len(zxids) == 200 and zxids == sorted(zxids)
 
 
 def test_every_field_that_a_foreign_put_changes_is_the_same_before_and_after_a_restart(bridge: Bridge) -> None:
-    """ACL, versions, times, owner, children count, the session's password: seen at once, loaded the same."""
+    """Covers the ACL, versions, times, owner, child counter and session password."""
     bridge.kazoo.create("/a", b"data")
     bridge.kazoo.create("/a/child", b"")
     owner = RawClient(int(bridge.server.hosts.rpartition(":")[2]))
@@ -232,13 +232,13 @@ def test_every_field_that_a_foreign_put_changes_is_the_same_before_and_after_a_r
     bridge.kazoo.get("/a", watch=lambda event: events.append(event.type))
     acl = (AclEntry(1, "digest", "user:hash"), AclEntry(17, "world", "anyone"))
 
-    async def story(client: Client) -> None:
+    async def scenario(client: Client) -> None:
         await client.put("/zk/n/a", encode_znode(11, 12, 5, b"data", 7, 0, acl))
         await client.put("/zk/n/a/child", encode_znode(13, 14, 0, b"mine", 0, session_id))
         await client.put("/zk/c/a", encode_children(40))
         await client.put(f"/zk/s{session_id:016x}", encode_session(b"n" * 16, 4_000, ""))
 
-    bridge.etcd(story)
+    bridge.etcd(scenario)
     wait_until(lambda: bridge.kazoo.get_acls("/a")[1].cversion == 79)
     before = _image(bridge.kazoo)
     stat = bridge.kazoo.get_acls("/a")[1]

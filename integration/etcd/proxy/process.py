@@ -1,4 +1,4 @@
-"""The gateway and the proxy under test, as processes in front of a server."""
+"""Runs the gateway or the gRPC proxy as a process in front of a server."""
 
 import urllib.request
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ from tests.waiting import wait_until
 
 
 class Front:
-    """Something that listens for clients of etcd."""
+    """A running gateway or gRPC proxy."""
 
     def __init__(self, child: ChildProcess, port: int) -> None:
         self.child = child
@@ -36,14 +36,14 @@ class Front:
 
 
 def metric(page: str, name: str) -> int:
-    """The sum over all labels; 0 when nothing of that name is there."""
+    """Returns the sum of a metric over all its labels, or 0 if the page does not have it."""
     found = [line for line in page.splitlines() if line.split("{")[0].split(" ")[0] == name]
     return int(sum(float(line.rsplit(" ", 1)[1]) for line in found))
 
 
 @contextmanager
 def front(folder: Path, kind: str, servers: list[EtcdServer], *flags: str) -> Iterator[Front]:
-    """`kind` is a command of etcdcore: gateway or grpc-proxy."""
+    """Runs `etcdcore gateway` or `etcdcore grpc-proxy`, as `kind` selects, in front of the servers."""
     port = free_port()
     endpoints = ",".join(server.address for server in servers)
     command = [*our_python(), "-m", "etcdcore", kind, "start", "--endpoints", endpoints]

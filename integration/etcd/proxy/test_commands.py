@@ -1,4 +1,4 @@
-"""The proxies' command lines, beside those of etcd itself."""
+"""Compares the command lines of the gateway and the gRPC proxy with etcd's."""
 
 import re
 import subprocess
@@ -19,7 +19,7 @@ from tests.waiting import wait_until
 LISTEN_S = 60
 OURS = [*our_python(), "-m", "etcdcore"]
 LEFT_OUT = {"insecure-skip-tls-verify", "experimental-leasing-prefix", "experimental-serializable-ordering"}
-"""Unknown here, so that nobody relies on what is not done: DECISIONS 57, and grpcio verifies always."""
+"""Flags that etcdcore rejects, so that no user relies on a missing feature. grpcio cannot skip TLS verification."""
 
 
 def _commands() -> dict[str, list[str]]:
@@ -27,7 +27,7 @@ def _commands() -> dict[str, list[str]]:
 
 
 def _listening(kind: str, port: int) -> list[str]:
-    """etcd's grpc-proxy connects to the address that it advertises, which by default is not its own."""
+    """Returns the listening flags. etcd's grpc-proxy dials its advertised address, so that must be set too."""
     names = ["listen-addr", "advertise-client-url"] if kind == "grpc-proxy" else ["listen-addr"]
     return [f"--{name}=127.0.0.1:{port}" for name in names]
 
@@ -45,7 +45,7 @@ def test_every_flag_of_etcds_proxies_is_known(kind: str, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("kind", ["gateway", "grpc-proxy"])
-def test_flags_may_stand_before_the_word(kind: str, our_etcd: OurEtcd, tmp_path: Path) -> None:
+def test_flags_may_precede_the_subcommand(kind: str, our_etcd: OurEtcd, tmp_path: Path) -> None:
     for name, words in _commands().items():
         port = free_port()
         listen = [*_listening(kind, port), "--endpoints", our_etcd.address]
@@ -53,18 +53,18 @@ def test_flags_may_stand_before_the_word(kind: str, our_etcd: OurEtcd, tmp_path:
         child.spawn()
         try:
             etcdctl = Etcdctl(f"127.0.0.1:{port}", "--dial-timeout=20s", "--command-timeout=20s")
-            wait_until(lambda etcdctl=etcdctl: "OK" in etcdctl.run("put", "a", "b").output, LISTEN_S, name)  # type: ignore[misc]
+            wait_until(lambda etcdctl=etcdctl: "OK" in etcdctl.run("put", "a", "b").output, LISTEN_S, name)
         finally:
             child.kill()
 
 
-def test_a_flag_before_the_word_takes_the_next_word_along(tmp_path: Path) -> None:
+def test_a_boolean_flag_before_the_subcommand_consumes_the_subcommand(tmp_path: Path) -> None:
     for words in _commands().values():
         assert _run([*words, "gateway", "--insecure-discovery", "start"], tmp_path).returncode != 0
 
 
-def test_a_certificate_for_servers_must_name_nobody(tmp_path: Path) -> None:
-    """With auth on every client of the proxy would act as the user of that name."""
+def test_the_proxys_client_certificate_must_have_no_common_name(tmp_path: Path) -> None:
+    """Otherwise, with authentication enabled, every client of the proxy would act as the user of that name."""
     pair = Authority(tmp_path / "ca").issue("named", "root")
     for name, words in _commands().items():
         flags = [f"--cert={pair.cert_file}", f"--key={pair.key_file}", "--endpoints=https://127.0.0.1:1"]
@@ -73,8 +73,8 @@ def test_a_certificate_for_servers_must_name_nobody(tmp_path: Path) -> None:
         assert f"cert has non empty Common Name (root): {pair.cert_file}" in done.stderr, name
 
 
-def test_endpoints_are_those_of_the_members_when_they_are_synced(tmp_path: Path) -> None:
-    """The server is reached on one port, and tells the cluster another."""
+def test_auto_sync_switches_the_proxy_to_the_advertised_client_urls(tmp_path: Path) -> None:
+    """The proxy is given one port of the server, and the server advertises another."""
     other = free_port()
     url = f"http://127.0.0.1:{other}"
     with OurEtcd(tmp_path / "etcd") as etcd:
@@ -84,10 +84,10 @@ def test_endpoints_are_those_of_the_members_when_they_are_synced(tmp_path: Path)
         with front(tmp_path, "grpc-proxy", [etcd], "--endpoints-auto-sync-interval", "200ms") as proxy:
             etcdctl = Etcdctl(proxy.address)
 
-            def goes_to_the_other() -> bool:
+            def uses_advertised_port() -> bool:
                 etcdctl("put", "a", "b")
                 connections = psutil.Process(proxy.child.pid).net_connections("tcp")
                 remote = {found.raddr.port for found in connections if found.raddr and found.status == "ESTABLISHED"}
                 return other in remote
 
-            wait_until(goes_to_the_other, LISTEN_S, "the proxy goes where the member says")
+            wait_until(uses_advertised_port, LISTEN_S, "the proxy connects to the advertised port")

@@ -1,4 +1,4 @@
-"""etcdcore gateway: bytes forwarded to whichever server is there."""
+"""Tests `etcdcore gateway`, which forwards TCP connections to any available server."""
 
 import asyncio
 import socket
@@ -21,7 +21,7 @@ def test_etcdctl_works_through_the_gateway(etcd: EtcdServer, tmp_path: Path) -> 
         assert gateway.page("/health") == '{"health":"true","reason":""}'
 
 
-def test_a_server_that_is_gone_is_left_out_and_taken_back(tmp_path: Path) -> None:
+def test_a_failed_server_is_skipped_and_used_again_after_it_restarts(tmp_path: Path) -> None:
     with OurEtcd(tmp_path / "one") as one, OurEtcd(tmp_path / "two") as two:
         Etcdctl.of(one)("put", "who", "one")
         Etcdctl.of(two)("put", "who", "two")
@@ -38,7 +38,9 @@ def test_a_server_that_is_gone_is_left_out_and_taken_back(tmp_path: Path) -> Non
             wait_until(lambda: who() == "one", 60, "the first server is used again")
 
 
-def test_large_answers_and_half_closed_connections_come_whole(our_etcd: OurEtcd, tmp_path: Path) -> None:
+def test_large_responses_and_replies_to_half_closed_connections_arrive_complete(
+    our_etcd: OurEtcd, tmp_path: Path
+) -> None:
     with front(tmp_path, "gateway", [our_etcd]) as gateway:
         etcdctl = Etcdctl(gateway.address)
         etcdctl("put", "large", stdin="v" * 1_000_000)
@@ -52,7 +54,7 @@ def test_large_answers_and_half_closed_connections_come_whole(our_etcd: OurEtcd,
             assert b"200 OK" in received
 
 
-def test_no_server_at_all_ends_the_connection(our_etcd: OurEtcd, tmp_path: Path) -> None:
+def test_the_connection_is_closed_if_no_server_is_available(our_etcd: OurEtcd, tmp_path: Path) -> None:
     with front(tmp_path, "gateway", [our_etcd]) as gateway:
         our_etcd.kill()
         with socket.create_connection(("127.0.0.1", gateway.port), timeout=60) as connection:
@@ -60,7 +62,7 @@ def test_no_server_at_all_ends_the_connection(our_etcd: OurEtcd, tmp_path: Path)
         our_etcd.start()
 
 
-def test_it_ends_at_once_on_a_signal_and_says_what_keeps_it_from_starting(our_etcd: OurEtcd, tmp_path: Path) -> None:
+def test_the_gateway_reports_a_port_in_use_and_exits_cleanly_on_a_signal(our_etcd: OurEtcd, tmp_path: Path) -> None:
     with front(tmp_path, "gateway", [our_etcd]) as gateway:
         command = [*our_python(), "-m", "etcdcore", "gateway", "start", "--listen-addr", gateway.address]
         second = subprocess.run(command, capture_output=True, text=True, timeout=60)
@@ -70,18 +72,18 @@ def test_it_ends_at_once_on_a_signal_and_says_what_keeps_it_from_starting(our_et
         assert gateway.child.terminate() == 0
 
 
-def test_a_connection_that_comes_as_the_gateway_ends_is_no_fault() -> None:
-    """In whichever turn of the loop it comes: none is reported to the loop's handler."""
+def test_a_connection_that_arrives_during_shutdown_causes_no_error() -> None:
+    """Whichever event-loop iteration it arrives in, the loop's exception handler is not called."""
 
-    async def connect_at_the_end(turns: int) -> list[object]:
+    async def connect_at_the_end(iterations: int) -> list[object]:
         faults: list[object] = []
         loop = asyncio.get_running_loop()
         loop.set_exception_handler(lambda _, context: faults.append(context))
         ready: asyncio.Future[int] = loop.create_future()
-        nobody = FoundEndpoint("127.0.0.1", 1, 0, 0, False)
-        gateway = loop.create_task(TcpGateway([nobody], 1).serve("127.0.0.1", 0, ready))
+        unreachable = FoundEndpoint("127.0.0.1", 1, 0, 0, False)
+        gateway = loop.create_task(TcpGateway([unreachable], 1).serve("127.0.0.1", 0, ready))
         with socket.create_connection(("127.0.0.1", await ready)):
-            for _ in range(turns):
+            for _ in range(iterations):
                 await asyncio.sleep(0)
             gateway.cancel()
             await asyncio.wait([gateway])
@@ -89,4 +91,4 @@ def test_a_connection_that_comes_as_the_gateway_ends_is_no_fault() -> None:
                 await asyncio.sleep(0)
         return faults
 
-    assert [asyncio.run(connect_at_the_end(turns)) for turns in range(6)] == [[]] * 6
+    assert [asyncio.run(connect_at_the_end(iterations)) for iterations in range(6)] == [[]] * 6

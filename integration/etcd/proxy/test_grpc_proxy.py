@@ -1,6 +1,6 @@
-"""etcdcore grpc-proxy in front of each server: what clients see through it, and what it saves the server.
+"""Tests `etcdcore grpc-proxy` in front of each server: what clients see, and how much load it saves the server.
 
-docs/etcd-api.md#namespaces; the server's own metrics say how many watches it has.
+See docs/etcd-api.md#namespaces. The tests count upstream watches with the server's own metrics.
 """
 
 import queue
@@ -24,7 +24,7 @@ from tests.waiting import wait_until
 
 WATCH = "/etcdserverpb.Watch/Watch"
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
-PATIENCE_S = 60
+TIMEOUT_S = 60
 MANY = 1000
 
 
@@ -35,12 +35,12 @@ def proxy(etcd: EtcdServer, tmp_path: Path) -> Iterator[Front]:
 
 
 def server_metric(server: EtcdServer, name: str) -> int:
-    with urllib.request.urlopen(f"{server.client_url}/metrics", timeout=PATIENCE_S) as answer:
+    with urllib.request.urlopen(f"{server.client_url}/metrics", timeout=TIMEOUT_S) as answer:
         return metric(answer.read().decode(), name)
 
 
 class Stream:
-    """A bidirectional call: requests go in by `send`, responses come by `next`."""
+    """A bidirectional streaming call. `send` writes a request, and `next` reads a response."""
 
     def __init__(self, channel: grpc.Channel, path: str, kind: Any) -> None:
         self._requests: queue.SimpleQueue[Any] = queue.SimpleQueue()
@@ -61,8 +61,8 @@ class Stream:
     def send(self, request: Any) -> None:
         self._requests.put(request)
 
-    def next(self, patience_s: float = PATIENCE_S) -> Any:
-        found = self._responses.get(timeout=patience_s)
+    def next(self, timeout_s: float = TIMEOUT_S) -> Any:
+        found = self._responses.get(timeout=timeout_s)
         if isinstance(found, grpc.RpcError):
             raise found
         return found
@@ -77,7 +77,7 @@ class Stream:
 
 
 def watch(stream: Stream, key: bytes, **options: Any) -> Any:
-    """Creates a watcher; the created response."""
+    """Creates a watcher and returns its created response."""
     create = rpc_pb2.WatchCreateRequest(key=key, **options)
     stream.send(rpc_pb2.WatchRequest(create_request=create))
     created = stream.next()
@@ -89,7 +89,7 @@ def call(channel: grpc.Channel, path: str, request: Any, kind: Any) -> Any:
     ask: Callable[..., Any] = channel.unary_unary(
         path, request_serializer=lambda message: message.SerializeToString(), response_deserializer=kind.FromString
     )
-    return ask(request, timeout=PATIENCE_S)
+    return ask(request, timeout=TIMEOUT_S)
 
 
 def put(channel: grpc.Channel, key: bytes, value: bytes) -> int:
@@ -116,7 +116,7 @@ def test_etcdctl_works_through_the_proxy(proxy: Front) -> None:
     assert proxy.page("/proxy/health") == '{"health":"true","reason":""}'
 
 
-def test_a_thousand_equal_watches_are_one_upstream(etcd: EtcdServer, proxy: Front) -> None:
+def test_a_thousand_equal_watches_share_one_upstream_watch(etcd: EtcdServer, proxy: Front) -> None:
     with proxy.channel() as channel, proxy.channel() as other:
         streams = [Stream(channel if number % 2 else other, WATCH, rpc_pb2.WatchResponse) for number in range(10)]
         watchers: list[tuple[Stream, int]] = []
@@ -128,18 +128,20 @@ def test_a_thousand_equal_watches_are_one_upstream(etcd: EtcdServer, proxy: Fron
         assert proxy.metric("etcd_grpc_proxy_watchers_coalescing_total") == MANY - 1
         assert server_metric(etcd, "etcd_debugging_mvcc_watcher_total") == 1
         revision = put(channel, b"equal/a", b"v")
-        told: set[tuple[int, int]] = set()
+        notified: set[tuple[int, int]] = set()
         for stream in streams:
             for _ in range(MANY // len(streams)):
                 response = stream.next()
                 assert [(event.kv.key, event.kv.mod_revision) for event in response.events] == [(b"equal/a", revision)]
-                told.add((id(stream), response.watch_id))
-        assert told == {(id(stream), watch_id) for stream, watch_id in watchers}
+                notified.add((id(stream), response.watch_id))
+        assert notified == {(id(stream), watch_id) for stream, watch_id in watchers}
         for stream in streams:
             stream.close()
-        wait_until(lambda: proxy.metric("etcdcore_proxy_upstream_watches") == 0, PATIENCE_S, "nobody watches any more")
+        wait_until(
+            lambda: proxy.metric("etcdcore_proxy_upstream_watches") == 0, TIMEOUT_S, "the proxy has no upstream watch"
+        )
         metric_name = "etcd_debugging_mvcc_watcher_total"
-        wait_until(lambda: server_metric(etcd, metric_name) == 0, PATIENCE_S, "the server has no watcher")
+        wait_until(lambda: server_metric(etcd, metric_name) == 0, TIMEOUT_S, "the server has no watcher")
 
 
 def test_each_watcher_gets_what_it_asked_for(proxy: Front) -> None:
@@ -167,7 +169,7 @@ def test_each_watcher_gets_what_it_asked_for(proxy: Front) -> None:
         stream.close()
 
 
-def test_a_watcher_from_now_on_is_told_nothing_from_before(proxy: Front) -> None:
+def test_a_new_watcher_gets_no_earlier_events(proxy: Front) -> None:
     with proxy.channel() as channel:
         early = Stream(channel, WATCH, rpc_pb2.WatchResponse)
         watch(early, b"k")
@@ -202,7 +204,7 @@ def test_refused_watches_are_refused_as_by_the_server(proxy: Front) -> None:
         stream.close()
 
 
-def test_progress_is_told_when_it_is_asked_for(proxy: Front) -> None:
+def test_progress_is_reported_on_request(proxy: Front) -> None:
     with proxy.channel() as channel:
         stream = Stream(channel, WATCH, rpc_pb2.WatchResponse)
         watch(stream, b"k")
@@ -214,15 +216,15 @@ def test_progress_is_told_when_it_is_asked_for(proxy: Front) -> None:
             try:
                 response = stream.next(1)
             except queue.Empty:
-                return False  # etcd answers nothing while one of the watchers still catches up
+                return False  # etcd ignores the request while a watcher is still catching up.
             assert (response.watch_id, len(response.events)) == (-1, 0)
             return bool(response.header.revision >= revision)
 
-        wait_until(progress, PATIENCE_S, "progress reaches the last write")
+        wait_until(progress, TIMEOUT_S, "progress reaches the last write")
         stream.close()
 
 
-def test_watches_go_on_after_the_server_was_killed(etcd: EtcdServer, proxy: Front) -> None:
+def test_watches_continue_after_the_server_was_killed(etcd: EtcdServer, proxy: Front) -> None:
     with proxy.channel() as channel:
         streams = [Stream(channel, WATCH, rpc_pb2.WatchResponse) for _ in range(3)]
         for stream in streams:
@@ -239,7 +241,7 @@ def test_watches_go_on_after_the_server_was_killed(etcd: EtcdServer, proxy: Fron
             stream.close()
 
 
-def test_one_renewal_serves_all_who_ask(proxy: Front) -> None:
+def test_concurrent_renewals_of_a_lease_are_merged(proxy: Front) -> None:
     with proxy.channel() as channel:
         grant = rpc_pb2.LeaseGrantRequest(TTL=30)
         lease = call(channel, "/etcdserverpb.Lease/LeaseGrant", grant, rpc_pb2.LeaseGrantResponse).ID
@@ -303,7 +305,7 @@ def test_a_namespace_is_all_that_clients_see(etcd: EtcdServer, tmp_path: Path) -
     assert keys == {"outside", "foreign", "space/inside", "space/other", "space/leased"}
 
 
-def test_proxies_that_register_are_the_members(etcd: EtcdServer, tmp_path: Path) -> None:
+def test_registered_proxies_are_listed_as_the_members(etcd: EtcdServer, tmp_path: Path) -> None:
     flags = ["--resolver-prefix", "proxies", "--resolver-ttl", "5"]
     (tmp_path / "one").mkdir()
     (tmp_path / "two").mkdir()
@@ -316,7 +318,7 @@ def test_proxies_that_register_are_the_members(etcd: EtcdServer, tmp_path: Path)
             listed = Etcdctl(one.address)("member", "list")
             return "127.0.0.1:1001" in listed and "127.0.0.1:1002" in listed
 
-        wait_until(are_members, PATIENCE_S, "both are members")
+        wait_until(are_members, TIMEOUT_S, "both are members")
 
 
 def test_the_go_clients_suite_passes_through_the_proxy(etcd: EtcdServer, proxy: Front) -> None:
@@ -326,15 +328,15 @@ def test_the_go_clients_suite_passes_through_the_proxy(etcd: EtcdServer, proxy: 
         go_tests.run(binary, environment, test_clientv3.TIMEOUT_S).check_all_pass()
 
 
-def test_a_canceled_watch_is_answered_with_what_was_told_last(proxy: Front) -> None:
-    """etcd's proxy answers with the header that the watcher was told last."""
+def test_a_cancellation_carries_the_last_header_sent_to_the_watcher(proxy: Front) -> None:
+    """etcd's proxy does the same."""
     with proxy.channel() as channel:
         stream = Stream(channel, WATCH, rpc_pb2.WatchResponse)
         created = watch(stream, b"key")
         assert created.header.revision == 1
-        told = [put(channel, b"key", b"%d" % number) for number in range(3)]
-        assert told == [2, 3, 4]
-        # A server may tell several changes in one response.
+        revisions = [put(channel, b"key", b"%d" % number) for number in range(3)]
+        assert revisions == [2, 3, 4]
+        # A server may deliver several changes in one response.
         while (last := stream.next()).events[-1].kv.mod_revision < 4:
             pass
         assert last.header.revision == 4
@@ -346,7 +348,7 @@ def test_a_canceled_watch_is_answered_with_what_was_told_last(proxy: Front) -> N
 
 
 def test_revisions_of_a_stream_never_go_back(etcd: EtcdServer, proxy: Front) -> None:
-    """Watchers of several intervals, from now and from before, come, go and ask how far they are, beside writes."""
+    """Watchers with various keys and start revisions are created, cancelled and asked for progress during writes."""
     with proxy.channel() as channel, etcd.channel() as direct:
         stream = Stream(channel, WATCH, rpc_pb2.WatchResponse)
         writing = threading.Event()
@@ -377,7 +379,7 @@ def test_revisions_of_a_stream_never_go_back(etcd: EtcdServer, proxy: Front) -> 
                 cancel = rpc_pb2.WatchCancelRequest(watch_id=open_ids.pop(0))
                 stream.send(rpc_pb2.WatchRequest(cancel_request=cancel))
         writer.join()
-        for _ in range(PATIENCE_S):
+        for _ in range(TIMEOUT_S):
             # A server answers no progress request while one of its watchers is behind.
             stream.send(rpc_pb2.WatchRequest(progress_request=rpc_pb2.WatchProgressRequest()))
             with suppress(queue.Empty):
@@ -400,7 +402,7 @@ def test_revisions_of_renewals_never_go_back(proxy: Front) -> None:
             call(channel, grant, rpc_pb2.LeaseGrantRequest(TTL=100, ID=lease_id), rpc_pb2.LeaseGrantResponse)
         stream = Stream(channel, KEEP_ALIVE, rpc_pb2.LeaseKeepAliveResponse)
         revisions = []
-        # Some of them the proxy answers from a renewal of a moment ago.
+        # The proxy answers some of these from a recent renewal.
         for lease_id in (1, 2, 1, 2, 1):
             put(channel, b"key", b"v")
             stream.send(rpc_pb2.LeaseKeepAliveRequest(ID=lease_id))

@@ -1,1 +1,1 @@
-"""Snapshots between etcdcore and a real etcd: each one's file is the other's, judged by etcd's own tools."""
+"""Tests that etcdcore and the real etcd can use each other's snapshots, checked with etcd's own tools."""

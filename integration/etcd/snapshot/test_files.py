@@ -1,4 +1,4 @@
-"""The files themselves: ours under bbolt's and etcd's own tools, theirs under ours."""
+"""Tests the snapshot file format: bbolt's and etcd's tools read our files, and our tools read theirs."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ BUCKETS = ["alarm", "auth", "authRoles", "authUsers", "cluster", "key", "lease",
 
 
 def test_bbolt_finds_nothing_wrong_with_a_large_file_of_ours(tmp_path: Path) -> None:
-    """Three levels of branches, values over many pages, empty and inline buckets."""
+    """The file has three levels of branch pages, values that span pages, and empty and inline buckets."""
     path = tmp_path / "large.db"
     with path.open("w+b") as file:
         writer = DatabaseWriter(file)
@@ -36,8 +36,7 @@ def test_bbolt_finds_nothing_wrong_with_a_large_file_of_ours(tmp_path: Path) -> 
     assert "unreachable" not in bbolt("pages", str(path)).checked()
 
 
-def test_bbolt_can_go_on_writing_to_a_file_of_ours(tmp_path: Path) -> None:
-    """`compact` copies it by bbolt's own transactions, and all of it is there after."""
+def test_bbolt_can_compact_a_file_of_ours(tmp_path: Path) -> None:
     path, copy = tmp_path / "ours.db", tmp_path / "copy.db"
     with path.open("w+b") as file:
         writer = DatabaseWriter(file)
@@ -56,8 +55,7 @@ def read_keys(path: Path) -> list[tuple[bytes, bytes]]:
         return list(bucket.pairs())
 
 
-def test_a_snapshot_is_whole_for_bbolt_and_for_us(etcd: EtcdServer, tmp_path: Path) -> None:
-    """One page of ours and of etcd's own writing, read by both."""
+def test_bbolt_and_our_reader_find_the_same_keys_in_a_snapshot(etcd: EtcdServer, tmp_path: Path) -> None:
     make_history(etcd)
     path = save(etcd, tmp_path / "snapshot.db")
     assert path.stat().st_size % 512 == 32
@@ -71,7 +69,7 @@ def test_a_snapshot_is_whole_for_bbolt_and_for_us(etcd: EtcdServer, tmp_path: Pa
             assert [key.hex() for key, _ in bucket.pairs()] == keys
 
 
-def test_both_tools_say_the_same_of_a_snapshot(etcd: EtcdServer, tmp_path: Path) -> None:
+def test_both_tools_print_the_same_snapshot_status(etcd: EtcdServer, tmp_path: Path) -> None:
     make_history(etcd)
     path = save(etcd, tmp_path / "snapshot.db")
     for form in ("json", "simple", "table"):
@@ -79,7 +77,7 @@ def test_both_tools_say_the_same_of_a_snapshot(etcd: EtcdServer, tmp_path: Path)
         assert etcdcore("snapshot", "status", str(path), "-w", form).checked() == theirs
 
 
-def test_our_save_is_as_good_as_etcdctls(etcd: EtcdServer, tmp_path: Path) -> None:
+def test_our_save_and_etcdctls_produce_the_same_status(etcd: EtcdServer, tmp_path: Path) -> None:
     make_history(etcd, count=20)
     path = tmp_path / "ours.db"
     saved = etcdcore("snapshot", "save", str(path), "--endpoints", etcd.address)
@@ -90,8 +88,8 @@ def test_our_save_is_as_good_as_etcdctls(etcd: EtcdServer, tmp_path: Path) -> No
     assert ours_status == etcdutl("snapshot", "status", str(theirs), "-w", "json").checked()
 
 
-def test_our_reader_opens_the_file_of_a_running_and_of_a_stopped_etcd(real_etcd: RealEtcd) -> None:
-    """With free pages and room at the end. Running, it is refused, as it changes under the reader."""
+def test_our_reader_refuses_the_file_of_a_running_etcd_and_reads_that_of_a_stopped_one(real_etcd: RealEtcd) -> None:
+    """Unlike a snapshot, this file has free pages and unused space at its end."""
     make_history(real_etcd)
     path = real_etcd.data_dir / "member" / "snap" / "db"
     refused = etcdcore("snapshot", "status", str(path))

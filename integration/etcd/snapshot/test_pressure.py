@@ -1,4 +1,4 @@
-"""Snapshots that cannot be sent as fast as they could: clients that stop reading or go, many at once, a full disk."""
+"""Tests the Snapshot call with stalled, cancelling and concurrent clients, and with a full disk."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 VALUE = b"v" * 500_000
 FILLED_KEYS = 80
 GROWTH_BYTES_MAX = 24 << 20
-# A log segment and another in spare, the store, and what the tests put there.
+# Space for a log segment, a spare segment, the store and the tests' data.
 DISK_MIB = 330
 
 
 @pytest.fixture
 def filled_etcd(our_etcd: OurEtcd) -> OurEtcd:
-    """40 MB in 80 keys: far more than any buffer on the way to a client."""
+    """A server with 40 MB in 80 keys, far more than the buffers between it and a client can hold."""
     with Caller(our_etcd) as caller:
         for number in range(FILLED_KEYS):
             caller.put(b"%05d" % number, VALUE)
@@ -44,7 +44,7 @@ def begin(caller: Caller) -> Iterator[bytes]:
 
 
 def take_all(call: Iterator[bytes]) -> bytes:
-    """The file, its digest checked."""
+    """Reads the whole stream, checks its digest, and returns the file."""
     blobs = [rpc_pb2.SnapshotResponse.FromString(data).blob for data in call]
     data = b"".join(blobs[:-1])
     assert blobs[-1] == hashlib.sha256(data).digest()
@@ -52,9 +52,9 @@ def take_all(call: Iterator[bytes]) -> bytes:
 
 
 def memory_of(server: OurEtcd) -> int:
-    """What is the process's own: pages of the mapped store are not counted."""
-    facts = psutil.Process(server.child.pid).memory_info()
-    return int(facts.rss - facts.shared)
+    """Returns the server's private resident memory, without the mapped pages of the store."""
+    memory = psutil.Process(server.child.pid).memory_info()
+    return int(memory.rss - memory.shared)
 
 
 def open_unnamed_files(server: OurEtcd) -> list[str]:
@@ -70,7 +70,7 @@ def open_unnamed_files(server: OurEtcd) -> list[str]:
 
 
 def test_a_client_that_stops_reading_costs_a_bounded_amount(filled_etcd: OurEtcd) -> None:
-    """Its file stays on the disk, not in memory; others are served; once it reads on it gets the rest."""
+    """The snapshot stays on disk, other clients are served, and the client gets the rest when it resumes."""
     before = memory_of(filled_etcd)
     with Caller(filled_etcd) as slow, Caller(filled_etcd) as other:
         call = begin(slow)
@@ -85,7 +85,7 @@ def test_a_client_that_stops_reading_costs_a_bounded_amount(filled_etcd: OurEtcd
     assert memory_of(filled_etcd) - before < GROWTH_BYTES_MAX
 
 
-def test_as_many_as_are_allowed_at_once_are_whole_and_one_more_is_refused(filled_etcd: OurEtcd) -> None:
+def test_concurrent_snapshots_up_to_the_limit_complete_and_one_more_is_refused(filled_etcd: OurEtcd) -> None:
     callers = [Caller(filled_etcd) for _ in range(SNAPSHOTS_MAX + 1)]
     calls = [begin(caller) for caller in callers[:-1]]
     firsts = [rpc_pb2.SnapshotResponse.FromString(next(call)) for call in calls]
@@ -105,17 +105,17 @@ def take_all_but_first(first: rpc_pb2.SnapshotResponse, call: Iterator[bytes]) -
     return data
 
 
-def test_clients_that_go_leave_nothing_behind(filled_etcd: OurEtcd, tmp_path: Path) -> None:
+def test_cancelled_snapshots_leave_no_open_files(filled_etcd: OurEtcd, tmp_path: Path) -> None:
     for pause_s in (0.0, 0.02, 0.1, 0.3, 0.5) * 2:
         with Caller(filled_etcd) as caller:
             call = begin(caller)
             time.sleep(pause_s)
-            call.cancel()  # type: ignore[attr-defined]  # grpcio's call is an iterator and more
+            call.cancel()
     wait_until(lambda: not open_unnamed_files(filled_etcd), what="the files of cancelled snapshots are closed")
     assert bbolt("check", str(save(filled_etcd, tmp_path / "snapshot.db"))).checked().strip() == "OK"
 
 
-def test_a_server_stops_in_an_orderly_way_though_a_client_holds_a_snapshot(filled_etcd: OurEtcd) -> None:
+def test_a_server_stops_gracefully_during_a_snapshot_download(filled_etcd: OurEtcd) -> None:
     with Caller(filled_etcd) as caller:
         call = begin(caller)
         next(call)
@@ -127,8 +127,8 @@ def test_a_server_stops_in_an_orderly_way_though_a_client_holds_a_snapshot(fille
         assert caller.range(key=b"0", range_end=b"1").count == FILLED_KEYS
 
 
-def test_snapshots_taken_while_it_writes_and_compacts_are_each_of_one_moment(our_etcd: OurEtcd, tmp_path: Path) -> None:
-    """Issue 18055 of etcd: two in a short time. The keys of one transaction are in it all or none."""
+def test_snapshots_taken_during_writes_and_compactions_are_consistent(our_etcd: OurEtcd, tmp_path: Path) -> None:
+    """A snapshot has all keys of a transaction or none. Also covers etcd issue 18055: two snapshots in a short time."""
     with ThreadPoolExecutor(2) as threads:
         history = threads.submit(make_history, our_etcd)
         twins_written = threads.submit(write_twins, our_etcd)
@@ -139,7 +139,7 @@ def test_snapshots_taken_while_it_writes_and_compacts_are_each_of_one_moment(our
     for path in paths:
         assert bbolt("check", str(path)).checked().strip() == "OK"
         twins = [key[:8] for key in read_keys(path, b"twin/")]
-        assert all(twins.count(revision) == 2 for revision in twins), "one moment cuts a transaction"
+        assert all(twins.count(revision) == 2 for revision in twins), "the snapshot has only part of a transaction"
         counts.append(len(twins))
     assert counts == sorted(counts)
     assert counts[-1] > 0
@@ -153,14 +153,14 @@ def write_twins(server: OurEtcd) -> None:
 
 
 def read_keys(path: Path, prefix: bytes) -> list[bytes]:
-    """The stored keys of records whose key begins so."""
+    """Returns the bbolt keys (revisions) of the records whose etcd key starts with `prefix`."""
     with path.open("rb") as file:
         bucket = Database(FileSource(file)).root.bucket(b"key")
         assert bucket is not None
         return [key for key, value in bucket.pairs() if decode_record(value).key.startswith(prefix)]
 
 
-def test_on_a_disk_without_room_the_snapshot_fails_and_the_server_goes_on(tmp_path: Path) -> None:
+def test_on_a_full_disk_the_snapshot_fails_and_the_server_keeps_serving(tmp_path: Path) -> None:
     with mounted(tmp_path / "disk", DISK_MIB) as disk:
         server = OurEtcd(tmp_path / "etcd", data_dir=disk / "data")
         with server, Caller(server) as caller:

@@ -1,4 +1,4 @@
-"""Both ways: every key, revision, lease and user of the one in the other, and old revisions to read and watch from."""
+"""Restores snapshots between etcdcore and etcd in both directions, with keys, history, leases and users."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ ROUTES = [("etcdcore", "etcd"), ("etcd", "etcdcore"), ("etcdcore", "etcdcore")]
 
 
 def restore(server: EtcdServer, snapshot: Path, *flags: str) -> Answer:
-    """By the tool that belongs to the server."""
+    """Restores a snapshot for `server` with its own tool: etcdutl or etcdcore."""
     arguments = ["snapshot", "restore", str(snapshot), *restore_flags(server), *flags]
     return etcdutl(*arguments) if isinstance(server, RealEtcd) else etcdcore(*arguments)
 
@@ -43,7 +43,7 @@ def contents_and_snapshot(source: EtcdServer, folder: Path) -> tuple[int, Conten
 def test_everything_is_there_after_a_restore(source_kind: str, target_kind: str, tmp_path: Path) -> None:
     with TARGETS[source_kind](tmp_path / "source") as source:
         compacted, contents, snapshot = contents_and_snapshot(source, tmp_path)
-        # That of the compacted revision is kept from the compaction, when more was there.
+        # Skip the compacted revision. Its hash was stored during the compaction, when more history existed.
         revisions = range(compacted + 1, contents.revision + 1)
         hashes = [hash_at(source, revision) for revision in revisions]
     target = TARGETS[target_kind](tmp_path / "target", name="restored")
@@ -67,8 +67,7 @@ def hash_at(server: EtcdServer, revision: int) -> tuple[int, int, int]:
         return caller.hash_kv(revision)
 
 
-def test_there_and_back_again_nothing_is_lost(real_etcd: RealEtcd, tmp_path: Path) -> None:
-    """etcd -> ours -> etcd; users, roles and their passwords too."""
+def test_a_round_trip_from_etcd_through_etcdcore_keeps_data_and_users(real_etcd: RealEtcd, tmp_path: Path) -> None:
     compacted = make_history(real_etcd)
     etcdctl = Etcdctl.of(real_etcd)
     etcdctl("role", "add", "reader")
@@ -103,7 +102,7 @@ def check_users(server: EtcdServer) -> None:
 
 
 def test_a_real_etcds_data_directory_moves_to_ours(real_etcd: RealEtcd, tmp_path: Path) -> None:
-    """Straight from its db file, which has no digest, once it is stopped."""
+    """The restore reads the stopped server's db file, which has no digest."""
     compacted = make_history(real_etcd)
     contents = read_contents(real_etcd, compacted)
     real_etcd.stop()
@@ -120,8 +119,8 @@ def test_a_real_etcds_data_directory_moves_to_ours(real_etcd: RealEtcd, tmp_path
 
 
 @pytest.mark.parametrize("source_kind", list(TARGETS))
-def test_a_raised_revision_is_the_same_on_both(source_kind: str, tmp_path: Path) -> None:
-    """So that watch caches see no time go back: all that was is compacted, and the hash is equal still."""
+def test_bump_revision_has_the_same_effect_on_both(source_kind: str, tmp_path: Path) -> None:
+    """The flag keeps revisions from going back for watch caches. All history is compacted, and the hashes agree."""
     with TARGETS[source_kind](tmp_path / "source") as source:
         compacted, contents, snapshot = contents_and_snapshot(source, tmp_path)
     observed = []
@@ -142,7 +141,7 @@ def test_a_raised_revision_is_the_same_on_both(source_kind: str, tmp_path: Path)
 
 
 def watch_from(caller: Caller, revision: int) -> rpc_pb2.WatchResponse:
-    """The response that cancels a watch from a compacted revision."""
+    """Watches from a compacted revision, and returns the response that cancels the watch."""
     create = rpc_pb2.WatchCreateRequest(key=b"a", start_revision=revision)
     request = rpc_pb2.WatchRequest(create_request=create).SerializeToString()
     call = caller.channel.stream_stream("/etcdserverpb.Watch/Watch")(iter([request]), timeout=CALL_TIMEOUT_S)
@@ -175,8 +174,8 @@ def test_the_restored_member_has_new_ids_the_same_from_both_tools(
 
 
 @pytest.mark.parametrize("source_kind", list(TARGETS))
-def test_alarms_come_over_as_with_etcdutl(source_kind: str, tmp_path: Path) -> None:
-    """They name a member that is no more; whoever restores takes them back. Until then writes are refused."""
+def test_alarms_survive_a_restore_as_with_etcdutl(source_kind: str, tmp_path: Path) -> None:
+    """An alarm names a member that no longer exists. Writes are refused until the operator disarms it."""
     with TARGETS[source_kind](tmp_path / "source") as source, Caller(source) as caller:
         request = rpc_pb2.AlarmRequest(action="ACTIVATE", memberID=77, alarm="NOSPACE")
         activate = caller.channel.unary_unary("/etcdserverpb.Maintenance/Alarm")
@@ -208,27 +207,29 @@ def test_damage_is_refused_by_both_tools(real_etcd: RealEtcd, tmp_path: Path) ->
     assert not (tmp_path / "of-etcdcore" / "data").exists()
 
 
-def test_a_directory_of_etcdutl_is_refused_by_a_line_that_names_the_way(real_etcd: RealEtcd, tmp_path: Path) -> None:
+def test_a_directory_restored_by_etcdutl_is_refused_with_the_command_to_convert_it(
+    real_etcd: RealEtcd, tmp_path: Path
+) -> None:
     snapshot = save(real_etcd, tmp_path / "snapshot.db")
     ours = OurEtcd(tmp_path / "ours")
     etcdutl("snapshot", "restore", str(snapshot), *restore_flags(ours)).checked()
     ours.child.spawn()
     wait_until(lambda: not ours.child.is_running(), 60, "it ends")
-    said = ours.child.log_text()
-    place = f"{ours.data_dir}/member/snap/db"
-    assert f"etcdcore snapshot restore --skip-hash-check {place}" in said
+    log = ours.child.log_text()
+    database = f"{ours.data_dir}/member/snap/db"
+    assert f"etcdcore snapshot restore --skip-hash-check {database}" in log
     restored = OurEtcd(tmp_path / "restored")
-    restore(restored, Path(place), "--skip-hash-check").checked()
+    restore(restored, Path(database), "--skip-hash-check").checked()
 
 
-def test_the_tools_tell_the_new_member_alike(real_etcd: RealEtcd, tmp_path: Path) -> None:
-    """Scripts take the ids from there. Flags may stand before the word."""
+def test_both_tools_log_the_same_new_member(real_etcd: RealEtcd, tmp_path: Path) -> None:
+    """Scripts read the ids from this log line. The test also puts a flag before the subcommand."""
     snapshot = save(real_etcd, tmp_path / "snapshot.db")
-    told = []
+    logged = []
     for name, tool in (("etcdutl", etcdutl), ("etcdcore", etcdcore)):
         answer = tool("snapshot", f"--data-dir={tmp_path}/{name}", "restore", str(snapshot))
         answer.checked()
         line = next(line for line in answer.errors.splitlines() if "added member" in line)
-        told.append(json.loads(line.rpartition("\t")[2]))
+        logged.append(json.loads(line.rpartition("\t")[2]))
         assert "\trestored snapshot\t" in answer.errors
-    assert told[0] == told[1]
+    assert logged[0] == logged[1]

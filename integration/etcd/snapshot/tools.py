@@ -1,4 +1,4 @@
-"""The commands under test and their judges, a history to save, and everything that a client can see of it."""
+"""Helpers for the snapshot tests: they run the tools, write a history, and read all that a client can see."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def etcdcore(*arguments: str) -> Answer:
 
 
 def restore_flags(server: EtcdServer) -> list[str]:
-    """What makes a directory that this server, not started yet, takes for its own."""
+    """Returns the restore flags that produce a data directory for this server, which has not started yet."""
     return [
         *("--data-dir", str(server.data_dir), "--name", server.name),
         *("--initial-cluster", f"{server.name}={server.peer_url}"),
@@ -47,13 +47,13 @@ def restore_flags(server: EtcdServer) -> list[str]:
 
 
 def save(server: EtcdServer, path: Path, *flags: str) -> Path:
-    """By etcdctl, which checks the size and the digest of what it gets."""
+    """Saves a snapshot with etcdctl, which checks its size and digest."""
     Etcdctl.of(server, *flags)("snapshot", "save", str(path))
     return path
 
 
 class Caller:
-    """Calls with messages, for what etcdctl does not show."""
+    """A gRPC client for the details that etcdctl does not print."""
 
     def __init__(self, server: EtcdServer) -> None:
         self.channel = server.channel()
@@ -65,12 +65,12 @@ class Caller:
         self.channel.close()
 
     def range(self, **fields: object) -> rpc_pb2.RangeResponse:
-        request = rpc_pb2.RangeRequest(**fields)  # type: ignore[arg-type]  # the fields as protobuf takes them
+        request = rpc_pb2.RangeRequest(**fields)
         call = self.channel.unary_unary("/etcdserverpb.KV/Range")
         return rpc_pb2.RangeResponse.FromString(call(request.SerializeToString(), timeout=CALL_TIMEOUT_S))
 
     def put(self, key: bytes, value: bytes, lease: int = 0) -> int:
-        """The revision."""
+        """Puts a key and returns the new revision."""
         request = rpc_pb2.PutRequest(key=key, value=value, lease=lease)
         call = self.channel.unary_unary("/etcdserverpb.KV/Put")
         response = rpc_pb2.PutResponse.FromString(call(request.SerializeToString(), timeout=CALL_TIMEOUT_S))
@@ -93,7 +93,7 @@ class Caller:
         call(request.SerializeToString(), timeout=CALL_TIMEOUT_S)
 
     def leases(self) -> dict[int, tuple[int, frozenset[bytes]]]:
-        """Granted seconds and keys of each."""
+        """Returns the granted TTL and the attached keys of each lease, by id."""
         call = self.channel.unary_unary("/etcdserverpb.Lease/LeaseLeases")
         listed = rpc_pb2.LeaseLeasesResponse.FromString(call(b"", timeout=CALL_TIMEOUT_S)).leases
         ask = self.channel.unary_unary("/etcdserverpb.Lease/LeaseTimeToLive")
@@ -101,19 +101,19 @@ class Caller:
         for lease in listed:
             request = rpc_pb2.LeaseTimeToLiveRequest(ID=lease.ID, keys=True)
             answer = ask(request.SerializeToString(), timeout=CALL_TIMEOUT_S)
-            facts = rpc_pb2.LeaseTimeToLiveResponse.FromString(answer)
-            found[lease.ID] = (facts.grantedTTL, frozenset(facts.keys))
+            details = rpc_pb2.LeaseTimeToLiveResponse.FromString(answer)
+            found[lease.ID] = (details.grantedTTL, frozenset(details.keys))
         return found
 
     def hash_kv(self, revision: int = 0) -> tuple[int, int, int]:
-        """Hash, compacted revision, and the revision that was hashed."""
+        """Returns the hash, the compacted revision and the hashed revision."""
         request = rpc_pb2.HashKVRequest(revision=revision)
         call = self.channel.unary_unary("/etcdserverpb.Maintenance/HashKV")
         response = rpc_pb2.HashKVResponse.FromString(call(request.SerializeToString(), timeout=CALL_TIMEOUT_S))
         return response.hash, response.compact_revision, response.hash_revision
 
     def events(self, start_revision: int, last_revision: int) -> list[tuple[int, bytes]]:
-        """Revision and encoding of every event from one revision to another, by a watch with previous pairs."""
+        """Watches a range of revisions, with previous pairs. Returns the revision and encoding of each event."""
         create = rpc_pb2.WatchCreateRequest(key=b"\0", range_end=b"\0", start_revision=start_revision, prev_kv=True)
         requests = iter([rpc_pb2.WatchRequest(create_request=create).SerializeToString()])
         call = self.channel.stream_stream("/etcdserverpb.Watch/Watch")(_held_open(requests), timeout=CALL_TIMEOUT_S)
@@ -131,14 +131,14 @@ class Caller:
 
 
 def _held_open(requests: Iterator[bytes]) -> Iterator[bytes]:
-    """The watch ends with its input, so that comes to no end by itself; cancelling the call ends the generator."""
+    """Yields the requests and then blocks, so that the watch's input stays open while its events are read."""
     yield from requests
     Event().wait(CALL_TIMEOUT_S)
 
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """What clients see. `pairs` by revision, oldest that can be read first; `events` from the compacted revision on."""
+    """All that clients can read. `pairs` (by revision) and `events` both start at the compacted revision."""
 
     revision: int
     pairs: dict[int, list[kv_pb2.KeyValue]]
@@ -156,7 +156,7 @@ def read_contents(server: EtcdServer, first_revision: int) -> Contents:
 
 
 def make_history(server: EtcdServer, seed: int = 1, count: int = 150) -> int:
-    """Puts, deletes, transactions, leases, and a compaction on the way. Returns the compacted revision."""
+    """Writes random puts, deletes, transactions and leases, and compacts halfway. Returns the compacted revision."""
     random = Random(seed)
     compacted = 0
     with Caller(server) as caller:
@@ -189,7 +189,7 @@ def _delete(key: bytes) -> rpc_pb2.RequestOp:
 
 
 def member_ids(server: EtcdServer) -> tuple[int, int]:
-    """Cluster id and member id, as every answer tells them."""
+    """Returns the cluster id and the member id from a response header."""
     with Caller(server) as caller:
         header = caller.range(key=b"health").header
         return header.cluster_id, header.member_id

@@ -1,4 +1,5 @@
-"""Plain HTTP beside the real etcd: the JSON gateway, its streams and websockets, health pages, metrics; and fuzz.
+"""Tests plain HTTP: the JSON gateway with its streams and websockets, health pages, metrics and fuzzed input.
 
-One script, two targets, the same answers but for ids. May import `integration.peers`.
+Most tests run on etcdcore and on the real etcd, and expect equal responses except for ids. May import
+`integration.peers`.
 """

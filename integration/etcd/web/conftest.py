@@ -1,4 +1,4 @@
-"""Both servers side by side for a whole module, and clients of each."""
+"""Fixtures: both servers for a whole module, and an HTTP client of each."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Pair:
     real: HttpClient
 
     def same(self, method: str, path: str, body: bytes | str = b"", headers: dict[str, str] | None = None) -> object:
-        """Asks both; their answers have to be equal. Returns what they said."""
+        """Sends a request to both servers, asserts that the responses are equal, and returns the comparable form."""
         ours = self.ours.request(method, path, body, headers).comparable()
         real = self.real.request(method, path, body, headers).comparable()
         assert ours == real, f"{method} {path} {body!r}"
@@ -26,7 +26,7 @@ class Pair:
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
-    """One for all tests of a module: each leaves both as it leaves the other."""
+    """Both servers, shared by a module's tests. Each test must leave the two in the same state."""
     folder = tmp_path_factory.mktemp("pair")
     with OurEtcd(folder / "ours") as ours, RealEtcd(folder / "real") as real:
         yield Pair(HttpClient(ours), HttpClient(real))
@@ -34,5 +34,5 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
 
 @pytest.fixture
 def http(etcd: EtcdServer) -> HttpClient:
-    """A client of each target in turn."""
+    """An HTTP client of a fresh server, once for each target."""
     return HttpClient(etcd)

@@ -1,4 +1,4 @@
-"""A bare HTTP client for both servers, and what is the same in their answers."""
+"""A minimal HTTP client for both servers, and the normalisation of their responses."""
 
 from __future__ import annotations
 
@@ -35,13 +35,13 @@ class HttpAnswer:
     body: bytes
 
     def comparable(self) -> tuple[int, dict[str, str], object]:
-        """What has to be equal on both servers."""
+        """Returns the status, headers and body, reduced to what must be equal on both servers."""
         headers = {name: value for name, value in self.headers.items() if name in SHOWN_HEADERS}
         return self.status, headers, without_ids(self.body)
 
 
 def without_ids(body: bytes) -> object:
-    """The JSON of a body or its lines, without what differs from server to server; else its text."""
+    """Parses a body as JSON or JSON lines and masks server-specific values. Returns any other body as text."""
     try:
         return _mask(json.loads(body))
     except ValueError:
@@ -67,7 +67,7 @@ def b64(text: str | bytes) -> str:
 
 
 class HttpClient:
-    """One connection a request: what one of them breaks, no other sees."""
+    """An HTTP client that opens a connection for each request, so that one request cannot affect another."""
 
     def __init__(self, server: EtcdServer) -> None:
         self.server = server
@@ -92,7 +92,7 @@ class HttpClient:
         return self.request("POST", path, json.dumps({} if body is None else body))
 
     def call(self, path: str, body: object = None) -> dict[str, object]:
-        """The JSON of an answer that has to be good."""
+        """Posts JSON, asserts status 200, and returns the decoded response."""
         answer = self.post(path, body)
         assert answer.status == 200, (path, answer.status, answer.body)
         found = json.loads(answer.body)
@@ -104,7 +104,7 @@ class HttpClient:
 
     @contextmanager
     def stream(self, path: str, *messages: object) -> Iterator[LineStream]:
-        """A request whose body is these messages and has ended; its lines as they come."""
+        """Posts the messages as one complete body, and yields the stream of response lines."""
         body = "".join(json.dumps(message) for message in messages)
         connection = http.client.HTTPConnection("127.0.0.1", self.server.client_port, timeout=TIMEOUT_S)
         try:
@@ -120,7 +120,7 @@ class LineStream:
         self._response: http.client.HTTPResponse | None = None
 
     def next_line(self) -> object:
-        """Waits for it. None at the end."""
+        """Waits for the next line and returns it parsed, or None at the end of the response."""
         if self._response is None:
             self._response = self._connection.getresponse()
             assert self._response.status == 200, self._response.status
@@ -128,7 +128,7 @@ class LineStream:
         return without_ids(line) if line else None
 
     def is_silent(self, for_s: float) -> bool:
-        """Whether nothing comes for so long. No more can be read after it."""
+        """Returns True if no line arrives within `for_s` seconds. The stream cannot be read afterwards."""
         assert self._response is not None and self._connection.sock is not None
         self._connection.sock.settimeout(for_s)
         try:

@@ -1,4 +1,4 @@
-"""Who may come in: whitelist, origins, no gateway; the same flags on both servers. Source: docs/etcd-api.md#gateway."""
+"""Compares the host whitelist, CORS, the disabled gateway and alarms with etcd (docs/etcd-api.md#gateway)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ def test_only_listed_hosts_and_origins_are_served(tmp_path: Path) -> None:
                 ("[::1]:2379", "::1"),
             ):
                 ours, real = (http.request(method, path, body, {"Host": host}) for http in (pair.ours, pair.real))
-                # The explanation is each server's own; status, headers, and the host and flag that it names agree.
+                # Each server has its own wording. The status, the headers, and the host and flag that it names must
+                # agree.
                 assert ours.status == 421 and ours.comparable()[:2] == real.comparable()[:2]
                 for answer in (ours, real):
                     assert f'"{name}"'.encode() in answer.body and b"--host-whitelist" in answer.body
@@ -42,7 +43,7 @@ def test_only_listed_hosts_and_origins_are_served(tmp_path: Path) -> None:
             pair.same("OPTIONS", "/v3/kv/range", headers={"Origin": origin})
 
 
-def test_without_the_gateway_the_pages_stay(tmp_path: Path) -> None:
+def test_the_health_and_version_pages_work_without_the_gateway(tmp_path: Path) -> None:
     with pair_with(tmp_path, ["--enable-grpc-gateway=false"]) as pair:
         for method, path in (
             ("POST", "/v3/kv/range"),
@@ -72,7 +73,7 @@ def test_an_alarm_shows_in_the_health_pages(tmp_path: Path) -> None:
 
 
 def test_the_whitelist_holds_over_plain_http2_too(tmp_path: Path) -> None:
-    """Ours alone: etcd has no pages there without TLS."""
+    """Runs only on etcdcore, because etcd serves no pages over HTTP/2 without TLS."""
     with OurEtcd(tmp_path, ["--host-whitelist=127.0.0.1"]) as ours:
         for host, status in (("127.0.0.1", "200"), ("evil.example", "421")):
             curl = [require_program("curl", "curl"), "-s", "--http2-prior-knowledge", "-o", "/dev/null"]
@@ -81,8 +82,8 @@ def test_the_whitelist_holds_over_plain_http2_too(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("path", "first"), [("/v3/kv/range", b"100 Continue"), ("/nope", b"404 Not Found")])
-def test_who_asks_before_sending_a_body_is_told(etcd: EtcdServer, path: str, first: bytes) -> None:
-    """`Expect: 100-continue`, which curl sends before large bodies and waits a second for."""
+def test_expect_100_continue_is_answered_before_the_body_is_sent(etcd: EtcdServer, path: str, first: bytes) -> None:
+    """curl sends this header before a large body, and waits a second for the answer."""
     head = f"POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n"
     with socket.create_connection(("127.0.0.1", etcd.client_port), timeout=60) as connection:
         connection.sendall(head.encode())

@@ -1,4 +1,4 @@
-"""OpenStack's python client, which speaks nothing but the gateway: etcd3gw from PyPI, unchanged."""
+"""Runs etcd3gw, OpenStack's Python client, unchanged. It uses only the JSON gateway."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def client(etcd: EtcdServer) -> Etcd3Client:
     return Etcd3Client("127.0.0.1", etcd.client_port, timeout=ANSWER_S)
 
 
-def test_it_finds_the_path_of_the_api_by_the_version(client: Etcd3Client) -> None:
+def test_the_client_derives_the_api_path_from_the_version(client: Etcd3Client) -> None:
     assert client.api_path == "/v3/"
     assert client.status()["version"].startswith("3.6.")
     assert len(client.members()) == 1
@@ -40,7 +40,7 @@ def test_keys_are_put_read_replaced_and_deleted(client: Etcd3Client) -> None:
     assert client.get("new") == []
 
 
-def test_leases_and_locks(client: Etcd3Client) -> None:
+def test_leases_and_locks_work(client: Etcd3Client) -> None:
     lease = client.lease(60)
     assert client.put("leased", "x", lease)
     assert 0 < lease.ttl() <= 60
@@ -55,7 +55,7 @@ def test_leases_and_locks(client: Etcd3Client) -> None:
     assert client.lock("one", ttl=30).acquire()
 
 
-def test_a_watch_tells_of_puts_and_deletes(client: Etcd3Client, etcd: EtcdServer) -> None:
+def test_a_watch_delivers_puts_and_deletes(client: Etcd3Client, etcd: EtcdServer) -> None:
     events, cancel = client.watch_prefix("w")
     writer = Etcd3Client("127.0.0.1", etcd.client_port, timeout=ANSWER_S)
     writer.put("w1", "a")
@@ -66,16 +66,16 @@ def test_a_watch_tells_of_puts_and_deletes(client: Etcd3Client, etcd: EtcdServer
     cancel()
 
 
-def test_waiting_once_for_a_key(client: Etcd3Client, etcd: EtcdServer) -> None:
+def test_watch_once_returns_the_next_event(client: Etcd3Client, etcd: EtcdServer) -> None:
     writer = Etcd3Client("127.0.0.1", etcd.client_port, timeout=ANSWER_S)
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(client.watch_once, "awaited", timeout=ANSWER_S)
-        # The client does not tell when its watch stands.
-        wait_until(lambda: writer.put("awaited", "now") and waiting.done(), ANSWER_S, "the watch tells of a put")
+        # The client does not report when its watch is established.
+        wait_until(lambda: writer.put("awaited", "now") and waiting.done(), ANSWER_S, "the watch delivers a put")
         assert waiting.result()["kv"]["value"] == b"now"
 
 
-def test_a_server_that_is_not_there_is_its_connection_error(client: Etcd3Client, etcd: EtcdServer) -> None:
+def test_a_stopped_server_raises_the_clients_connection_error(client: Etcd3Client, etcd: EtcdServer) -> None:
     client.put("a", "b")
     etcd.kill()
     with pytest.raises(ConnectionFailedError):

@@ -1,7 +1,4 @@
-"""Whatever comes over HTTP: an answer that says whose fault it is, a process that lives, and memory that stays.
-
-No client input may cause anything but a refusal.
-"""
+"""Fuzzes the HTTP port. No input may cause an internal error, a crash or unbounded memory growth."""
 
 from __future__ import annotations
 
@@ -20,10 +17,10 @@ from tests.scale import scaled
 
 ROUNDS = 20
 MEMORY_GROWTH_MAX = 64 << 20
-HONEST_500 = re.compile(rb'"code":(2|13|15),"message":"(?!internal error)')
-"""etcd's own errors of code Unknown, such as `election: no leader`."""
+EXPECTED_500 = re.compile(rb'"code":(2|13|15),"message":"(?!internal error)')
+"""Matches the errors that etcd itself returns with status 500, such as `election: no leader`."""
 ENDLESS = frozenset({"/v3/watch", "/v3/election/observe", "/v3/election/campaign", "/v3/lock/lock"})
-"""These wait for what never comes, as in etcd."""
+"""These endpoints may block forever, as in etcd."""
 WORDS = (
     "key", "range_end", "limit", "value", "lease", "ID", "TTL", "compare", "success", "failure", "request_put",
     "requestRange", "request_txn", "create_request", "cancel_request", "watch_id", "name", "password", "role", "perm",
@@ -53,8 +50,8 @@ def any_body(rng: random.Random) -> bytes:
         return rng.randbytes(rng.randrange(200))
     text = json.dumps({rng.choice(WORDS): any_value(rng) for _ in range(rng.randrange(6))}).encode()
     if rng.random() < 0.3:
-        cut = rng.randrange(len(text) + 1)
-        text = text[:cut] + rng.randbytes(rng.randrange(3)) + text[cut + rng.randrange(3) :]
+        position = rng.randrange(len(text) + 1)
+        text = text[:position] + rng.randbytes(rng.randrange(3)) + text[position + rng.randrange(3) :]
     return text
 
 
@@ -78,7 +75,7 @@ def test_any_json_to_any_endpoint_is_answered(http: HttpClient, seed: int) -> No
         for _ in range(ROUNDS):
             body = any_body(rng)
             answer = http.request("POST", path, body)
-            assert answer.status < 500 or answer.status in (501, 503) or HONEST_500.search(answer.body), (
+            assert answer.status < 500 or answer.status in (501, 503) or EXPECTED_500.search(answer.body), (
                 path,
                 body,
                 answer,
@@ -106,8 +103,8 @@ def test_any_paths_methods_and_headers_are_answered(http: HttpClient) -> None:
     assert "Traceback" not in Path(http.server.folder / "server.log").read_text()
 
 
-def test_bodies_without_end_are_bounded(http: HttpClient) -> None:
-    """To a unary method, to a stream that waits for the end of an object, and to a page that reads no body."""
+def test_endless_bodies_use_bounded_memory(http: HttpClient) -> None:
+    """Covers a unary method, a stream that waits for the end of a JSON object, and a page that reads no body."""
     http.get("/health")
     before = memory_of(http)
     for path in ("/v3/kv/put", "/v3/watch", "/v3/maintenance/snapshot", "/health", "/nope"):
@@ -119,13 +116,13 @@ def test_bodies_without_end_are_bounded(http: HttpClient) -> None:
                     connection.sendall(b"%x\r\n%b\r\n" % (len(piece), piece))
                     piece = b"A" * (1 << 20)
             except OSError:
-                continue  # turned away, which is as good
+                continue  # The server closed the connection, which also bounds its memory.
     assert memory_of(http) - before < MEMORY_GROWTH_MAX
     assert http.get("/health").status == 200
 
 
 def test_a_watcher_that_never_reads_costs_a_bounded_amount(http: HttpClient) -> None:
-    """Its socket, its queue and the stream's outbox fill up, then history serves it (docs/etcd-api.md)."""
+    """Once its socket, its queue and the stream's outbox are full, it is served from history (docs/etcd-api.md)."""
     create = json.dumps({"create_request": {"key": b64("k")}}).encode()
     with socket.create_connection(("127.0.0.1", http.server.client_port), timeout=60) as connection:
         head = f"POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: {len(create)}\r\n\r\n".encode()
@@ -140,7 +137,7 @@ def test_a_watcher_that_never_reads_costs_a_bounded_amount(http: HttpClient) -> 
         assert http.get("/health").status == 200
 
 
-def test_keepalives_that_nobody_reads_answers_of_are_held_back(http: HttpClient) -> None:
+def test_a_keepalive_client_that_never_reads_gets_backpressure(http: HttpClient) -> None:
     http.get("/health")
     before = memory_of(http)
     with socket.create_connection(("127.0.0.1", http.server.client_port), timeout=2) as connection:

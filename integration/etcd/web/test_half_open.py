@@ -1,4 +1,4 @@
-"""Clients that have closed their side, or are still sending when they have their answer: nothing of it is lost."""
+"""Tests clients that half-close their connection, or that are still sending when the response is ready."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ RANGE = b"POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" %
 
 @pytest.fixture(scope="module")
 def ours(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OurEtcd]:
-    """What a client sees here depends on which of two packets comes first; a real etcd loses the same races."""
+    """An etcdcore server. The real etcd is not tested, because its results depend on which packet arrives first."""
     with OurEtcd(tmp_path_factory.mktemp("half_open")) as started:
         yield started
 
 
-def said_at_once(server: OurEtcd, data: bytes) -> bytes:
-    """The whole answer to bytes that come together with the end of the client's side."""
+def send_and_half_close(server: OurEtcd, data: bytes) -> bytes:
+    """Sends the bytes, half-closes the connection, and returns everything that the server sends."""
     with socket.create_connection(("127.0.0.1", server.client_port), timeout=60) as connection:
         connection.sendall(data)
         connection.shutdown(socket.SHUT_WR)
@@ -36,24 +36,26 @@ def said_at_once(server: OurEtcd, data: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("request_bytes", [VERSION, RANGE], ids=["page", "range"])
-def test_who_has_closed_his_side_gets_his_answer(ours: OurEtcd, request_bytes: bytes) -> None:
+def test_a_half_closed_client_gets_its_response(ours: OurEtcd, request_bytes: bytes) -> None:
     for _ in range(20):
-        assert said_at_once(ours, request_bytes).startswith(b"HTTP/1.1 200 OK")
+        assert send_and_half_close(ours, request_bytes).startswith(b"HTTP/1.1 200 OK")
 
 
-def test_requests_that_came_together_are_all_answered(ours: OurEtcd) -> None:
-    assert said_at_once(ours, VERSION + RANGE + VERSION).count(b"HTTP/1.1 200 OK") == 3
+def test_pipelined_requests_are_all_answered(ours: OurEtcd) -> None:
+    assert send_and_half_close(ours, VERSION + RANGE + VERSION).count(b"HTTP/1.1 200 OK") == 3
 
 
-def test_a_stream_for_a_client_that_is_gone_or_says_no_more_ends(ours: OurEtcd) -> None:
+def test_a_watch_stream_ends_when_its_client_half_closes(ours: OurEtcd) -> None:
     body = b'{"create_request": {"key": "YQ=="}}'
-    answer = said_at_once(ours, b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
+    answer = send_and_half_close(
+        ours, b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(body) + body
+    )
     assert b'"created":true' in answer
 
 
-def test_a_request_without_its_end_gets_no_answer_and_ends(ours: OurEtcd) -> None:
-    assert said_at_once(ours, VERSION[:-2]) == b""
-    assert said_at_once(ours, RANGE[:-2]) == b""
+def test_an_incomplete_request_is_closed_without_a_response(ours: OurEtcd) -> None:
+    assert send_and_half_close(ours, VERSION[:-2]) == b""
+    assert send_and_half_close(ours, RANGE[:-2]) == b""
 
 
 def send_head(connection: RawConnection, method: str, path: str, is_end: bool = False) -> None:
@@ -63,7 +65,7 @@ def send_head(connection: RawConnection, method: str, path: str, is_end: bool = 
 
 
 @pytest.mark.parametrize(("method", "path"), [("POST", "/v3/nope"), ("HEAD", "/version")])
-def test_an_answer_that_comes_before_the_request_has_ended_resets_nobody(ours: OurEtcd, method: str, path: str) -> None:
+def test_an_early_response_does_not_reset_the_stream(ours: OurEtcd, method: str, path: str) -> None:
     with RawConnection(ours.client_port) as connection:
         send_head(connection, method, path)
         head = connection.wait_for(HEADERS, 1)
@@ -79,13 +81,13 @@ def test_an_answer_that_comes_before_the_request_has_ended_resets_nobody(ours: O
         assert frame[0] != RST_STREAM
 
 
-def test_who_never_ends_his_request_is_told_to_stop(ours: OurEtcd) -> None:
+def test_a_request_that_never_ends_is_reset_after_its_response(ours: OurEtcd) -> None:
     with RawConnection(ours.client_port) as connection:
         send_head(connection, "POST", "/v3/nope")
         assert connection.wait_for(RST_STREAM, 1)[3] == NO_ERROR.to_bytes(4, "big")
 
 
-def test_who_sends_too_much_behind_his_answer_is_told_to_stop(ours: OurEtcd) -> None:
+def test_a_client_that_sends_too_much_after_its_response_is_reset(ours: OurEtcd) -> None:
     with RawConnection(ours.client_port) as connection:
         send_head(connection, "POST", "/v3/nope")
         connection.wait_for(HEADERS, 1)

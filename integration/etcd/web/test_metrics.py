@@ -1,4 +1,4 @@
-"""The names of our metrics are etcd's, and their types. Source: docs/etcd-api.md#health."""
+"""Compares the names, types, labels and values of our metrics with etcd's (docs/etcd-api.md#health)."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from integration.peers.process import free_port
 
 
 class GrpcioEtcd(OurEtcd):
-    """Ours on its second gRPC server."""
+    """etcdcore with `--grpc-server=grpcio`."""
 
     def program(self) -> list[str]:
         return [*super().program(), "--grpc-server=grpcio"]
 
 
-NOT_OURS = re.compile(r"go_|etcd_server_go_version")
-"""These are about Go itself, which this server is not written in. DECISIONS 102."""
+GO_RUNTIME = re.compile(r"go_|etcd_server_go_version")
+"""Metrics of the Go runtime, which have no meaning in a Python server."""
 BUCKET = re.compile(r"_(bucket|sum|count)$")
 
 
 class Family:
-    """One family of a page: its type, and which labels its samples have."""
+    """A metric family: its type, the label names of its samples, and its bucket bounds."""
 
     def __init__(self, kind: str) -> None:
         self.kind = kind
@@ -44,7 +44,7 @@ class Family:
 
 
 def families_of(page: str) -> dict[str, Family]:
-    """By name, without those that have no samples."""
+    """Parses a metrics page into families by name, omitting those without samples."""
     found = {name: Family(kind) for name, kind in re.findall(r"^# TYPE (\S+) (\S+)$", page, re.MULTILINE)}
     for name, labels in re.findall(r"^(\w+)(?:\{(.*)\})? \S+$", page, re.MULTILINE):
         family = found.get(name) or found[BUCKET.sub("", name)]
@@ -58,7 +58,7 @@ def families_of(page: str) -> dict[str, Family]:
 
 
 def work(server: EtcdServer) -> None:
-    """Some of everything, over gRPC."""
+    """Sends one request of each common kind, so that the metrics have samples."""
     etcdctl = Etcdctl.of(server)
     etcdctl("put", "a", "b")
     etcdctl("get", "a")
@@ -82,20 +82,20 @@ def test_families_types_labels_and_bounds_are_etcds(level: str, tmp_path: Path) 
             work(started)
             pages.append(families_of(HttpClient(started).get("/metrics").body.decode()))
     ours, real = pages
-    assert {name for name in real if name not in ours and not NOT_OURS.match(name)} == set()
+    assert {name for name in real if name not in ours and not GO_RUNTIME.match(name)} == set()
     assert {name for name in ours if name not in real} == set()
     differing = {name: (ours[name], real[name]) for name in ours if ours[name] != real[name]}
     assert differing == {}
 
 
 def help_texts(server: EtcdServer) -> dict[str, str]:
-    """Each family's HELP text, without case and punctuation."""
+    """Returns each family's HELP text, without case and punctuation."""
     page = HttpClient(server).get("/metrics").body.decode()
     lines = re.findall(r"^# HELP (\S+) (.*)$", page, re.MULTILINE)
     return {name: " ".join(re.findall(r"\w+", text.lower())) for name, text in lines}
 
 
-def test_no_help_line_is_etcds(tmp_path: Path) -> None:
+def test_no_help_text_is_copied_from_etcd(tmp_path: Path) -> None:
     pages = []
     for server in (OurEtcd, RealEtcd):
         with server(tmp_path / server.kind, ["--metrics=extensive"]) as started:
@@ -114,7 +114,7 @@ def test_every_method_has_every_code_from_the_start(pair: Pair) -> None:
         shown.append(set(re.findall(r"^(grpc_server_(?:handled|msg_\w+|started)_total\{.*\}) ", page, re.MULTILINE)))
     assert shown[1] - shown[0] == set()
     beyond = {re.findall(r'grpc_service="([^"]+)"', sample)[0] for sample in shown[0] - shown[1]}
-    # Those that etcd registers behind its middleware's look, and one method of etcd 3.7.
+    # The extra samples are for services that etcd's metrics middleware misses, and for one method of etcd 3.7.
     assert beyond <= {"v3lockpb.Lock", "v3electionpb.Election", "grpc.health.v1.Health", "etcdserverpb.KV"} | REFLECTION
 
 
@@ -129,7 +129,6 @@ MESSAGES = (
 
 @pytest.mark.parametrize("server", [OurEtcd, GrpcioEtcd, RealEtcd], ids=lambda server: str(server.__name__))
 def test_messages_bytes_and_times_are_counted(server: type[EtcdServer], tmp_path: Path) -> None:
-    """The same numbers from etcd, from ours, and from ours on grpcio."""
     flags = ["--metrics=extensive", f"--listen-metrics-urls=http://127.0.0.1:{(port := free_port())}"]
     with server(tmp_path / "server", flags) as started:
         client = Client(started)
@@ -175,7 +174,7 @@ def value_of(http: HttpClient, sample: str) -> float:
 
 
 def test_counters_move_alike(pair: Pair) -> None:
-    """What one put, get, delete and transaction of two add."""
+    """Compares the increments from a put, a range, a delete, a transaction, a grant and a revocation."""
     samples = [
         "etcd_mvcc_put_total",
         "etcd_mvcc_delete_total",
@@ -217,7 +216,7 @@ def test_watchers_are_counted_while_they_watch(http: HttpClient) -> None:
 
 
 def test_etcdctl_reads_the_memory_from_the_page(our_etcd: OurEtcd, tmp_path: Path) -> None:
-    """`check datascale` asks `/metrics` for it before and after."""
+    """`check datascale` reads `/metrics` before and after its writes."""
     answer = Etcdctl.of(our_etcd).run("check", "datascale", "--load", "s", timeout_s=120)
     assert answer.status == 0, answer.errors
     assert "PASS: Approximate system memory used" in answer.output + answer.errors

@@ -1,4 +1,7 @@
-"""One script, two servers: status, headers and JSON are equal but for ids. Source: docs/etcd-api.md#gateway."""
+"""Sends the same gateway requests to both servers. Status, headers and JSON must be equal except for ids.
+
+Source: docs/etcd-api.md#gateway.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ def play(pair: Pair, script: list[tuple[str, object]]) -> None:
         pair.same("POST", path, body if isinstance(body, str) else json.dumps(body))
 
 
-def test_keys_and_transactions(pair: Pair) -> None:
+def test_key_and_transaction_requests_are_answered_alike(pair: Pair) -> None:
     play(
         pair,
         [
@@ -37,7 +40,7 @@ def test_keys_and_transactions(pair: Pair) -> None:
             ("/v3/kv/range", {"key": A, "revision": 2}),
             ("/v3/kv/range", {"key": A, "revision": 200}),
             ("/v3/kv/range", {"key": A, "sort_order": 9}),
-            ("/v3/kv/range", {"key": A, "sort_order": "NOBODY"}),
+            ("/v3/kv/range", {"key": A, "sort_order": "UNKNOWN"}),
             ("/v3/kv/range", {"key": A, "min_mod_revision": "100"}),
             (
                 "/v3/kv/txn",
@@ -69,7 +72,7 @@ def test_keys_and_transactions(pair: Pair) -> None:
     )
 
 
-def test_json_is_read_as_leniently_and_refused_alike(pair: Pair) -> None:
+def test_both_servers_accept_and_refuse_the_same_json(pair: Pair) -> None:
     bodies = [
         "",
         " ",
@@ -149,7 +152,7 @@ def test_json_is_read_as_leniently_and_refused_alike(pair: Pair) -> None:
     assert not differing
 
 
-def test_the_texts_of_refused_json(pair: Pair) -> None:
+def test_invalid_json_gets_the_same_error_texts(pair: Pair) -> None:
     for body in (
         "{",
         '{"key":5}',
@@ -163,12 +166,12 @@ def test_the_texts_of_refused_json(pair: Pair) -> None:
     pair.same("POST", "/v3/kv/txn", '{"compare":[{"version":"1","value":"YQ=="}]}')
 
 
-def test_bodies_are_taken_as_they_come_whatever_their_encoding_is_called(pair: Pair) -> None:
+def test_content_encoding_is_ignored(pair: Pair) -> None:
     for encoding in ("gzip", "deflate", "br"):
         pair.same("POST", "/v3/kv/range", json.dumps({"key": A}), {"Content-Encoding": encoding})
 
 
-def test_leases_and_their_older_paths(pair: Pair) -> None:
+def test_lease_requests_are_answered_alike_on_old_and_new_paths(pair: Pair) -> None:
     play(
         pair,
         [
@@ -188,7 +191,7 @@ def test_leases_and_their_older_paths(pair: Pair) -> None:
     )
 
 
-def test_paths_and_methods_that_are_not_there(pair: Pair) -> None:
+def test_unknown_paths_and_methods_are_answered_alike(pair: Pair) -> None:
     for method, path in (
         ("GET", "/v3/kv/range"),
         ("PUT", "/v3/kv/range"),
@@ -213,7 +216,7 @@ def test_paths_and_methods_that_are_not_there(pair: Pair) -> None:
         pair.same("POST", "/v3/kv/range", json.dumps({"key": A}), {"Grpc-Timeout": timeout})
 
 
-def test_health_and_version_pages(pair: Pair) -> None:
+def test_health_and_version_pages_are_alike(pair: Pair) -> None:
     for method, path in (
         ("GET", "/health"),
         ("GET", "/health?serializable=true"),
@@ -242,7 +245,7 @@ def test_health_and_version_pages(pair: Pair) -> None:
         pair.same(method, path)
 
 
-def test_a_request_that_is_too_large(pair: Pair) -> None:
+def test_oversized_requests_get_the_same_status(pair: Pair) -> None:
     for size in (1_572_000, 1_573_000, 2_200_000):
         pair_status = [
             client.post("/v3/kv/put", {"key": A, "value": b64(bytes(size))}).status for client in (pair.ours, pair.real)
@@ -250,7 +253,7 @@ def test_a_request_that_is_too_large(pair: Pair) -> None:
         assert pair_status[0] == pair_status[1], size
 
 
-def test_locks_and_elections(pair: Pair) -> None:
+def test_lock_and_election_requests_are_answered_alike(pair: Pair) -> None:
     name = b64("name")
     play(pair, [("/v3/lease/grant", {"ID": "21", "TTL": "600"}), ("/v3/lock/lock", {"name": name, "lease": "21"})])
     key = b64("name/15")
@@ -270,8 +273,8 @@ def test_locks_and_elections(pair: Pair) -> None:
     )
 
 
-def test_the_cluster_and_its_maintenance(pair: Pair) -> None:
-    """Member ids and URLs differ, so only what is refused is compared whole."""
+def test_cluster_and_maintenance_requests_are_answered_alike(pair: Pair) -> None:
+    """Member ids and URLs differ, so the status and the member list are checked only for their fields."""
     play(
         pair,
         [
@@ -300,8 +303,8 @@ def test_the_cluster_and_its_maintenance(pair: Pair) -> None:
         assert members[0].keys() == {"ID", "name", "peerURLs", "clientURLs"}
 
 
-def test_users_roles_and_tokens(pair: Pair) -> None:
-    """Last of all, since it ends with authentication on and off again."""
+def test_auth_requests_are_answered_alike(pair: Pair) -> None:
+    """This test must run last, because it enables and disables authentication on the shared servers."""
     play(
         pair,
         [
@@ -312,7 +315,7 @@ def test_users_roles_and_tokens(pair: Pair) -> None:
             ("/v3/auth/user/add", {"name": "root", "password": "secret"}),
             ("/v3/auth/user/add", {"name": "root", "password": "secret"}),
             ("/v3/auth/user/add", {"name": "reader", "password": 'r\u00e9"\n\u20ac'}),
-            ("/v3/auth/user/add", {"name": "nobody", "options": {"no_password": True}}),
+            ("/v3/auth/user/add", {"name": "passwordless", "options": {"no_password": True}}),
             ("/v3/auth/role/add", {"name": "root"}),
             ("/v3/auth/role/add", {"name": "reading"}),
             ("/v3/auth/role/grant", {"name": "reading", "perm": {"key": A, "range_end": B}}),
@@ -332,7 +335,7 @@ def test_users_roles_and_tokens(pair: Pair) -> None:
             ("/v3/kv/range", {"key": A}),
             ("/v3/maintenance/status", {}),
             ("/v3/auth/authenticate", {"name": "root", "password": "wrong"}),
-            ("/v3/auth/authenticate", {"name": "nobody", "password": "x"}),
+            ("/v3/auth/authenticate", {"name": "passwordless", "password": "x"}),
         ],
     )
     tokens = {}

@@ -1,4 +1,4 @@
-"""The gateway and the pages over TLS, with HTTP/1.1 and HTTP/2, and with client certificates that have names."""
+"""Tests the gateway and the HTTP pages over TLS, with HTTP/1.1, HTTP/2 and client certificates."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NAME_REFUSED = re.compile("common ?name", re.IGNORECASE)
 
 @pytest.fixture(params=target_names())
 def secure(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[EtcdServer]:
-    """A server that wants certificates; the client's is of user `root`."""
+    """A server that requires client certificates. The client's certificate has the common name `root`."""
     authority = Authority(tmp_path / "certificates")
     server, client = authority.issue("server", hosts=("127.0.0.1", "localhost")), authority.issue("client", "root")
     files = Certificates(
@@ -31,12 +31,12 @@ def secure(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[EtcdServe
         Path(client.cert_file),
         Path(client.key_file),
     )
-    with TARGETS[request.param](tmp_path / "etcd", ["--host-whitelist=nobody.example"], certificates=files) as started:
+    with TARGETS[request.param](tmp_path / "etcd", ["--host-whitelist=other.example"], certificates=files) as started:
         yield started
 
 
 def ask(server: EtcdServer, path: str, body: object = None, *flags: str) -> tuple[str, object]:
-    """HTTP version with status, and what was answered."""
+    """Sends a request with curl. Returns the HTTP version and status as one string, and the parsed body."""
     files = server.certificates
     assert files is not None and files.client_certificate is not None and files.client_key is not None
     curl = [require_program("curl", "curl"), "-sS", "-w", "\n%{http_version} %{http_code}", *flags]
@@ -50,8 +50,8 @@ def ask(server: EtcdServer, path: str, body: object = None, *flags: str) -> tupl
 
 
 @pytest.mark.parametrize("version", ["1.1", "2"])
-def test_a_secure_port_serves_all_of_it_in_both_versions(secure: EtcdServer, version: str) -> None:
-    """The whitelist is for plain connections only."""
+def test_a_tls_port_serves_pages_and_gateway_in_both_http_versions(secure: EtcdServer, version: str) -> None:
+    """The host whitelist applies only to connections without TLS."""
     flag = "--http2" if version == "2" else "--http1.1"
     assert ask(secure, "/health", None, flag) == (f"{version} 200", {"health": "true", "reason": ""})
     assert ask(secure, "/livez?verbose", None, flag) == (f"{version} 200", "[+]serializable_read ok\nok\n")
@@ -62,7 +62,7 @@ def test_a_secure_port_serves_all_of_it_in_both_versions(secure: EtcdServer, ver
     assert ask(secure, "/v3/nope", {}, flag) == (f"{version} 404", {"code": 5, "message": "Not Found"})
 
 
-def test_a_named_certificate_is_nobody_at_the_gateway_and_refused_once_there_are_users(secure: EtcdServer) -> None:
+def test_the_gateway_refuses_a_certificate_with_a_common_name_once_auth_is_enabled(secure: EtcdServer) -> None:
     for path, body in (
         ("/v3/auth/user/add", {"name": "root", "password": "r"}),
         ("/v3/auth/role/add", {"name": "root"}),

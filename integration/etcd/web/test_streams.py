@@ -1,4 +1,4 @@
-"""Streams through the gateway, over HTTP/1.1 and websockets, on both servers. Source: docs/etcd-api.md#gateway."""
+"""Tests gateway streams over HTTP/1.1 and websockets on both servers (docs/etcd-api.md#gateway)."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ ANSWER_S = 60.0
 
 
 def result_of(line: object) -> dict[str, object]:
-    """What a line says but for its header."""
+    """Returns the result in a response line, without its header."""
     assert isinstance(line, dict), line
     result = line["result"]
     assert isinstance(result, dict)
     return {name: value for name, value in result.items() if name != "header"}
 
 
-def test_a_watch_tells_of_history_and_then_of_what_comes(http: HttpClient) -> None:
+def test_a_watch_delivers_past_and_then_live_events(http: HttpClient) -> None:
     http.call("/v3/kv/put", {"key": KEY, "value": VALUE})
     with http.stream("/v3/watch", {"create_request": {"key": KEY, "start_revision": "2", "prev_kv": True}}) as stream:
         assert result_of(stream.next_line()) == {"created": True}
@@ -72,13 +72,12 @@ def test_keepalives_are_answered_one_by_one_and_the_stream_ends_with_its_input(h
 
 
 @pytest.mark.parametrize("body", ["", "{", '{"ID":"x"}', "[]"])
-def test_keepalive_input_that_is_none_is_an_empty_answer(http: HttpClient, body: str) -> None:
+def test_empty_or_invalid_keepalive_input_gets_an_empty_response(http: HttpClient, body: str) -> None:
     answer = http.request("POST", "/v3/lease/keepalive", body)
     assert (answer.status, answer.body) == (200, b"")
 
 
-def test_a_snapshot_is_one_message_after_the_other(http: HttpClient) -> None:
-    """The last is the digest: 32 bytes."""
+def test_a_snapshot_is_streamed_in_messages_and_ends_with_its_digest(http: HttpClient) -> None:
     with http.stream("/v3/maintenance/snapshot", {}) as stream:
         sizes = []
         while (line := stream.next_line()) is not None:
@@ -89,8 +88,8 @@ def test_a_snapshot_is_one_message_after_the_other(http: HttpClient) -> None:
     assert sum(sizes[:-1]) % 512 == 0
 
 
-def test_messages_may_come_while_answers_go(our_etcd: OurEtcd) -> None:
-    """Ours alone: Go's HTTP/1.1 server throws away what comes after the first answer."""
+def test_a_client_may_send_more_requests_while_responses_stream(our_etcd: OurEtcd) -> None:
+    """Runs only on etcdcore, because Go's HTTP/1.1 server discards input after the first response."""
 
     async def script() -> None:
         queue: asyncio.Queue[bytes | None] = asyncio.Queue()
@@ -126,7 +125,7 @@ def on_websocket(
 
 
 def test_over_a_websocket_each_message_is_a_frame(http: HttpClient) -> None:
-    """As grpc-websocket-proxy carries them, which etcd has before its gateway."""
+    """etcd uses grpc-websocket-proxy in front of its gateway, which frames messages in this way."""
 
     async def talk(socket: aiohttp.ClientWebSocketResponse) -> None:
         await socket.send_json({"create_request": {"key": KEY}})
@@ -149,7 +148,7 @@ def test_an_error_ends_a_websocket_after_its_text(http: HttpClient) -> None:
     on_websocket(http, "/v3/nope", talk)
 
 
-def test_keepalives_over_a_websocket(http: HttpClient) -> None:
+def test_keepalives_are_answered_over_a_websocket(http: HttpClient) -> None:
     async def talk(socket: aiohttp.ClientWebSocketResponse) -> None:
         for lease in ("5", "6"):
             await socket.send_json({"ID": lease})

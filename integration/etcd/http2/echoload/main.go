@@ -1,4 +1,4 @@
-// echoload calls one unary method as fast as its clients get answers, and prints calls a second and latencies.
+// echoload calls one unary method in a closed loop, and prints calls per second and latencies.
 package main
 
 import (
@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// raw hands messages through as they are.
+// raw is a codec that passes bytes through unchanged.
 type raw struct{}
 
 func (raw) Marshal(value any) (mem.BufferSlice, error) {

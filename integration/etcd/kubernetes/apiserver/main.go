@@ -1,4 +1,4 @@
-// Kubernetes' API server and controllers, built from its published modules: the first word says which.
+// Kubernetes' API server and controllers, built from its published modules. The first argument selects which one runs.
 package main
 
 import (
