@@ -102,7 +102,7 @@ async def follow(own_port: int, leader_port: int, grpc_port: int) -> None:
     await server.start()
     own = Frames(FOLLOWER, url=f"http://127.0.0.1:{own_port}")
     async with own.served():
-        own.meet(Endpoint(LEADER, url=f"http://127.0.0.1:{leader_port}"))
+        own.set_peers(Endpoint(LEADER, url=f"http://127.0.0.1:{leader_port}"))
         await asyncio.Event().wait()
 
 
@@ -142,7 +142,7 @@ async def lead(own_port: int, follower_port: int, grpc_port: int, rounds: int, s
         grpc.aio.insecure_channel(f"127.0.0.1:{grpc_port}") as channel,
         asyncio.TaskGroup() as group,
     ):
-        own.meet(Endpoint(FOLLOWER, url=f"http://127.0.0.1:{follower_port}"))
+        own.set_peers(Endpoint(FOLLOWER, url=f"http://127.0.0.1:{follower_port}"))
         await until(lambda: bool(own.transport.active()), what="the follower is there")
         stream = Stream(channel)
         serving = group.create_task(stream.serve())

@@ -228,7 +228,7 @@ def test_every_flag_that_does_something_is_in_a_group(tmp_path: Path) -> None:
     # Only for a directory that has lost the other members; integration/etcd/cluster/test_growth.py runs it.
     named.add("force-new-cluster")
     working = {flag.name for flag in FLAGS.values() if flag.effect == WORKS and not flag.renamed}
-    # The discovery code is not compiled; integration/etcd/life/test_discovery.py runs it.
+    # The discovery code is not compiled; integration/etcd/lifecycle/test_discovery.py runs it.
     given |= {name for name in working if name.startswith("discovery-")}
     assert working - named - given == set(), "put them into a group of flag_groups.py"
 

@@ -159,7 +159,7 @@ def test_a_member_whose_disk_is_full_catches_up_once_space_is_freed(tmp_path: Pa
             lagging.child.spawn()
             wait_logged(lagging, "added remote peer", started_count + 1)
             fill(disk / "second-ballast")
-        wait_logged(lagging, "there is no room for it now")
+        wait_logged(lagging, "the disk has no space for it now")
         write(leader, 1_000)
         assert APPLIED not in lagging.child.log_text()
         ballast.unlink()

@@ -1,4 +1,4 @@
-"""Durations as Go writes them; the line itself is compared with etcd's in integration/etcd/life/test_log_lines.py."""
+"""Durations in Go's format. integration/etcd/lifecycle/test_log_lines.py compares the whole line with etcd's."""
 
 import pytest
 

@@ -103,11 +103,11 @@ async def test_a_sender_gives_up_at_once_on_a_receiver_that_answers_the_hello_tw
         writer.close()
 
     sender, receiver = Endpoint(1, snapshots=Store()), Endpoint(2)
-    sender.meet(receiver)
+    sender.set_peers(receiver)
     async with await asyncio.start_server(answer, "127.0.0.1", int(receiver.url.rpartition(":")[2])), sender.served():
         await until(lambda: sender.transport.active() == [2], what="the sender is connected")
         sender.transport.send([MESSAGE])
-        await until(lambda: sender.snapshot_fates == [(2, False)], what="the transfer has failed")
+        await until(lambda: sender.snapshot_outcomes == [(2, False)], what="the transfer has failed")
 
 
 @on_loop
@@ -116,10 +116,10 @@ async def test_a_transfer_ends_when_its_receiver_falls_silent():
     store = Store()
     sender, receiver = Endpoint(1, snapshots=Store(), silence_s=1.0), Endpoint(2, snapshots=store)
     async with Relay(receiver.url) as relay, receiver.served(), sender.served():
-        sender.meet(Endpoint(2, url=relay.url))
+        sender.set_peers(Endpoint(2, url=relay.url))
 
         def is_finishing():
-            if len(sender.snapshot_fates) == len(sent) and not store.is_finishing:
+            if len(sender.snapshot_outcomes) == len(sent) and not store.is_finishing:
                 sent.append(MESSAGE)
                 sender.transport.send([MESSAGE])
             return store.is_finishing
@@ -128,4 +128,4 @@ async def test_a_transfer_ends_when_its_receiver_falls_silent():
         await until(is_finishing, what="all of the state has arrived")
         for writer in relay._writers:
             writer.transport.pause_reading()
-        await until(lambda: sender.snapshot_fates == [(2, False)] * len(sent), what="the transfer has failed")
+        await until(lambda: sender.snapshot_outcomes == [(2, False)] * len(sent), what="the transfer has failed")

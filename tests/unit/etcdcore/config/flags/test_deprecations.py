@@ -1,4 +1,4 @@
-"""Warnings for deprecated flags. integration/etcd/life/test_log_lines.py compares the set of flags with etcd's."""
+"""Warnings for deprecated flags. integration/etcd/lifecycle/test_log_lines.py compares the set with etcd's."""
 
 from etcdcore.config.flags.deprecations import deprecation
 from etcdcore.config.flags.table import FLAGS

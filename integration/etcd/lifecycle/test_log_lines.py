@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from etcdcore.config.flags.table import FLAGS
-from integration.etcd.life.test_config_files import READY, START_S
+from integration.etcd.lifecycle.test_config_files import READY, START_S
 from integration.peers import golang
 from integration.peers.build import our_python
 from integration.peers.etcd import Etcdctl, EtcdServer, OurEtcd, RealEtcd
