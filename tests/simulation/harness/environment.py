@@ -47,7 +47,7 @@ def simulated_system(world: World) -> Iterator[None]:
         "etcdcore.storage.datadir._lock": lambda path: -1,
         "etcdcore.storage.datadir.DataDir.close": lambda self: None,
         "zkbridge.server.clock._monotonic_ns": monotonic_ns,
-        "zkbridge.server.clock._wall_ns": time_ns,
+        "zkbridge.server.clock._wall_clock_ns": time_ns,
         # The product freezes its tree for the rest of its life. Here each seed's memory must be freed for the next one.
         "gc.freeze": lambda: None,
         "gc.collect": lambda: 0,
