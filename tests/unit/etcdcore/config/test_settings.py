@@ -45,7 +45,7 @@ def test_tls_settings_that_cannot_work_are_refused(settings: dict[str, str], err
         ("ftp://127.0.0.1:1", "scheme must be one of"),
         ("http://127.0.0.1", "must have a host and a port"),
         ("http://127.0.0.1:1/path", "must not have a path"),
-        ("http://127.0.0.1:99999", "no URL"),
+        ("http://127.0.0.1:99999", "not a URL"),
         ("unix://", "names a socket's path"),
     ],
 )

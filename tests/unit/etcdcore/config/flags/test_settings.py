@@ -51,7 +51,7 @@ def test_discovery_replaces_the_initial_cluster_and_its_token() -> None:
 
 def test_a_flag_without_effect_says_why_in_the_log() -> None:
     settings = build_settings({"max-wals": 9, "name": "x"}, [])
-    assert settings.notes == ("--max-wals has no effect: no log file is kept longer than a restart may need it",)
+    assert settings.notes == ("--max-wals has no effect: a WAL file is deleted once recovery no longer needs it",)
 
 
 def test_every_renamed_flag_has_an_existing_successor() -> None:
