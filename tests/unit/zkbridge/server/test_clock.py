@@ -19,8 +19,8 @@ WALL_CLOCKS_OF_THE_CORE: Final = {
     "cluster.py",  # part of a new member's id, as in etcd
     "rotation.py",  # the name of a rotated log file
     "peer_port.py",  # which of two processes that claim to be one member began later
-    "process_metrics.py",  # when the process started, and the last compaction ended
-    "page.py",  # the time of an event in a metric
+    "process_metrics.py",  # when the process started
+    "page.py",  # when the last compaction ended
     "snapshot.py",  # the timestamp in etcdutl's output
     "certificates.py",  # the validity period of a self-signed certificate
 }
