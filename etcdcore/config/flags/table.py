@@ -110,7 +110,7 @@ _MEMBER: Final = (
         UNSIGNED,
         "5",
         "Number of snapshot files to keep.",
-        "at most two snapshot markers are ever kept",
+        "at most three snapshot markers are ever kept",
     ),
     _no_effect(
         "max-wals",
