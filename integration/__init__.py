@@ -1,1 +1,1 @@
-"""The suites against real servers and unchanged clients; what they start lives in `integration.peers`."""
+"""Test suites that use real servers and unmodified clients. `integration.peers` starts those programs."""

@@ -1,4 +1,4 @@
-"""Fixtures of the suites: servers on free ports with their data in temporary folders on disk."""
+"""Options and fixtures of all integration suites. Servers get free ports and keep their data in temporary folders."""
 
 from __future__ import annotations
 
@@ -14,29 +14,29 @@ from integration.peers.target import target_class
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Options of the differential test."""
+    """Adds the options of the differential tests."""
     group = parser.getgroup("zkbridge integration")
-    group.addoption("--seed", type=int, default=None, help="replay this seed of the differential test alone")
-    group.addoption("--operations", type=int, default=None, help="operations of the differential test, in all")
+    group.addoption("--seed", type=int, default=None, help="replay only this seed of the differential test")
+    group.addoption("--operations", type=int, default=None, help="total number of operations in the differential test")
     group.addoption(
         "--differences", type=int, default=None, help="differing scripts that the test shows before it stops"
     )
 
 
 def pytest_configure() -> None:
-    """A shell's background job ignores interrupts, and so would every program that its tests start and interrupt."""
+    """Restores SIGINT, which a shell's background job ignores. Programs that tests interrupt would inherit that."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_collection_finish() -> None:
-    """Modules took ports at their import, and may use them long after a worker has been through all the others."""
+    """Reserves the ports that test modules took at import, so that they are not handed out again."""
     keep_given_ports()
 
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[ZooKeeperServer]:
-    """A fresh server of the target under test."""
+    """A fresh server of the kind that ZKBRIDGE_TEST_TARGET selects."""
     with target_class()(tmp_path / "server") as started:
         yield started
 

@@ -1,7 +1,8 @@
-"""Bad input on the client port: each ends as ZooKeeper ends it, nobody else notices, memory comes back.
+"""Sends bad input and excessive load to a server. Other clients must stay unaffected, and memory must stay bounded.
 
-`cases` says what is sent, `endings` plays it and writes down how it ended, `probe` is the client that must not notice.
-May import `integration.peers` and the frame encoder of `integration.conformance`.
-Invariants: an ending is found by waiting for an answer or a close, never by a guess from a short silence; every test
-here ends with the server alive, answering ruok, and with no error in its log.
+`cases` defines the bad input, `endings` sends it and records the server's reaction, and `probe` is the well-behaved
+client that runs meanwhile. May import `integration.peers` and the helpers of `integration.conformance`.
+
+A test waits for a reply or a close, and never infers the outcome from a short silence. After `watch_over` the server
+must be running, answer ruok, and have no error in its log.
 """

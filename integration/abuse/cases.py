@@ -1,9 +1,10 @@
-"""What is sent: named byte strings that no client should send, grouped by what is wrong with them.
+"""Named byte sequences that no correct client sends, grouped by what is wrong with them.
 
-A case is one connection's worth of bytes, with a session opened before or as the very first thing. Pieces are sent
-with a pause between them, in which the server must neither answer nor close. Two things are a race in ZooKeeper itself:
-how soon after refusing an opcode it closes (`is_closed_late`), and whether the answers of good requests still leave
-when bad bytes behind them close the connection (`may_lose_answers`).
+A case is the input of one connection, sent either after a handshake or in its stead. The sender pauses between a case's
+pieces, and the server must neither reply nor close during a pause.
+
+Two flags allow for races in ZooKeeper. `is_closed_late`: it closes some time after it refuses an opcode.
+`may_lose_answers`: it may drop the replies to valid requests when bad bytes after them close the connection.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ BAD_PATHS: dict[str, bytes | None] = {
     "delete character": b"/abuse/\x7f",
     "C1 character": b"/abuse/\xc2\x85",
     "bad UTF-8": b"/abuse/\xff\xfe",
-    "cut UTF-8": b"/abuse/\xe2\x82",
+    "truncated UTF-8": b"/abuse/\xe2\x82",
     "overlong UTF-8": b"/abuse/\xc0\xaf..",
     "surrogate": b"/abuse/\xed\xa0\x80",
     "surrogate pair": b"/abuse/\xed\xa0\xbd\xed\xb8\x80",
@@ -74,7 +75,7 @@ BAD_PATHS: dict[str, bytes | None] = {
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One connection's worth of bytes."""
+    """The bytes that one connection sends, and how to read the server's reaction."""
 
     name: str
     pieces: tuple[bytes, ...]
@@ -85,7 +86,7 @@ class Case:
 
 
 def rest_of(opcode: int) -> bytes:
-    """A good body behind the path."""
+    """Returns valid request fields to follow the path, for this opcode."""
     match opcode:
         case wire.CREATE | wire.CREATE2:
             return buffer(b"") + ANYONE + i32(0)
@@ -119,12 +120,12 @@ def _frames() -> Iterator[Case]:
     }.items():
         yield Case(f"frame length {name}", (i32(length) + b"rest",))
         pieces = (PING + get_data(1, b"/") + i32(length),)
-        yield Case(f"frame length {name} behind good requests", pieces, may_lose_answers=True)
+        yield Case(f"frame length {name} after good requests", pieces, may_lose_answers=True)
         yield Case(f"frame length {name} as the first thing", (i32(length) + b"rest",), with_session=False)
     for size in range(8):
         yield Case(f"frame of {size} bytes", (frame(bytes(size)),))
     pieces = (set_data(1, b"/none", b"") + frame(bytes(5)),)
-    yield Case("frame of 5 bytes behind a write", pieces, may_lose_answers=True)
+    yield Case("frame of 5 bytes after a write", pieces, may_lose_answers=True)
     yield Case("greatest frame", (frame(i32(1) + i32(wire.PING) + bytes(FRAME_BYTES_MAX - 8)),))
     yield Case("zeros", (bytes(64),))
     yield Case("half a length", (get_data(1, b"/")[:2], get_data(1, b"/")[2:]))
@@ -137,7 +138,7 @@ def _opcodes() -> Iterator[Case]:
         yield Case(f"unknown opcode {opcode}", (request(7, opcode),), is_closed_late=True)
     yield Case("createSession as a request", (request(7, -10),))
     pieces = (PING + get_data(1, b"/none") + request(7, 4711) + PING,)
-    yield Case("unknown opcode behind good requests", pieces, may_lose_answers=True, is_closed_late=True)
+    yield Case("unknown opcode after good requests", pieces, may_lose_answers=True, is_closed_late=True)
     for opcode, name in wire.OPCODE_NAMES.items():
         if opcode not in (wire.PING, wire.CLOSE_SESSION, wire.WHO_AM_I):
             late = opcode == wire.CHECK
@@ -148,7 +149,7 @@ def _opcodes() -> Iterator[Case]:
             yield Case(f"{name} with a path of 2 GiB", (request(5, opcode, body),), is_closed_late=late)
     yield Case("ping with a body", (request(-2, wire.PING, b"x" * 300),))
     pieces = (request(5, wire.CLOSE_SESSION, b"x" * 30) + PING,)
-    yield Case("closeSession with a body, and more behind it", pieces, may_lose_answers=True, is_closed_late=True)
+    yield Case("closeSession with a body, and more after it", pieces, may_lose_answers=True, is_closed_late=True)
     pieces = (request(5, wire.CLOSE_SESSION) * 2,)
     yield Case("closeSession twice", pieces, may_lose_answers=True, is_closed_late=True)
     yield Case(
@@ -159,7 +160,7 @@ def _opcodes() -> Iterator[Case]:
 def _paths() -> Iterator[Case]:
     for name, path in BAD_PATHS.items():
         for opcode in PATH_OPCODES:
-            # getData and its like of the root answer with a Stat, whose length is all that is compared.
+            # A read of the root returns a Stat, of which only the length is compared.
             body = request(3, opcode, buffer(path) + rest_of(opcode))
             yield Case(f"{wire.OPCODE_NAMES[opcode]} of a path: {name}", (body,))
         ops = multi_header(wire.CHECK, False, -1) + buffer(path) + i32(-1) + multi_header(-1, True, -1)
@@ -173,9 +174,9 @@ def _paths() -> Iterator[Case]:
 
 
 def _bodies() -> Iterator[Case]:
-    whole = buffer(b"/abuse-cut") + buffer(b"data") + ANYONE + i32(0)
+    whole = buffer(b"/abuse-end") + buffer(b"data") + ANYONE + i32(0)
     for size in range(len(whole)):
-        yield Case(f"create cut after {size} bytes", (request(2, wire.CREATE, whole[:size]),))
+        yield Case(f"create truncated after {size} bytes", (request(2, wire.CREATE, whole[:size]),))
     start = buffer(b"/abuse-acl") + buffer(b"")
     for name, acl in {
         "null": i32(-1),
@@ -231,7 +232,7 @@ def _auth() -> Iterator[Case]:
 
 
 def _bad_op(number: int) -> bytes:
-    """Ops that fail for different reasons, or that are no ops at all."""
+    """Returns one of eight multi operations that each fail for a different reason."""
     missing = buffer(b"/abuse-missing")
     kinds = (
         multi_header(wire.CREATE, False, -1) + buffer(b"/abuse-missing/x") + rest_of(wire.CREATE),
@@ -271,15 +272,15 @@ def _multis() -> Iterator[Case]:
     yield Case("multi of nothing", (request(2, wire.MULTI, end),))
     yield Case("multi without an end", (request(2, wire.MULTI, good * 3),))
     yield Case("multi that ends in a header", (request(2, wire.MULTI, good + end[:5]),))
-    yield Case("multi with more behind its end", (request(2, wire.MULTI, _bad_op(1) + end + good),))
+    yield Case("multi with more after its end", (request(2, wire.MULTI, _bad_op(1) + end + good),))
     yield Case("multi of headers only", (request(2, wire.MULTI, multi_header(wire.CREATE, False, -1) * OPS_PER_MULTI),))
     yield Case(
         "multi of ten thousand checks",
         (request(2, wire.MULTI, (multi_header(wire.CHECK, False, -1) + buffer(b"/") + i32(-1)) * 10_000 + end),),
     )
-    chance = random.Random(RANDOM_SEED)
+    rng = random.Random(RANDOM_SEED)
     for number in range(20):
-        noise = chance.randbytes(chance.randrange(4, 200))
+        noise = rng.randbytes(rng.randrange(4, 200))
         yield Case(f"multi of noise {number}", (request(2, wire.MULTI, noise),))
         yield Case(f"multi of an op and noise {number}", (request(2, wire.MULTI, _bad_op(number) + noise),))
 
@@ -311,7 +312,7 @@ def _first_packets() -> Iterator[Case]:
         "HTTP GET": b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
         "an SSH banner": b"SSH-2.0-OpenSSH_9.2\r\n",
         "a word in capitals": b"RUOK",
-        "a word nobody knows": b"abcd",
+        "an unknown word": b"abcd",
         "telnet's close": b"\xff\xf4\xff\xfd\x06",
         "a getData": get_data(1, b"/"),
         "a ping": PING,
@@ -322,9 +323,9 @@ def _first_packets() -> Iterator[Case]:
         "a huge password": _connect(password=b"p" * 100_000),
         "a null password": _connect(password=None),
         "an empty password": _connect(password=b""),
-        "a session nobody has": _connect(session_id=0x1234567890),
-        "a session nobody has, a huge password": _connect(session_id=0x1234567890, password=b"p" * 100_000),
-        "a session nobody has, a null password": _connect(session_id=0x1234567890, password=None),
+        "an unknown session": _connect(session_id=0x1234567890),
+        "an unknown session, a huge password": _connect(session_id=0x1234567890, password=b"p" * 100_000),
+        "an unknown session, a null password": _connect(session_id=0x1234567890, password=None),
         "session -1": _connect(session_id=-1),
         "a timeout of 0": _connect(timeout_ms=0),
         "a timeout of -1": _connect(timeout_ms=-1),
@@ -339,21 +340,21 @@ def _first_packets() -> Iterator[Case]:
         "protocol version 99": frame(i32(99) + whole[8:]),
     }
     for name, data in cases.items():
-        yield Case(f"first comes {name}", (data,), with_session=False)
+        yield Case(f"starts with {name}", (data,), with_session=False)
     for size in range(len(whole) - 4):
-        yield Case(f"first comes a connect request of {size} bytes", (frame(whole[4 : 4 + size]),), with_session=False)
+        yield Case(f"starts with a connect request of {size} bytes", (frame(whole[4 : 4 + size]),), with_session=False)
     yield Case("a connect request byte by byte", tuple(bytes([byte]) for byte in whole), with_session=False)
     yield Case("half a connect request", (whole[:20], whole[20:]), with_session=False)
     for name, tail in {"noise": b"\xf0" * 50, "a four-letter word": b"ruok"}.items():
-        name = f"first comes a connect request and {name}"
+        name = f"starts with a connect request and {name}"
         yield Case(name, (whole + tail,), with_session=False, may_lose_answers=True)
     bad_auth = request(-4, wire.AUTH, i32(0) + i32(26_485) + b"digest")
-    for name, tail in {"a short frame": frame(bytes(5)), "an auth packet cut short": bad_auth}.items():
-        # These are met when the session is there, by whoever brings that news: never by the connection's own reading.
-        name = f"first comes a connect request and {name}"
+    for name, tail in {"a short frame": frame(bytes(5)), "a truncated auth packet": bad_auth}.items():
+        # The server decodes these bytes in the callback that opens the session, not in the connection's read handler.
+        name = f"starts with a connect request and {name}"
         yield Case(name, (whole + tail,), with_session=False, may_lose_answers=True)
     yield Case("a second connect request", (whole,), is_closed_late=True)
-    yield Case("first comes a connect request twice", (whole * 2,), with_session=False, is_closed_late=True)
+    yield Case("starts with a connect request twice", (whole * 2,), with_session=False, is_closed_late=True)
     yield Case("a four-letter word in a session", (b"ruok",))
     yield Case("a word in two halves", (b"ru", b"ok"), with_session=False, is_word=True)
     yield Case("a word with a tail", (b"ruok" + b"x" * 1000,), with_session=False, is_word=True)

@@ -1,4 +1,4 @@
-"""One server for all abuse: it has to be as good after the last test as before the first."""
+"""Fixtures of the abuse tests. A module's tests share one server, which must stay healthy through all of them."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ SETTINGS = {"tickTime": "500", "nio.sessionlessCnxnTimeout": str(SESSIONLESS_TIM
 
 @pytest.fixture(scope="module")
 def abused(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ZooKeeperServer]:
-    """The target under test."""
+    """The server under test."""
     with target_class()(tmp_path_factory.mktemp("abuse") / "target", SETTINGS) as started:
         yield started
 
 
 @pytest.fixture(scope="module")
 def oracle(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealZooKeeper]:
-    """The real thing, abused in the same way."""
+    """A real ZooKeeper that receives the same input, for comparison."""
     with RealZooKeeper(tmp_path_factory.mktemp("oracle") / "zookeeper", SETTINGS) as started:
         yield started

@@ -1,4 +1,4 @@
-"""A raw connection for misbehaving with: sends any bytes, reads frames, and knows a close from a silence."""
+"""A raw connection to the client port for sending arbitrary bytes, and encoders of a few common requests."""
 
 from __future__ import annotations
 
@@ -14,22 +14,21 @@ ANYONE = wire.acl_vector([(31, b"world", b"anyone")])
 
 
 def request(xid: int, opcode: int, body: bytes = b"") -> bytes:
-    """A whole frame with its header."""
+    """Encodes a request as a complete frame."""
     return wire.frame(wire.i32(xid) + wire.i32(opcode) + body)
 
 
 def create(xid: int, path: bytes, data: bytes | None = b"", flags: int = 0) -> bytes:
-    """A create for everybody."""
+    """Encodes a create with the open ACL."""
     return request(xid, wire.CREATE, wire.buffer(path) + wire.buffer(data) + ANYONE + wire.i32(flags))
 
 
 def get_data(xid: int, path: bytes, watch: bool = False) -> bytes:
-    """A getData."""
     return request(xid, wire.GET_DATA, wire.buffer(path) + wire.flag(watch))
 
 
 def set_data(xid: int, path: bytes, data: bytes) -> bytes:
-    """A setData of any version."""
+    """Encodes a setData that accepts any version."""
     return request(xid, wire.SET_DATA, wire.buffer(path) + wire.buffer(data) + wire.i32(-1))
 
 
@@ -45,7 +44,7 @@ class RawConnection(FrameSocket):
         self.socket.close()
 
     def is_open(self, wait_s: float) -> bool:
-        """Whether the server leaves the connection open and silent for so long."""
+        """Returns True if the connection stays open for `wait_s`. Fails the test if the server sends anything."""
         self.socket.settimeout(wait_s)
         try:
             self.fill()
@@ -58,7 +57,7 @@ class RawConnection(FrameSocket):
         raise AssertionError(f"an answer came where none was due: {bytes(self.received[:60]).hex()}")
 
     def open_session(self, timeout_ms: int = 30_000) -> int:
-        """A new session on this connection; its id."""
+        """Opens a new session on this connection and returns its id."""
         self.send_bytes(wire.connect_request(0, timeout_ms, 0, bytes(16)))
         cursor = wire.Cursor(self.read_frame())
         cursor.take(8)
@@ -67,7 +66,7 @@ class RawConnection(FrameSocket):
         return session_id
 
     def call(self, frame: bytes) -> tuple[int, bytes]:
-        """One request, its error code and the body of its answer."""
+        """Sends one request and returns the error code and body of its reply."""
         self.send_bytes(frame)
         reply = self.read_frame()
         return struct.unpack_from(">i", reply, 12)[0], reply[16:]

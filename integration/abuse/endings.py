@@ -1,4 +1,4 @@
-"""How a case ends on one server, in words that two servers must agree on."""
+"""Sends a case of bad input to a server, and describes the reaction as text that is comparable between servers."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from integration.conformance.client.frame_socket import Closed
 from integration.conformance.client.wire import Cursor
 
 BODY_SUMMED_MAX = 60
-KNOCK_XID = 0x5A5A5A5A
-KNOCK = request(KNOCK_XID, wire.EXISTS, wire.buffer(b"/") + wire.flag(False))
+SENTINEL_XID = 0x5A5A5A5A
+SENTINEL = request(SENTINEL_XID, wire.EXISTS, wire.buffer(b"/") + wire.flag(False))
 PASSWORD_BYTES = 16
 PAUSE_S = 0.02
 CLOSE_TIMEOUT_S = 60.0
 
 
 def describe_handshake(body: bytes) -> str:
-    """A ConnectResponse without what is random in it."""
+    """Describes a ConnectResponse without its random fields."""
     cursor = Cursor(body)
     version, timeout_ms, session_id = cursor.i32(), cursor.i32(), cursor.i64()
     password = cursor.buffer() or b""
@@ -29,31 +29,31 @@ def describe_handshake(body: bytes) -> str:
 
 
 def describe_reply(body: bytes) -> str:
-    """A reply; of a long body, which holds ids and times, only its length."""
+    """Describes a reply. A long body contains ids and times, so only its length is given."""
     cursor = Cursor(body)
     xid, zxid, error = cursor.i32(), cursor.i64(), cursor.i32()
     rest = cursor.rest()
-    # The sum of the bytes: names out of a hash set come in any order.
+    # The bytes are summed, because names from a hash set come in any order.
     shown = f", sum {sum(rest)}" if len(rest) < BODY_SUMMED_MAX else ""
     return f"xid {xid} zxid {'+' if zxid > 0 else zxid} error {error} body of {len(rest)} bytes{shown}"
 
 
 def differs(case: Case, expected: list[str], found: list[str]) -> bool:
-    """Whether two servers do not agree on how a case ends."""
+    """Returns True if two servers reacted differently to a case."""
     if case.may_lose_answers:
         return expected[-1] != found[-1] or not (set(expected) <= set(found) or set(found) <= set(expected))
     return expected != found
 
 
 def play(port: int, case: Case) -> list[str]:
-    """Send the case's bytes on a connection of its own; what came back until a close, or until a knock is answered."""
+    """Sends a case on a new connection, and describes the replies until a close or the reply to `SENTINEL`."""
     seen: list[str] = []
     with RawConnection(port) as connection:
         if case.with_session:
             connection.open_session()
         for number, piece in enumerate(case.pieces):
             if number > 0:
-                # What came so far is no whole frame: the server has to wait for the rest.
+                # The bytes so far are an incomplete frame, so the server must wait for the rest.
                 if not connection.is_open(PAUSE_S):
                     return [*seen, "closed"]
                 seen.append("waits")
@@ -63,13 +63,13 @@ def play(port: int, case: Case) -> list[str]:
         try:
             if not case.with_session:
                 seen.append(describe_handshake(connection.read_frame()))
-            connection.send_bytes(KNOCK)
+            connection.send_bytes(SENTINEL)
             while True:
                 body = connection.read_frame()
-                if Cursor(body).i32() == KNOCK_XID:
+                if Cursor(body).i32() == SENTINEL_XID:
                     if case.is_closed_late and not connection.is_open(CLOSE_TIMEOUT_S):
                         return [*seen, "closed"]
-                    return [*seen, "serves on"]
+                    return [*seen, "still serving"]
                 seen.append(describe_reply(body))
         except Closed:
             return [*seen, "closed"]

@@ -1,4 +1,4 @@
-"""Requests that make much work for a server. Each function sends one kind and waits for all its replies."""
+"""Requests that are expensive for a server. Each function sends one kind and waits for all its replies."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def multi(opcode: int, records: Iterable[bytes], kind: int = wire.MULTI) -> byte
 
 
 def creates(paths: Sequence[bytes], flags: int = 0) -> list[bytes]:
-    """Multis that create the paths."""
+    """Encodes multis that create the paths."""
     records = [wire.buffer(path) + wire.buffer(b"") + ANYONE + wire.i32(flags) for path in paths]
     starts = range(0, len(records), CREATES_PER_MULTI)
     return [multi(wire.CREATE, records[start : start + CREATES_PER_MULTI]) for start in starts]
@@ -155,4 +155,4 @@ LOADS: dict[str, Callable[[int, int], None]] = {
     "watches are set, listed and closed": watch_list_and_close,
     "ephemerals are listed and closed": list_ephemerals_and_close,
 }
-"""Each takes the client port and the number of `PARENT`'s children."""
+"""The workloads by name. Each takes the client port and the number of `PARENT`'s children."""

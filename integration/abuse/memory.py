@@ -1,4 +1,4 @@
-"""Resident memory of a server process."""
+"""Measures the resident memory of a server process."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ RETURN_TIMEOUT_S = 60.0
 
 
 def resident_mib(server: ZooKeeperServer) -> float:
-    """Resident memory now, without the pages of mapped files: those the kernel takes back when it wants them."""
+    """Returns the server's resident memory, without mapped files, whose pages the kernel can reclaim."""
     memory = psutil.Process(server.child.pid).memory_info()
     return float(memory.rss - memory.shared) / MIB
 
 
 class PeakMemory:
-    """Watches resident memory while its `with` block runs; growth is counted from the start of the block."""
+    """Samples a server's resident memory during a `with` block, relative to the start of the block."""
 
     def __init__(self, server: ZooKeeperServer) -> None:
         self.server = server
@@ -34,16 +34,16 @@ class PeakMemory:
 
     @property
     def growth_mib(self) -> float:
-        """How much more there was at the worst moment."""
+        """The peak growth of resident memory."""
         return self.peak_mib - self.before_mib
 
     @property
     def kept_mib(self) -> float:
-        """How much more there is now."""
+        """The current growth of resident memory."""
         return resident_mib(self.server) - self.before_mib
 
     def wait_returned(self, kept_max_mib: float) -> None:
-        """Wait until no more than this is kept."""
+        """Waits until the growth has fallen to `kept_max_mib` or less."""
         wait_until(
             lambda: self.kept_mib <= kept_max_mib,
             RETURN_TIMEOUT_S,

@@ -1,7 +1,7 @@
-"""The other client: a process of its own that reads and writes one node and measures how long each answer takes.
+"""A well-behaved client in its own process, which reads and writes one znode and measures the latency.
 
-Started by `watch_over`; as a program, `python -m integration.abuse.probe PORT`, it works until its standard input ends
-and then prints one JSON line.
+`probing` starts it as `python -m integration.abuse.probe PORT`. It runs until its standard input is closed, and then
+prints one line of JSON.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from tests.waiting import wait_until
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PROBE_PATH = b"/zookeeper"
-"""A node that is always there, so that the probe leaves no trace in the tree."""
+"""A znode that always exists, so that the probe need not create one."""
 PAUSE_S = 0.003
 START_TIMEOUT_S = 60.0
 LATENCY_MAX_MS = 30_000.0
-"""The slowest answer allowed. The machine is busy with the abuse and with other suites."""
+"""The highest latency allowed. It is generous, because the abuse and other suites load the machine."""
 LATENCY_MEDIAN_MAX_MS = 300.0
 ANSWERS_FOR_A_MEDIAN = 100
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What the probe has seen."""
+    """The errors and latencies that the probe observed."""
 
     answers: int
     errors: list[str]
@@ -46,8 +46,8 @@ class Report:
 
 
 def measure(port: int) -> Report:
-    """Set and get in turns until standard input ends."""
-    taken: list[float] = []
+    """Alternates setData and getData until standard input is closed."""
+    latencies_ms: list[float] = []
     errors: list[str] = []
     with RawConnection(port) as connection:
         connection.open_session()
@@ -60,7 +60,7 @@ def measure(port: int) -> Report:
                 for frame in (set_data(number, PROBE_PATH, value), get_data(number, PROBE_PATH)):
                     start = time.perf_counter()
                     error, body = connection.call(frame)
-                    taken.append((time.perf_counter() - start) * 1000)
+                    latencies_ms.append((time.perf_counter() - start) * 1000)
                     if error:
                         errors.append(f"error {error} after {number} rounds")
                 if body[4 : 4 + len(value)] != value:
@@ -69,15 +69,21 @@ def measure(port: int) -> Report:
             errors.append(f"closed after {number} rounds")
         except TimeoutError:
             errors.append(f"no answer after {number} rounds")
-    taken.sort()
-    if not taken:
+    latencies_ms.sort()
+    if not latencies_ms:
         return Report(0, errors, 0.0, 0.0, 0.0)
-    return Report(len(taken), errors, taken[len(taken) // 2], taken[len(taken) * 99 // 100], taken[-1])
+    return Report(
+        len(latencies_ms),
+        errors,
+        latencies_ms[len(latencies_ms) // 2],
+        latencies_ms[len(latencies_ms) * 99 // 100],
+        latencies_ms[-1],
+    )
 
 
 @contextmanager
 def probing(port: int) -> Iterator[list[Report]]:
-    """Runs the other client beside the body. The list gets its report when the body has ended."""
+    """Runs the probe during a `with` block. The yielded list receives its report when the block ends."""
     reports: list[Report] = []
     process = subprocess.Popen(
         [sys.executable, "-m", "integration.abuse.probe", str(port)],
@@ -100,26 +106,26 @@ def probing(port: int) -> Iterator[list[Report]]:
 
 @contextmanager
 def watch_over(server: ZooKeeperServer) -> Iterator[None]:
-    """While the body runs another client is served without error or long wait; afterwards the server is well."""
+    """Checks that the probe is served without errors or long waits during the block, and the server's health after."""
     with probing(server.port) as reports:
         yield
     (report,) = reports
-    check_well(server)
+    check_healthy(server)
     if "ZKBRIDGE_ABUSE_REPORT" in os.environ:
         print(f"\nprobe: {report}", file=sys.stderr)
     assert not report.errors, f"another client noticed: {report}"
-    assert report.answers > 0, "the probe got no turn"
+    assert report.answers > 0, "the probe got no reply"
     assert report.max_ms < LATENCY_MAX_MS, f"another client waited: {report}"
     if report.answers >= ANSWERS_FOR_A_MEDIAN:
         assert report.median_ms < LATENCY_MEDIAN_MAX_MS, f"another client was slowed down: {report}"
 
 
-def check_well(server: ZooKeeperServer) -> None:
-    """The process lives, answers ruok, and has logged no error of its own."""
+def check_healthy(server: ZooKeeperServer) -> None:
+    """Checks that the server is running, answers ruok, and has logged no error."""
     assert server.child.is_running(), f"the server has died; log:\n{server.child.log_tail()}"
     wait_until(lambda: ask_four_letters(server.port, "ruok") == "imok", START_TIMEOUT_S, "ruok is answered")
     log = server.child.log_text()
-    if "org.apache.zookeeper" not in " ".join(server.child.command):  # ZooKeeper logs a trace for each bad packet
+    if "org.apache.zookeeper" not in " ".join(server.child.command):  # ZooKeeper logs a trace for each bad packet.
         for sign in ("Traceback", '"level": "error"', '"level": "critical"'):
             assert sign not in log, f"{sign} in the log:\n{log[max(0, log.index(sign) - 2000) :][:6000]}"
 

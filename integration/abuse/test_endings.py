@@ -1,4 +1,4 @@
-"""Every kind of bad input ends on the bridge as it ends on ZooKeeper 3.9."""
+"""Checks that zkbridge reacts to each kind of bad input as ZooKeeper 3.9 does."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from integration.abuse.cases import CASES, FAMILIES
 from integration.abuse.connection import RawConnection, request
-from integration.abuse.endings import CLOSE_TIMEOUT_S, KNOCK, differs, play
+from integration.abuse.endings import CLOSE_TIMEOUT_S, SENTINEL, differs, play
 from integration.abuse.probe import watch_over
 from integration.conformance.client import wire
 from integration.peers.servers import RealZooKeeper, ZooKeeperServer
@@ -21,8 +21,10 @@ KNOWN_DIFFERENCES = {
 
 
 @pytest.mark.parametrize("family", FAMILIES)
-def test_bad_input_ends_as_on_zookeeper(family: str, oracle: RealZooKeeper, abused: ZooKeeperServer) -> None:
-    """The same answers, error codes and closes, case by case, in one order on both servers; nobody else notices."""
+def test_bad_input_gets_the_same_reaction_as_on_zookeeper(
+    family: str, oracle: RealZooKeeper, abused: ZooKeeperServer
+) -> None:
+    """Compares replies, error codes and closes case by case, while the probe checks that other clients are served."""
     cases = [case for case in FAMILIES[family] if case.name not in KNOWN_DIFFERENCES]
 
     def play_all(port: int) -> list[list[str]]:
@@ -38,14 +40,12 @@ def test_bad_input_ends_as_on_zookeeper(family: str, oracle: RealZooKeeper, abus
     assert not differences, "\n".join(differences)
 
 
-def test_the_cases_reach_every_kind_of_ending() -> None:
-    """A list of cases that all ended alike would prove little; and each has a name of its own."""
+def test_there_are_over_500_cases_with_unique_names() -> None:
     assert len({case.name for case in CASES}) == len(CASES)
     assert len(CASES) > 500
 
 
-def test_half_a_frame_and_then_silence_ends_with_the_session(abused: ZooKeeperServer) -> None:
-    """No byte of a whole request arrives, so the session runs out and takes the connection with it."""
+def test_a_connection_that_stalls_within_a_frame_is_closed_when_its_session_expires(abused: ZooKeeperServer) -> None:
     with watch_over(abused), RawConnection(abused.port) as connection:
         connection.open_session(timeout_ms=4000)
         connection.send_bytes(b"\x00\x00\x10\x00half a frame")
@@ -53,8 +53,8 @@ def test_half_a_frame_and_then_silence_ends_with_the_session(abused: ZooKeeperSe
         assert not connection.is_open(CLOSE_TIMEOUT_S)
 
 
-def test_half_a_connect_request_and_then_silence_is_closed_in_time(abused: ZooKeeperServer) -> None:
-    """It has no session whose timeout could end it, so the one for connections without a session does."""
+def test_a_connection_that_stalls_within_its_connect_request_is_closed(abused: ZooKeeperServer) -> None:
+    """It has no session, so the timeout for sessionless connections applies."""
     with watch_over(abused), RawConnection(abused.port) as connection:
         connection.send_bytes(b"\x00\x00\x00\x2d\x00\x00")
         assert connection.is_open(1.0)
@@ -69,21 +69,23 @@ def test_half_a_connect_request_and_then_silence_is_closed_in_time(abused: ZooKe
     ],
     ids=["auth", "opcode"],
 )
-def test_who_goes_on_sending_behind_a_refusal_can_still_read_it(abused: ZooKeeperServer, refused: bytes) -> None:
-    """No reset meets what is under way: Java's client would lose the answer that it has not read, and come again."""
+def test_a_client_that_keeps_sending_after_a_refusal_can_still_read_the_refusal(
+    abused: ZooKeeperServer, refused: bytes
+) -> None:
+    """A TCP reset would make the Java client lose the unread reply and reconnect."""
     with RawConnection(abused.port) as connection:
         connection.open_session()
         connection.socket.sendall(refused)
         for _ in range(5):
             time.sleep(0.02)
-            connection.socket.sendall(KNOCK)
+            connection.socket.sendall(SENTINEL)
         reply = connection.read_frame()
         assert struct.unpack_from(">i", reply, 12)[0] in (-115, -6)
-        connection.socket.sendall(KNOCK)
+        connection.socket.sendall(SENTINEL)
         assert connection.socket.recv(1) == b""
 
 
-def test_who_is_refused_and_stays_is_closed_for_good(abused: ZooKeeperServer) -> None:
+def test_a_refused_client_that_keeps_its_socket_open_is_eventually_reset(abused: ZooKeeperServer) -> None:
     with RawConnection(abused.port) as connection:
         connection.open_session()
         connection.socket.sendall(request(1, 9999, b""))
@@ -92,4 +94,4 @@ def test_who_is_refused_and_stays_is_closed_for_good(abused: ZooKeeperServer) ->
         with pytest.raises((BrokenPipeError, ConnectionResetError)):
             for _ in range(3000):
                 time.sleep(0.02)
-                connection.socket.sendall(KNOCK)
+                connection.socket.sendall(SENTINEL)

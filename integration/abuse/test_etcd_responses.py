@@ -1,4 +1,4 @@
-"""Large etcd responses from processes whose memory is capped: they are refused or paced, and the server serves on."""
+"""Requests large etcd responses from servers with capped memory, which must refuse or throttle them and stay up."""
 
 import base64
 import json
@@ -36,7 +36,7 @@ JSON_ALL = {"key": base64.b64encode(b"k").decode(), "range_end": base64.b64encod
 
 
 def cap_memory(pid, extra_mib):
-    """RLIMIT_AS would collide with LMDB's map. Past RLIMIT_DATA an allocation fails."""
+    """Limits a process's growth with RLIMIT_DATA. RLIMIT_AS would also count LMDB's memory map."""
     limit = psutil.Process(pid).memory_info().data + extra_mib * MIB
     resource.prlimit(pid, resource.RLIMIT_DATA, (limit, limit))
 
@@ -50,7 +50,7 @@ def count_pairs(channel):
 
 
 def fill(channel):
-    """5 MB."""
+    """Writes 5 MB of values."""
     for number in range(PAIR_COUNT):
         call(channel, PUT, pb.PutRequest(key=b"k%02d" % number, value=bytes(100_000)))
 
@@ -67,13 +67,13 @@ def server(tmp_path):
 
 
 def ask_http(server, path, body=None):
-    """A POST of JSON, or a GET without a body."""
+    """Sends a POST with a JSON body, or a GET if there is no body."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     return opener.open(server.client_url + path, body and json.dumps(body).encode(), TIMEOUT_S)
 
 
 def send_unread(port, count, path=RANGE, request=ALL):
-    """Opens a connection, makes so many calls and reads nothing."""
+    """Opens a connection and starts `count` gRPC calls without reading any response."""
     encoder = Client(handshake=False)
     head = [(":method", "POST"), (":scheme", "http"), (":path", path), (":authority", "here")]
     frames = [PREFACE, encode_settings([])]
@@ -100,7 +100,7 @@ def test_128_ranges_over_5_mb_are_refused_with_the_default_limit(tmp_path):
         assert [len(op.response_range.kvs) for op in served.responses] == [0] + [PAIR_COUNT] * 10
 
 
-def test_the_gateway_refuses_such_a_transaction_too(server):
+def test_the_gateway_refuses_a_transaction_whose_response_is_too_large(server):
     with pytest.raises(urllib.error.HTTPError) as refusal:
         ask_http(server, "/v3/kv/txn", {"success": [{"request_range": JSON_ALL}] * 128})
     assert (refusal.value.code, json.load(refusal.value)["message"]) == (429, ResponseTooLarge.text)
@@ -165,7 +165,7 @@ def test_gateway_clients_that_do_not_read_hold_bounded_memory(server):
         assert count_pairs(channel) == PAIR_COUNT
 
 
-def test_the_proxy_passes_the_refusal_on_and_paces_a_client_that_does_not_read(server):
+def test_the_proxy_forwards_the_refusal_and_throttles_a_client_that_does_not_read(server):
     port = free_port()
     command = [*our_python(), "-m", "etcdcore", "grpc-proxy", "start", f"--endpoints={server.address}"]
     command += [f"--listen-addr=127.0.0.1:{port}", f"--data-dir={server.folder / 'proxy'}"]

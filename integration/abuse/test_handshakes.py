@@ -1,4 +1,4 @@
-"""Who holds up or spoils a handshake of TLS costs little and is cut; others come in meanwhile."""
+"""Checks that stalled or malformed TLS handshakes cost little memory, are disconnected, and lock no client out."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from integration.peers.tls import Stores
 from tests.waiting import wait_until
 
 HANDSHAKES_MAX: Final = 300
-CROWD: Final = 600
+STALLED_COUNT: Final = 600
 GROWTH_MAX_MIB: Final = 100
 HALF_A_HELLO: Final = bytes.fromhex("160301020001000200")
-"""A record of 512 bytes of which nine come."""
-PATIENCE_S: Final = 60
+"""The first nine bytes of a TLS record that announces 512."""
+TIMEOUT_S: Final = 60
 
 
 class SecureBridge(Bridge):
-    """With a port for TLS, which has little patience."""
+    """A server with a TLS port, a short handshake timeout and a limit on concurrent handshakes."""
 
     def __init__(self, folder: Path) -> None:
         self.stores: Final = Stores(folder / "certificates")
@@ -36,13 +36,13 @@ class SecureBridge(Bridge):
         }
         super().__init__(folder, {**self.stores.settings(self.secure_port), **limits})
 
-    def figure(self, name: str) -> int:
-        """One of mntr's."""
+    def metric(self, name: str) -> int:
+        """Returns one integer value from mntr."""
         lines = dict(line.split("\t") for line in ask_four_letters(self.port, "mntr").splitlines())
         return int(lines[f"zk_{name}"])
 
     def client(self) -> RawClient:
-        """A good one, with a session."""
+        """Connects with a valid certificate and opens a session."""
         client = RawClient(self.secure_port, tls=self.stores.context(self.stores.client))
         client.connect()
         return client
@@ -50,15 +50,15 @@ class SecureBridge(Bridge):
 
 @pytest.fixture(scope="module")
 def bridge(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureBridge]:
-    """ZooKeeper itself bounds none of this unless it is told to."""
+    """Only zkbridge is tested, because ZooKeeper has no such limits by default."""
     with SecureBridge(tmp_path_factory.mktemp("handshakes")) as started:
         yield started
 
 
-@pytest.mark.parametrize("said", [b"", HALF_A_HELLO, b"srvr", b"\x16" * 5000, bytes(500)], ids=repr)
-def test_silence_half_a_hello_and_garbage_end_with_a_close(bridge: SecureBridge, said: bytes) -> None:
-    with socket.create_connection(("127.0.0.1", bridge.secure_port), timeout=PATIENCE_S) as connection:
-        connection.sendall(said)
+@pytest.mark.parametrize("sent", [b"", HALF_A_HELLO, b"srvr", b"\x16" * 5000, bytes(500)], ids=repr)
+def test_silence_half_a_hello_and_garbage_end_with_a_close(bridge: SecureBridge, sent: bytes) -> None:
+    with socket.create_connection(("127.0.0.1", bridge.secure_port), timeout=TIMEOUT_S) as connection:
+        connection.sendall(sent)
         try:
             while connection.recv(4096):
                 pass
@@ -67,20 +67,22 @@ def test_silence_half_a_hello_and_garbage_end_with_a_close(bridge: SecureBridge,
     assert bridge.client().exists("/")
 
 
-def test_a_crowd_that_never_finishes_is_bounded_and_good_clients_come_in_behind_it(bridge: SecureBridge) -> None:
-    failed = bridge.figure("unsuccessful_handshake")
-    crowd = []
+def test_many_stalled_handshakes_are_bounded_and_valid_clients_connect_afterwards(bridge: SecureBridge) -> None:
+    failed = bridge.metric("unsuccessful_handshake")
+    stalled = []
     with PeakMemory(bridge) as memory:
-        for number in range(CROWD):
-            connection = socket.create_connection(("127.0.0.1", bridge.secure_port), timeout=PATIENCE_S)
+        for number in range(STALLED_COUNT):
+            connection = socket.create_connection(("127.0.0.1", bridge.secure_port), timeout=TIMEOUT_S)
             if number % 2:
                 connection.sendall(HALF_A_HELLO)
-            crowd.append(connection)
-        assert bridge.figure("outstanding_tls_handshake") <= HANDSHAKES_MAX
-        wait_until(lambda: bridge.figure("outstanding_tls_handshake") == 0, PATIENCE_S, "the crowd is gone")
+            stalled.append(connection)
+        assert bridge.metric("outstanding_tls_handshake") <= HANDSHAKES_MAX
+        wait_until(
+            lambda: bridge.metric("outstanding_tls_handshake") == 0, TIMEOUT_S, "the stalled handshakes are closed"
+        )
     assert bridge.client().exists("/")
     assert memory.growth_mib < GROWTH_MAX_MIB
-    assert bridge.figure("tls_handshake_exceeded") > 0
-    assert bridge.figure("unsuccessful_handshake") > failed
-    for connection in crowd:
+    assert bridge.metric("tls_handshake_exceeded") > 0
+    assert bridge.metric("unsuccessful_handshake") > failed
+    for connection in stalled:
         connection.close()

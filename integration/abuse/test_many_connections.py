@@ -1,4 +1,4 @@
-"""Many connections at once: that never speak, that only announce, that dribble, and more of them than descriptors."""
+"""Opens many connections at once: silent ones, stalled ones, slow ones, and more than the server has descriptors."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from tests.waiting import wait_until
 SILENT_COUNT = 10_000
 DESCRIPTORS_SPARE = 300
 ANNOUNCING_COUNT = 2_000
-DRIBBLING_COUNT = 200
+SLOW_COUNT = 200
 CLOSED_WITHIN_S = 30.0
 DESCRIPTOR_LIMIT = 300
 ACCEPT_PAUSE_EVERY = 100
 
 
 @contextmanager
-def crowd(port: int, count: int, first_bytes: bytes = b"") -> Iterator[list[socket.socket]]:
-    """So many open connections, each of which has sent the same few bytes."""
+def open_connections(port: int, count: int, first_bytes: bytes = b"") -> Iterator[list[socket.socket]]:
+    """Opens `count` connections and sends `first_bytes` on each."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if hard < count + DESCRIPTORS_SPARE:
         refuse(f"{count} connections need as many descriptors; the hard limit is {hard}")
@@ -59,7 +59,7 @@ def crowd(port: int, count: int, first_bytes: bytes = b"") -> Iterator[list[sock
 
 
 def wait_all_closed(connections: list[socket.socket], timeout_s: float) -> None:
-    """Wait until the server has closed each of them."""
+    """Waits until the server has closed all the connections."""
     poll = select.poll()
     waiting = {connection.fileno(): connection for connection in connections}
     for number in waiting:
@@ -77,47 +77,46 @@ def wait_all_closed(connections: list[socket.socket], timeout_s: float) -> None:
 
 
 def descriptor_count(server: ZooKeeperServer) -> int:
-    """Descriptors that the server has open."""
     return int(psutil.Process(server.child.pid).num_fds())
 
 
-def test_ten_thousand_connections_that_never_speak_are_closed_after_a_time(abused: ZooKeeperServer) -> None:
-    """nio.sessionlessCnxnTimeout ends them, others are served meanwhile, descriptors and memory come back."""
+def test_ten_thousand_silent_connections_are_closed_after_the_sessionless_timeout(abused: ZooKeeperServer) -> None:
+    """Other clients are served meanwhile, and the descriptors and memory are released."""
     before = descriptor_count(abused)
     with watch_over(abused), PeakMemory(abused) as memory:
-        with crowd(abused.port, SILENT_COUNT) as connections:
+        with open_connections(abused.port, SILENT_COUNT) as connections:
             wait_all_closed(connections, SESSIONLESS_TIMEOUT_MS / 1000 + CLOSED_WITHIN_S)
-        wait_until(lambda: descriptor_count(abused) <= before + 20, CLOSED_WITHIN_S, "the descriptors come back")
+        wait_until(lambda: descriptor_count(abused) <= before + 20, CLOSED_WITHIN_S, "the descriptors are released")
     assert memory.growth_mib < 200, f"{memory.growth_mib:.0f} MiB for {SILENT_COUNT} silent connections"
     memory.wait_returned(100)
 
 
 @pytest.mark.parametrize("has_session", [False, True], ids=["before-a-session", "in-a-session"])
 def test_announced_lengths_take_no_memory(abused: ZooKeeperServer, has_session: bool) -> None:
-    """A length is only a promise: the greatest allowed one, from two thousand connections, comes to 2 GB."""
+    """Two thousand connections each announce the largest allowed frame, 2 GB in total."""
     start = wire.connect_request(0, 30_000, 0, bytes(16)) if has_session else b""
     first_bytes = start + wire.i32(0xFFFFF) + b"begun"
     with (
         watch_over(abused),
         PeakMemory(abused) as memory,
-        crowd(abused.port, ANNOUNCING_COUNT, first_bytes) as connections,
+        open_connections(abused.port, ANNOUNCING_COUNT, first_bytes) as connections,
     ):
         if has_session:
             for connection in connections:
                 assert len(connection.recv(41)) == 41
         time.sleep(0.5)
-    if "org.apache.zookeeper" not in " ".join(abused.child.command):  # ZooKeeper does believe it
+    if "org.apache.zookeeper" not in " ".join(abused.child.command):  # ZooKeeper allocates the announced size.
         assert memory.growth_mib < 100, f"{memory.growth_mib:.0f} MiB for {ANNOUNCING_COUNT} announced frames"
 
 
 def test_requests_that_come_byte_by_byte_are_answered(abused: ZooKeeperServer) -> None:
-    """Two hundred connections, each a byte at a time, all at once: slow, but good requests."""
+    """Two hundred connections send a valid request concurrently."""
     request = get_data(5, b"/none")
     with watch_over(abused):
         connections = []
-        for _ in range(DRIBBLING_COUNT):
+        for _ in range(SLOW_COUNT):
             connections.append(RawConnection(abused.port))
-            connections[-1].open_session()  # at once: who is silent for three seconds is closed
+            connections[-1].open_session()  # A connection without a session is closed after three seconds.
         for number in range(len(request)):
             for connection in connections:
                 connection.send_bytes(request[number : number + 1])
@@ -127,28 +126,28 @@ def test_requests_that_come_byte_by_byte_are_answered(abused: ZooKeeperServer) -
             connection.socket.close()
 
 
-class NarrowServer:
-    """Makes a server's process start with few descriptors."""
+class DescriptorLimit:
+    """Lowers the descriptor limit of a server's process."""
 
     @staticmethod
-    def narrow(server: ZooKeeperServer) -> None:
-        """Before its start."""
+    def apply(server: ZooKeeperServer) -> None:
+        """Wraps the server's command in `ulimit`. Call it before the server starts."""
         child = server.child
         command = ["sh", "-c", f'ulimit -n {DESCRIPTOR_LIMIT}; exec "$@"', "sh", *child.command]
         server.child = ChildProcess(command, child.log_path, child.environment)
 
 
 def test_beyond_its_descriptors_the_server_refuses_and_recovers(tmp_path: Path) -> None:
-    """Twice as many connections as descriptors: who is in goes on; when the crowd has gone, new clients get in."""
-    server = target_class()(tmp_path / "narrow", SETTINGS)
-    NarrowServer.narrow(server)
+    """With twice as many connections as descriptors, existing clients are served. New ones connect afterwards."""
+    server = target_class()(tmp_path / "server", SETTINGS)
+    DescriptorLimit.apply(server)
     with server, RawConnection(server.port) as inside, watch_over(server):
         inside.open_session()
-        with crowd(server.port, 2 * DESCRIPTOR_LIMIT):
+        with open_connections(server.port, 2 * DESCRIPTOR_LIMIT):
             for _ in range(20):
                 assert inside.call(get_data(1, b"/none"))[0] == -101
                 time.sleep(0.1)
-        wait_until(lambda: descriptor_count(server) < DESCRIPTOR_LIMIT // 2, CLOSED_WITHIN_S, "the crowd is gone")
+        wait_until(lambda: descriptor_count(server) < DESCRIPTOR_LIMIT // 2, CLOSED_WITHIN_S, "the excess is closed")
         with RawConnection(server.port) as late:
             late.open_session()
         assert server.child.log_path.stat().st_size < 2_000_000, "the refusals flood the log"

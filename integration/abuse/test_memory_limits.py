@@ -1,4 +1,4 @@
-"""Clients that ask for more than they take: memory stays bounded, and the others are served."""
+"""Checks that memory stays bounded, and other clients are served, when a client requests more than it reads."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ KEPT_MAX_MIB = 200
 
 @pytest.fixture(autouse=True)
 def only_ours(abused: ZooKeeperServer) -> None:
-    """ZooKeeper itself keeps every unread answer until its heap is full: these bounds are the bridge's own promise."""
+    """Skips the test on ZooKeeper, which buffers unread replies until its heap is full."""
     if not isinstance(abused, Bridge):
         pytest.skip("ZooKeeper does not promise this")
 
 
-def send_what_is_taken(connection: RawConnection, data: bytes, patience_s: float) -> int:
-    """Send until nothing was taken for a while; how many bytes the server's side took."""
-    connection.socket.settimeout(patience_s)
+def send_until_blocked(connection: RawConnection, data: bytes, timeout_s: float) -> int:
+    """Sends until the socket blocks for `timeout_s` or is closed. Returns the number of bytes sent."""
+    connection.socket.settimeout(timeout_s)
     sent = 0
     try:
         while sent < len(data):
@@ -47,27 +47,26 @@ def send_what_is_taken(connection: RawConnection, data: bytes, patience_s: float
 
 
 def make_big(port: int) -> None:
-    """A node of a megabyte, if it is not there."""
+    """Ensures that `BIG_PATH` exists and holds a megabyte."""
     with RawConnection(port) as maker:
         maker.open_session()
         assert maker.call(create(1, BIG_PATH))[0] in (0, -110)
         assert maker.call(set_data(2, BIG_PATH, b"b" * BIG_BYTES))[0] == 0
 
 
-def test_a_client_that_never_reads_its_answers_is_not_read_either(abused: ZooKeeperServer) -> None:
-    """Twenty thousand reads of a megabyte, no byte of the answers taken: 20 GB, of which a few MB may exist."""
+def test_the_server_stops_reading_from_a_client_that_never_reads_its_replies(abused: ZooKeeperServer) -> None:
+    """The client requests 20,000 reads of a megabyte each, 20 GB in total."""
     make_big(abused.port)
     with watch_over(abused), PeakMemory(abused) as memory:
         with RawConnection(abused.port, SMALL_BUFFER) as greedy:
             greedy.open_session()
-            send_what_is_taken(greedy, get_data(1, BIG_PATH) * REQUESTS_UNREAD, 1.0)
+            send_until_blocked(greedy, get_data(1, BIG_PATH) * REQUESTS_UNREAD, 1.0)
             time.sleep(0.5)
         memory.wait_returned(KEPT_MAX_MIB)
     assert memory.growth_mib < GROWTH_MAX_MIB, f"{memory.growth_mib:.0f} MiB for one client that does not read"
 
 
-def test_answers_behind_a_full_socket_all_come_when_they_are_read(abused: ZooKeeperServer) -> None:
-    """Not reading for a while is no crime: every answer comes, in order."""
+def test_a_slow_reader_receives_all_replies_in_order(abused: ZooKeeperServer) -> None:
     make_big(abused.port)
     count = 200
     with watch_over(abused), RawConnection(abused.port, SMALL_BUFFER) as slow:
@@ -82,25 +81,25 @@ def test_answers_behind_a_full_socket_all_come_when_they_are_read(abused: ZooKee
 
 
 def test_pipelined_writes_without_reading_are_bounded_too(abused: ZooKeeperServer) -> None:
-    """Sixty megabytes of writes in one go, answers unread: taken as fast as they are done, not all at once."""
+    """The client pipelines 60 MB of writes. The server must read them only as fast as it processes them."""
     frame = request(1, wire.SET_DATA, wire.buffer(b"/") + wire.buffer(b"w" * 60_000) + wire.i32(7_777_777))
     with watch_over(abused), PeakMemory(abused) as memory:
         with RawConnection(abused.port, SMALL_BUFFER) as greedy:
             greedy.open_session()
-            send_what_is_taken(greedy, frame * 1000, 2.0)
+            send_until_blocked(greedy, frame * 1000, 2.0)
         memory.wait_returned(KEPT_MAX_MIB)
     assert memory.growth_mib < GROWTH_MAX_MIB, f"{memory.growth_mib:.0f} MiB for one client that does not read"
 
 
-def test_a_client_that_never_reads_its_events_is_cut(abused: ZooKeeperServer) -> None:
-    """A persistent watch, 200 MB of events, none read: the connection ends, the server goes on."""
+def test_a_client_that_never_reads_its_events_is_disconnected(abused: ZooKeeperServer) -> None:
+    """A persistent watch produces 200 MB of events."""
     path = b"/" + b"n" * LONG_NAME_BYTES
     with watch_over(abused), PeakMemory(abused) as memory:
-        with RawConnection(abused.port, SMALL_BUFFER) as deaf, RawConnection(abused.port) as busy:
+        with RawConnection(abused.port, SMALL_BUFFER) as watcher, RawConnection(abused.port) as busy:
             busy.open_session()
             assert busy.call(create(1, path))[0] == 0
-            deaf.open_session()
-            deaf.send_bytes(request(1, wire.ADD_WATCH, wire.buffer(path) + wire.i32(0)))
+            watcher.open_session()
+            watcher.send_bytes(request(1, wire.ADD_WATCH, wire.buffer(path) + wire.i32(0)))
             small_write = request(2, wire.SET_DATA, wire.buffer(path) + wire.buffer(b"x") + wire.i32(-1))
             for _ in range(EVENTS // 20):
                 busy.send_bytes(small_write * 20)
@@ -109,14 +108,14 @@ def test_a_client_that_never_reads_its_events_is_cut(abused: ZooKeeperServer) ->
             assert busy.call(request(3, wire.DELETE, wire.buffer(path) + wire.i32(-1)))[0] == 0
             with pytest.raises(Closed):
                 while True:
-                    deaf.fill()
-                    deaf.received.clear()
+                    watcher.fill()
+                    watcher.received.clear()
         memory.wait_returned(KEPT_MAX_MIB)
     assert memory.growth_mib < GROWTH_MAX_MIB, f"{memory.growth_mib:.0f} MiB for one client that does not read"
 
 
-def test_one_multi_read_cannot_ask_for_more_than_the_server_has(abused: ZooKeeperServer) -> None:
-    """Ten thousand reads of a megabyte in one frame, 10 GB of answer: refused or cut, not tried."""
+def test_a_multi_read_with_a_huge_reply_is_refused(abused: ZooKeeperServer) -> None:
+    """One frame requests 10,000 reads of a megabyte each. The server may return an error or disconnect."""
     make_big(abused.port)
     operation = wire.multi_header(wire.GET_DATA, False, -1) + wire.buffer(BIG_PATH) + wire.flag(False)
     body = operation * MULTI_READS + wire.multi_header(-1, True, -1)
@@ -128,8 +127,8 @@ def test_one_multi_read_cannot_ask_for_more_than_the_server_has(abused: ZooKeepe
     assert memory.growth_mib < GROWTH_MAX_MIB, f"{memory.growth_mib:.0f} MiB for one multiRead"
 
 
-def test_vectors_of_nothing_cost_no_more_than_their_frame(abused: ZooKeeperServer) -> None:
-    """A megabyte of empty strings as watches and as ACLs: what is made of it stays small beside the frame."""
+def test_vectors_of_empty_strings_take_memory_in_proportion_to_their_frame(abused: ZooKeeperServer) -> None:
+    """The requests carry a megabyte of empty watch paths and of empty ACL entries."""
     paths = wire.i64(0) + wire.vector([wire.buffer(b"")] * 200_000) + wire.i32(0) * 2
     acl = wire.vector([wire.i32(31) + wire.i32(-1) * 2] * 80_000)
     with watch_over(abused), PeakMemory(abused) as memory:

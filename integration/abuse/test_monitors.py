@@ -1,4 +1,4 @@
-"""Monitors that ask for everything: clients are served meanwhile, and the answer is whole."""
+"""Requests very large listings from the AdminServer, which must be complete and must not block clients."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ from integration.conformance.monitoring.monitored import SESSION_TIMEOUT_MS, Mon
 from integration.peers.servers import Bridge
 
 WATCHES = 60_000
-WATCHES_A_REQUEST = 20_000
-"""So that a request stays below jute.maxbuffer."""
-PATIENCE_S = 60.0
+WATCHES_PER_REQUEST = 20_000
+"""The number of paths in one setWatches, chosen to stay below jute.maxbuffer."""
+TIMEOUT_S = 60.0
 
 
 @pytest.fixture(scope="module")
 def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Monitored]:
-    """A bridge with a client that watches very many paths."""
+    """A zkbridge server with one client that watches `WATCHES` paths."""
     server = monitored(Bridge, tmp_path_factory.mktemp("monitors") / "server", with_metrics=True)
     with server.server:
         client = RawClient(server.server.port)
         client.connect(timeout_ms=SESSION_TIMEOUT_MS)
-        for first in range(0, WATCHES, WATCHES_A_REQUEST):
-            paths = [wire.buffer(b"/watched/path/%d" % number) for number in range(first, first + WATCHES_A_REQUEST)]
+        for first in range(0, WATCHES, WATCHES_PER_REQUEST):
+            paths = [wire.buffer(b"/watched/path/%d" % number) for number in range(first, first + WATCHES_PER_REQUEST)]
             lists = wire.vector([]) + wire.vector(paths) + wire.vector([])
             client.call(wire.SET_WATCHES, wire.i64(client.last_zxid) + lists)
         server.clients.append(client)
@@ -37,8 +37,8 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Monitored]:
         client.drop()
 
 
-def test_a_listing_of_all_watches_is_whole_and_holds_nobody_up(watched: Monitored) -> None:
-    """Asked for by several at once, while a client pings: its answers come between the steps."""
+def test_a_listing_of_all_watches_is_complete_and_does_not_block_clients(watched: Monitored) -> None:
+    """Three listings run at once, and a client's pings are answered between their slices."""
     answers: list[int] = []
 
     def ask_for_all() -> None:
@@ -53,7 +53,7 @@ def test_a_listing_of_all_watches_is_whole_and_holds_nobody_up(watched: Monitore
         watched.clients[0].call(wire.PING, xid=wire.XID_PING)
         pings += 1
     assert answers == [WATCHES] * len(monitors)
-    # Made in one go, each listing would have answered no ping at all.
+    # A listing that was built in one piece would let no ping through.
     assert pings > 50
 
 
@@ -64,15 +64,15 @@ def test_all_listings_of_the_watches_agree(watched: Monitored) -> None:
     assert watched.mntr()["watch_count"] == str(WATCHES)
 
 
-def test_who_asks_and_does_not_read_costs_nothing(watched: Monitored) -> None:
-    """Its answer is made no further than its socket takes it."""
+def test_monitors_that_do_not_read_their_response_do_not_block_the_server(watched: Monitored) -> None:
+    """The server builds a response only as fast as the socket accepts it."""
     lazy: list[socket.socket] = []
     for _ in range(10):
-        conn = socket.create_connection(("127.0.0.1", watched.admin_port), timeout=PATIENCE_S)
+        conn = socket.create_connection(("127.0.0.1", watched.admin_port), timeout=TIMEOUT_S)
         conn.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         conn.sendall(b"GET /commands/watches HTTP/1.1\r\nHost: h\r\n\r\n")
         lazy.append(conn)
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     for _ in range(20):
         watched.clients[0].call(wire.PING, xid=wire.XID_PING)
         assert watched.command("ruok")["error"] is None

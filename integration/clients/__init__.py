@@ -1,1 +1,1 @@
-"""Unchanged clients on the server under test: zkCli, kazoo's own suite, kazoo's recipes."""
+"""Runs unmodified ZooKeeper clients (kazoo, Java, Curator, C, Go) and their own test suites against zkbridge."""

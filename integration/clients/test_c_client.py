@@ -1,8 +1,8 @@
-"""The tests that ZooKeeper's C client has for running servers, on an ensemble of three.
+"""Runs the server tests of ZooKeeper's C client on an ensemble of three.
 
-All of them run with ZKBRIDGE_WHOLE_SUITES=1, but for the class TestReconfigServer: it wants the first configuration of
-an ensemble to have the version 100000000, a zxid of ZooKeeper's first leader, and ours are revisions. Others
-reconfigure ours: kazoo's and go-zookeeper's suites, and zkCli.
+ZKBRIDGE_WHOLE_SUITES=1 runs all classes except TestReconfigServer. That class expects the first configuration to have
+version 100000000, a zxid of ZooKeeper's first leader, while our versions are revisions. The suites of kazoo and
+go-zookeeper and a zkCli test cover reconfig instead.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from integration.peers.client_suites.suite_servers import is_full_run, suite_ser
 
 TIMEOUT_S = 900
 SHORT = {"Zookeeper_multi": 13}
-"""How many tests each class has."""
+"""The test classes of the short run, with the number of tests in each."""
 OTHERS = {"Zookeeper_simpleSystem": 25, "Zookeeper_clientretry": 1, "Zookeeper_readOnly": 1}
 
 

@@ -1,7 +1,7 @@
-"""Curator's own tests on an ensemble of three.
+"""Runs Curator's own tests on an ensemble of three.
 
-Each test starts at another member, and goes on at the next when it restarts its server. OTHERS run with
-ZKBRIDGE_WHOLE_SUITES=1, but for LEFT_OUT, which says why of each.
+Each test starts on a different member, and moves to the next when it restarts its server.
+ZKBRIDGE_WHOLE_SUITES=1 adds OTHERS. LEFT_OUT lists the excluded tests with their reasons.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ SHORT = (
     "framework.recipes.barriers.TestDistributedBarrier",
     "framework.recipes.barriers.TestDistributedDoubleBarrier",
 )
-"""The short form of the suite."""
+"""The test classes of the short run."""
 OTHERS = (
     "TestRetryLoop",
     "TestSessionFailRetryLoop",
@@ -39,7 +39,7 @@ OTHERS = (
     "framework.recipes.leader.TestLeaderSelector",
 )
 LEFT_OUT = {
-    "TestLeaderSelector.testLeaderNodeDeleteOnInterrupt": "looks into an empty container, which is reaped at once here"
+    "TestLeaderSelector.testLeaderNodeDeleteOnInterrupt": "reads an empty container, which is reaped at once here"
 }
 TESTS_MIN = 40
 TIMEOUT_S = 3000

@@ -18,10 +18,10 @@ ROUNDS_AFTER = 5
 """Each client completes this many rounds after the leader is killed."""
 
 
-def test_locks_elections_and_queues_outlive_their_leader(tmp_path: Path) -> None:
-    """Who holds the lock or leads is alone, and each item of the queue is taken once, while the leader is killed.
+def test_locks_elections_and_queues_survive_a_killed_leader(tmp_path: Path) -> None:
+    """The lock and the election have one holder at a time, in order, and each queue item is taken once, in order.
 
-    Holders and items come in their order. Clients of the other servers notice nothing but the time that it takes.
+    The clients are connected to the surviving servers and notice only a delay.
     """
     with Quorum(OurMember, tmp_path) as quorum:
         leader = quorum.leader()
@@ -36,7 +36,7 @@ def test_locks_elections_and_queues_outlive_their_leader(tmp_path: Path) -> None
         holders: dict[str, list[str]] = {"lock": [], "election": []}
         killed = threading.Event()
 
-        def alone(what: str, lock: Lock) -> None:
+        def hold(what: str, lock: Lock) -> None:
             inside.append(what)
             time.sleep(0.002)
             assert inside.count(what) == 1, f"two at once: {what}"
@@ -45,15 +45,15 @@ def test_locks_elections_and_queues_outlive_their_leader(tmp_path: Path) -> None
 
         def work(client: KazooClient) -> None:
             queue = client.LockingQueue("/queue")
-            history.put(queue.put)  # So there are always several items to choose from.
+            history.put(queue.put)  # This extra item ensures that the queue has several to choose from.
             after = 0
             while after < ROUNDS_AFTER:
                 after += killed.is_set()
                 lock = client.Lock("/lock")
                 with lock:
-                    alone("lock", lock)
+                    hold("lock", lock)
                 election = client.Election("/election")
-                election.run(alone, "election", election.lock)
+                election.run(hold, "election", election.lock)
                 history.put(queue.put)
                 history.take(queue.get)
                 assert queue.consume()
@@ -75,6 +75,6 @@ def test_locks_elections_and_queues_outlive_their_leader(tmp_path: Path) -> None
             for client in clients:
                 client.stop()
                 client.close()
-        for what, turns in holders.items():
-            check_turns(what, turns)
-            assert len(turns) >= ROUNDS_AFTER * len(clients)
+        for what, order in holders.items():
+            check_turns(what, order)
+            assert len(order) >= ROUNDS_AFTER * len(clients)

@@ -1,6 +1,7 @@
-"""go-zookeeper's own suite: its clusters are members of ours, and its single servers an ensemble of three.
+"""Runs go-zookeeper's own test suite. Its clusters consist of zkbridge servers, and an ensemble of three replaces each
+of its single servers.
 
-With ZKBRIDGE_WHOLE_SUITES=1 all of it runs.
+ZKBRIDGE_WHOLE_SUITES=1 adds the tests in LONG.
 """
 
 from __future__ import annotations
@@ -23,17 +24,17 @@ LONG = {
     "TestIntegration_SetWatchers": "2,000 writes while a client is away whose session lasts 15 s",
     "TestIntegration_DNSHostProviderReconnect": "starts three more members for what ClientClusterFailover shows",
     "TestIntegration_RecurringReAuthHang": "the same",
-    "TestIntegration_Reconfig": "may remove its own server and go on there, but a removed server of ours ends",
+    "TestIntegration_Reconfig": "may remove its own server and keep using it, but a removed zkbridge server exits",
 }
-"""Left out of the short form, each with its reason."""
+"""The tests that the short run skips, with the reason for each."""
 REMOVED_SERVER_ENDED = "zk_test.go:448: failed to reconfig cluster zk: connection closed"
-"""How TestIntegration_Reconfig fails if its client, which picks a server at random, is on the removed one."""
+"""The failure of TestIntegration_Reconfig when its client has randomly picked the server that it removes."""
 TESTS_MIN = 30
 TIMEOUT_S = 1200
 
 
 def binary() -> Path:
-    """The suite as a program."""
+    """Builds the suite's test binary and returns its path."""
     replaced = {PACKAGE: {"server_help_test.go": MODULE / "cluster.go.overlay"}}
     return golang.build_test(MODULE, PACKAGE, replaced)
 
@@ -43,12 +44,12 @@ def test_the_suite_of_go_zookeeper_passes(tmp_path: Path) -> None:
     flags = [] if is_full_run() else [f"-test.skip=^({'|'.join(LONG)})$"]
     with suite_servers(tmp_path) as servers:
         # Without the version the suite leaves out its tests of reconfig.
-        told = {"ZOOKEEPER_BIN_PATH": str(servers.script.parent), "ZK_VERSION": ZOOKEEPER_VERSION}
-        found = go_tests.run(binary(), {**servers.environment, **told}, TIMEOUT_S, *flags)
-    (tmp_path / "said").write_text(found.output)
+        variables = {"ZOOKEEPER_BIN_PATH": str(servers.script.parent), "ZK_VERSION": ZOOKEEPER_VERSION}
+        found = go_tests.run(binary(), {**servers.environment, **variables}, TIMEOUT_S, *flags)
+    (tmp_path / "output").write_text(found.output)
     is_known_failure = found.named("FAIL") == {"TestIntegration_Reconfig"} and REMOVED_SERVER_ENDED in found.output
     if not is_known_failure:
         found.check_all_pass()
     assert len(found.named("PASS")) >= TESTS_MIN and not found.named("SKIP")
     if is_known_failure:
-        pytest.xfail("a removed server of ours ends, where ZooKeeper's serves on; all other tests passed")
+        pytest.xfail("a removed zkbridge server exits, while ZooKeeper keeps serving; all other tests passed")

@@ -1,4 +1,4 @@
-"""kazoo's recipes used for real, across restarts of the server: sessions, locks and caches live through them."""
+"""Checks that kazoo's recipes keep their sessions, locks and caches across restarts of the server."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def zookeeper(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ZooKeeperSer
 
 @pytest.fixture
 def connect(zookeeper: ZooKeeperServer, request: pytest.FixtureRequest) -> Iterator[Open]:
-    """Opens clients below a chroot of the test's own, and closes them."""
+    """A factory of clients with a chroot for this test. They are closed after the test."""
     chroot = "/" + request.node.name.replace("[", "-").replace("]", "")
     clients: list[Client] = []
     maker = KazooClient(zookeeper.address, timeout=20)
@@ -58,7 +58,7 @@ def connect(zookeeper: ZooKeeperServer, request: pytest.FixtureRequest) -> Itera
 
 
 def restart(zookeeper: ZooKeeperServer, *clients: Client) -> None:
-    """Restart the server, and see every client go on with the session it had."""
+    """Restarts the server and checks that every client resumes its session."""
     before = [client.client_id for client in clients]
     zookeeper.restart()
     for client in clients:
@@ -72,20 +72,20 @@ def _is_connected(client: Client) -> bool:
 
 
 def in_thread(work: Callable[[], object]) -> threading.Thread:
-    """Run something beside the test."""
+    """Runs `work` in a daemon thread."""
     thread = threading.Thread(target=work, daemon=True)
     thread.start()
     return thread
 
 
 def signal_after(work: Callable[[], object], finished: threading.Event) -> threading.Thread:
-    """Run something beside the test, and tell when it is through."""
+    """Runs `work` in a daemon thread and then sets `finished`."""
 
-    def work_and_tell() -> None:
+    def work_and_signal() -> None:
         work()
         finished.set()
 
-    return in_thread(work_and_tell)
+    return in_thread(work_and_signal)
 
 
 def test_a_lock_is_held_across_a_restart_and_then_passes_on(zookeeper: ZooKeeperServer, connect: Open) -> None:
@@ -106,8 +106,8 @@ def test_a_lock_is_held_across_a_restart_and_then_passes_on(zookeeper: ZooKeeper
     waiting.release()
 
 
-def test_a_lock_waited_for_across_a_restart_is_got(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """The waiter's place in the queue is kept while the server is away."""
+def test_a_waiter_acquires_the_lock_after_a_restart(zookeeper: ZooKeeperServer, connect: Open) -> None:
+    """The waiter keeps its position in the queue while the server is down."""
     first, second = connect(), connect()
     lock, waiting = first.Lock("/lock", "first"), second.Lock("/lock", "second")
     assert lock.acquire(timeout=WAIT_S)
@@ -121,8 +121,7 @@ def test_a_lock_waited_for_across_a_restart_is_got(zookeeper: ZooKeeperServer, c
     waiting.release()
 
 
-def test_readers_share_a_lock_that_a_writer_has_alone(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """ReadLock and WriteLock."""
+def test_read_locks_are_shared_and_a_write_lock_is_exclusive(zookeeper: ZooKeeperServer, connect: Open) -> None:
     one, two, three = connect(), connect(), connect()
     readers = [one.ReadLock("/shared", "one"), two.ReadLock("/shared", "two")]
     writer = three.WriteLock("/shared", "three")
@@ -137,7 +136,7 @@ def test_readers_share_a_lock_that_a_writer_has_alone(zookeeper: ZooKeeperServer
 
 
 def test_a_semaphore_counts_its_leases_across_a_restart(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """Two of three get in, the third one when a place is free."""
+    """Two of three clients get a lease, and the third gets one after a release."""
     clients = [connect() for _ in range(3)]
     semaphores = [client.Semaphore("/semaphore", f"c{number}", 2) for number, client in enumerate(clients)]
     assert semaphores[0].acquire(timeout=WAIT_S)
@@ -175,7 +174,7 @@ def test_an_election_has_one_leader_and_the_next_one_follows(zookeeper: ZooKeepe
 
 
 def test_queues_keep_their_entries_and_their_order(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """Queue with priorities, LockingQueue with an entry held across the restart."""
+    """Covers Queue with priorities, and LockingQueue with an entry held across the restart."""
     first, second = connect(), connect()
     queue = first.Queue("/queue")
     for value, priority in ((b"late", 200), (b"first", 1), (b"middle", 100)):
@@ -193,8 +192,8 @@ def test_queues_keep_their_entries_and_their_order(zookeeper: ZooKeeperServer, c
     assert len(other) == 0
 
 
-def test_a_counter_counts_every_change_of_many(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """Compare-and-set on the version, four clients at once and a restart among them."""
+def test_a_counter_loses_no_concurrent_increment(zookeeper: ZooKeeperServer, connect: Open) -> None:
+    """Four clients increment it by compare-and-set on the version, and the value survives a restart."""
     clients = [connect() for _ in range(4)]
 
     def count(client: Client) -> None:
@@ -212,14 +211,14 @@ def test_a_counter_counts_every_change_of_many(zookeeper: ZooKeeperServer, conne
     assert clients[1].Counter("/counter").value == 99
 
 
-def test_barriers_hold_and_let_go(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """Barrier across a restart, DoubleBarrier for two in and two out."""
+def test_barriers_block_and_release_their_clients(zookeeper: ZooKeeperServer, connect: Open) -> None:
+    """Covers Barrier across a restart, and DoubleBarrier with two clients."""
     first, second = connect(), connect()
     barrier = first.Barrier("/barrier")
     barrier.create()
     passed = threading.Event()
     restart(zookeeper, first, second)
-    # kazoo sets no watch anew after a reconnect, so a wait from before the restart would never end, here as elsewhere.
+    # kazoo does not restore watches on reconnect, so a wait from before the restart would never end on any server.
     signal_after(second.Barrier("/barrier").wait, passed)
     assert not passed.wait(0.5)
     barrier.remove()
@@ -236,7 +235,7 @@ def test_barriers_hold_and_let_go(zookeeper: ZooKeeperServer, connect: Open) -> 
 
 
 def test_a_party_knows_its_members(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """Party and ShallowParty; who leaves is gone, who is only disconnected is not."""
+    """Covers Party and ShallowParty. A member that leaves is removed, and one that is only disconnected stays."""
     first, second = connect(), connect()
     parties = [first.Party("/party", "one"), second.Party("/party", "two")]
     for party in parties:
@@ -250,8 +249,8 @@ def test_a_party_knows_its_members(zookeeper: ZooKeeperServer, connect: Open) ->
     assert list(second.ShallowParty("/shallow", "t")) == ["s"]
 
 
-def test_a_set_is_partitioned_among_those_who_are_there(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """SetPartitioner: each piece has one owner, also after somebody joins and after a restart."""
+def test_a_set_is_partitioned_among_the_current_members(zookeeper: ZooKeeperServer, connect: Open) -> None:
+    """Each element has one owner, also after a restart and after another client joins."""
     clients = [connect(), connect()]
     pieces = tuple(range(6))
 
@@ -278,7 +277,7 @@ def test_a_set_is_partitioned_among_those_who_are_there(zookeeper: ZooKeeperServ
     restart(zookeeper, *clients)
     clients.append(connect())
     partitioners.append(clients[2].SetPartitioner("/pieces", set=pieces, time_boundary=0.3, identifier="p2"))
-    # kazoo gives a partition up for good when its connection was suspended while it held one: begin again then.
+    # A kazoo partitioner fails permanently if its connection is suspended while it holds a partition, so replace it.
     for number, partitioner in enumerate(partitioners):
         if partitioner.failed:
             partitioner.finish()
@@ -289,7 +288,6 @@ def test_a_set_is_partitioned_among_those_who_are_there(zookeeper: ZooKeeperServ
 
 
 def test_a_tree_cache_follows_the_tree_through_a_restart(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """TreeCache sees what changes before and after."""
     watcher, writer = connect(), connect()
     writer.ensure_path("/cached/a")
     cache = TreeCache(watcher, "/cached")
@@ -309,7 +307,6 @@ def test_a_tree_cache_follows_the_tree_through_a_restart(zookeeper: ZooKeeperSer
 
 
 def test_data_and_children_watches_fire_before_and_after_a_restart(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """DataWatch and ChildrenWatch report the last state they are behind of."""
     watcher, writer = connect(), connect()
     data: list[bytes | None] = []
     children: list[list[str]] = []
@@ -328,7 +325,7 @@ def test_data_and_children_watches_fire_before_and_after_a_restart(zookeeper: Zo
 
 
 def test_transactions_are_all_or_nothing(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """A committed transaction outlives a restart, a refused one leaves nothing and names what failed."""
+    """A committed transaction survives a restart. A refused one changes nothing and reports the failed operation."""
     client = connect()
     transaction = client.transaction()
     transaction.create("/one", b"1")
@@ -352,7 +349,6 @@ def test_transactions_are_all_or_nothing(zookeeper: ZooKeeperServer, connect: Op
 
 
 def test_commands_are_retried_until_the_server_is_back(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """client.retry on a server that is away."""
     client = connect()
     client.create("/retried", b"before")
     zookeeper.stop()
@@ -366,7 +362,7 @@ def test_commands_are_retried_until_the_server_is_back(zookeeper: ZooKeeperServe
 
 
 def test_an_ephemeral_node_outlives_kill_9_but_not_its_session(zookeeper: ZooKeeperServer, connect: Open) -> None:
-    """A chrooted client's node is there after kill -9 of the server, and gone when the client stops."""
+    """The znode still exists after a kill -9 of the server, and is deleted when its client stops."""
     owner, other = connect(), connect()
     owner.create("/mine", ephemeral=True)
     zookeeper.kill()

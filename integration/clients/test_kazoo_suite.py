@@ -1,8 +1,7 @@
-"""kazoo's own test suite, unchanged, on the server under test.
+"""Runs kazoo's own test suite, unmodified, on the server under test.
 
-Every failure is listed here with its reason, and the list is held to in both directions: what fails must be listed,
-what is listed must fail, here and on ZooKeeper 3.9 set up in the same way (one server on its own).
-What fails now and then on any server is in `kazoo_suite.LEFT_OUT`.
+Exactly the tests in EXPECTED_FAILURES must fail, and they must also fail on a standalone ZooKeeper 3.9.
+Tests that are flaky on any server are in `kazoo_suite.LEFT_OUT`.
 """
 
 from __future__ import annotations
@@ -14,8 +13,8 @@ import pytest
 
 from integration.peers.client_suites import kazoo_suite
 
-ONE_SERVER = "stops one server of three and goes on with the others: needs an ensemble"
-RECONFIG = "reconfigures an ensemble, which ZooKeeper on its own refuses in the same way"
+ONE_SERVER = "stops one server of three and continues with the others: needs an ensemble"
+RECONFIG = "reconfigures an ensemble, which a standalone ZooKeeper refuses too"
 EXPECTED_FAILURES = {
     "test_client.TestClient.test_update_host_list": ONE_SERVER,
     "test_eventlet_handler.TestEventletClient.test_update_host_list": ONE_SERVER,
@@ -33,8 +32,8 @@ SUITE_TIMEOUT_S = 1200
 pytestmark = pytest.mark.timeout(SUITE_TIMEOUT_S + 60)
 
 
-def test_the_whole_suite_passes_but_for_what_is_listed(tmp_path: Path) -> None:
-    """All of kazoo/tests in one process, as kazoo's developers run it."""
+def test_the_suite_passes_except_for_the_expected_failures(tmp_path: Path) -> None:
+    """Runs all of kazoo/tests in one process, as kazoo's developers do."""
     target = os.environ.get("ZKBRIDGE_TEST_TARGET", "bridge")
     outcomes = kazoo_suite.run(target, tmp_path / "suite", [], SUITE_TIMEOUT_S)
     failed = {outcome.name: outcome.message for outcome in outcomes if outcome.status in ("failure", "error")}
@@ -45,8 +44,7 @@ def test_the_whole_suite_passes_but_for_what_is_listed(tmp_path: Path) -> None:
     assert sum(outcome.status == "passed" for outcome in outcomes) >= PASSED_MIN
 
 
-def test_what_is_listed_fails_on_zookeeper_as_well(tmp_path: Path) -> None:
-    """The proof for the list above, on ZooKeeper 3.9 itself."""
+def test_the_expected_failures_also_fail_on_zookeeper(tmp_path: Path) -> None:
     selection = []
     for name in EXPECTED_FAILURES:
         module, case, test = name.split(".")

@@ -38,7 +38,7 @@ KAZOO_TESTS = (
     "test_client.py::TestSSLClient",
     "test_connection.py::TestReadOnlyMode",
 )
-"""Those that one server on its own fails."""
+"""The kazoo tests that need an ensemble."""
 SETTINGS = {
     "reconfigEnabled": "true",
     "DigestAuthenticationProvider.superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
@@ -46,8 +46,8 @@ SETTINGS = {
 
 
 @pytest.mark.timeout(SUITE_TIMEOUT_S + 60)
-def test_kazoo_s_own_tests_of_ensembles_pass(tmp_path: Path) -> None:
-    """With ZKBRIDGE_WHOLE_SUITES=1 all of its tests run on the three servers."""
+def test_kazoos_own_ensemble_tests_pass(tmp_path: Path) -> None:
+    """ZKBRIDGE_WHOLE_SUITES=1 runs all of kazoo's tests on the three servers."""
     selection = () if is_full_run() else KAZOO_TESTS
     outcomes = kazoo_suite.run("bridge", tmp_path / "suite", selection, SUITE_TIMEOUT_S, 3)
     failed = {one.name: one.message for one in outcomes if one.status in ("failure", "error")}
@@ -56,7 +56,7 @@ def test_kazoo_s_own_tests_of_ensembles_pass(tmp_path: Path) -> None:
 
 
 def test_a_server_joins_by_zkcli_and_another_leaves(tmp_path: Path) -> None:
-    """The new one starts first, as ZooKeeper's guide has it, and waits until it is added."""
+    """The joining server starts first, as in ZooKeeper's guide, and waits until it is added."""
     with Quorum(OurMember, tmp_path, settings=SETTINGS) as quorum:
         port = free_port()
         line = server_line(4, port)
@@ -70,7 +70,7 @@ def test_a_server_joins_by_zkcli_and_another_leaves(tmp_path: Path) -> None:
             leader = quorum.leader()
             cli = ZkCli(tmp_path / "cli", leader.address)
             leaving = quorum.with_mode("follower")
-            said = cli.converse(
+            outputs = cli.converse(
                 [
                     "addauth digest super:test",
                     "config",
@@ -78,8 +78,8 @@ def test_a_server_joins_by_zkcli_and_another_leaves(tmp_path: Path) -> None:
                     f"reconfig -remove {leaving.server_id}",
                     "config -c",
                 ]
-            ).said
-            texts = [one.text.replace("ADDRESS", leader.address) for one in said[1:4]]
+            ).outputs
+            texts = [one.text.replace("ADDRESS", leader.address) for one in outputs[1:4]]
             assert [text.split("version=")[0].split() for text in texts] == [
                 quorum.lines,
                 ["Committed", "new", "configuration:", *quorum.lines, line],
@@ -89,7 +89,7 @@ def test_a_server_joins_by_zkcli_and_another_leaves(tmp_path: Path) -> None:
             assert joiner.mode() == "follower"
             wait_until(lambda: not leaving.child.is_running(), 60, "the server that was removed ends")
             leader.kill()
-            # Two of three are left, and one of them is new. The client may not know yet that its own is dead.
+            # Two of three servers are left, one of them new. The client may not know yet that its server is dead.
             client.retry(client.create, "/after", b"y")
             beside = KazooClient(joiner.address)
             beside.start(timeout=60)
@@ -111,14 +111,14 @@ def test_a_server_answers_the_reconfig_that_removes_it_before_it_ends(mode: str,
             client.start(timeout=60)
             config, _ = client.reconfig(None, str(leaving.server_id), None)
             assert config.decode().split("version=")[0].split() == lines_without(quorum, leaving.server_id)
-            wait_until(partial(has_ended, leaving), 60, "the server that was removed ends")
+            wait_until(partial(has_exited, leaving), 60, "the server that was removed ends")
         finally:
             client.stop()
             client.close()
 
 
-def test_a_session_ends_whose_client_asks_a_follower_for_that_and_does_not_wait(tmp_path: Path) -> None:
-    """As ZooKeeper's C client does. The close stands behind a sync when the connection ends."""
+def test_a_follower_closes_a_session_even_if_the_client_disconnects_without_waiting(tmp_path: Path) -> None:
+    """ZooKeeper's C client behaves this way. The close is still queued after a sync when the connection ends."""
     with Quorum(OurMember, tmp_path, settings={"maxSessionTimeout": "600000"}) as quorum:
         port = quorum.with_mode("follower").port
         watcher, leaving = RawClient(port), RawClient(port)
@@ -132,8 +132,8 @@ def test_a_session_ends_whose_client_asks_a_follower_for_that_and_does_not_wait(
         watcher.drop()
 
 
-def test_the_last_of_three_goes_on_alone_and_others_join_it(tmp_path: Path) -> None:
-    """`--force-new-cluster`, once; then the same files as before, and reconfig."""
+def test_force_new_cluster_recovers_one_survivor_and_another_server_rejoins(tmp_path: Path) -> None:
+    """The flag is used for one start only. After that the original files and reconfig suffice."""
     with Quorum(OurMember, tmp_path, settings={**SETTINGS, "skipACL": "yes"}) as quorum:
         client = KazooClient(quorum.addresses)
         client.start(timeout=60)
@@ -158,8 +158,8 @@ def test_the_last_of_three_goes_on_alone_and_others_join_it(tmp_path: Path) -> N
             assert (last.mode(), lost.mode()) == ("leader", "follower")
 
 
-def test_a_lone_server_grows_to_three_and_back(tmp_path: Path) -> None:
-    """Its data and its client's session stay. One restart gives it a port for the others; no more is noticed."""
+def test_a_standalone_server_grows_to_three_members_and_shrinks_again(tmp_path: Path) -> None:
+    """Data and session survive. The client notices only the one restart that opens the peer port."""
     peer_urls = [f"http://127.0.0.1:{free_port()}" for _ in range(3)]
     first, *joining = servers = [Bridge(tmp_path / f"s{number}") for number in range(3)]
     etcd = f"127.0.0.1:{free_port()}"
@@ -170,19 +170,19 @@ def test_a_lone_server_grows_to_three_and_back(tmp_path: Path) -> None:
         client.start(timeout=60)
         client.create("/mine", b"alone", ephemeral=True)
         first.stop()
-        # Others that answer late on a busy machine are not taken for dead.
-        patience = ["--heartbeat-interval", "500", "--election-timeout", "10000"]
-        first.child.command += ["--listen-peer-urls", peer_urls[0], *patience]
+        # Long timeouts keep a slow member on a busy machine from being considered dead.
+        timeouts = ["--heartbeat-interval", "500", "--election-timeout", "10000"]
+        first.child.command += ["--listen-peer-urls", peer_urls[0], *timeouts]
         first.start()
         client.retry(client.set, "/mine", b"restarted")
         states: list[str] = []
         client.add_listener(states.append)
         cluster, ids = f"default={peer_urls[0]}", []
         for server, url in zip(joining, peer_urls[1:], strict=True):
-            # A voter that has yet to start would stop the writes, a learner does not.
+            # A voter that has not started yet would block writes. A learner does not.
             ids.append(ask_members(etcd, partial(Members.add, peer_urls=[url], is_learner=True)).member.ID)
             cluster += f",{server.folder.name}={url}"
-            server.child.command += ["--name", server.folder.name, "--initial-cluster", cluster, *patience]
+            server.child.command += ["--name", server.folder.name, "--initial-cluster", cluster, *timeouts]
             server.child.command += ["--initial-cluster-state", "existing"]
             server.start()
             ask_members(etcd, partial(Members.promote, member_id=ids[-1]))
@@ -190,7 +190,7 @@ def test_a_lone_server_grows_to_three_and_back(tmp_path: Path) -> None:
             assert read_through(server) == server.folder.name.encode()
         for server, member_id in zip(joining, ids, strict=True):
             ask_members(etcd, partial(Members.remove, member_id=member_id))
-            wait_until(partial(has_ended, server), 60, "a server that was removed ends")
+            wait_until(partial(has_exited, server), 60, "a server that was removed ends")
             client.set("/mine", b"without " + server.folder.name.encode())
         assert [one.name for one in ask_members(etcd, Members.list).members] == ["default"]
         assert read_through(first) == b"without s2"
@@ -203,13 +203,15 @@ def test_a_lone_server_grows_to_three_and_back(tmp_path: Path) -> None:
 
 
 def lines_without(quorum: Quorum, server_id: int) -> list[str]:
-    """The others' lines."""
+    """Returns the server lines of all members except one."""
     return [line for line in quorum.lines if not line.startswith(f"server.{server_id}=")]
 
 
 def ask_members(address: str, ask: Callable[[Members], Awaitable[Answer]]) -> Answer:
-    """What a member's etcd port answers. It is asked again while it refuses: for some seconds after a change the others
-    are too young for the next one."""
+    """Runs a membership call on an etcd port, and retries while it is refused.
+
+    For a few seconds after a change, the members have not been connected long enough for the next change.
+    """
 
     async def until_answered() -> Answer:
         async with connect(address) as client, asyncio.timeout(ANSWER_TIMEOUT_S):
@@ -222,13 +224,12 @@ def ask_members(address: str, ask: Callable[[Members], Awaitable[Answer]]) -> An
     return asyncio.run(until_answered())
 
 
-def has_ended(server: ZooKeeperServer) -> bool:
-    """Whether its process has."""
+def has_exited(server: ZooKeeperServer) -> bool:
     return not server.child.is_running()
 
 
 def read_through(server: Bridge) -> bytes:
-    """What a new client of this server reads in `/mine`."""
+    """Reads `/mine` through a new client of this server."""
     with connected(server.address, timeout=60) as client:
         client.sync("/")
         return bytes(client.get("/mine")[0])

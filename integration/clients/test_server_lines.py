@@ -1,4 +1,4 @@
-"""What operators do with `server.N` lines and data directories, and ZooKeeper lets them."""
+"""Checks changes to `server.N` lines and data directories that operators make and that ZooKeeper allows."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from integration.peers.quorum import OurMember, Quorum, QuorumMember, server_lin
 from tests.waiting import wait_until
 
 
-def test_servers_with_a_wildcard_in_their_own_lines_found_an_ensemble_and_an_erased_one_rejoins(tmp_path: Path) -> None:
+def test_servers_with_a_wildcard_in_their_own_line_bootstrap_and_an_erased_one_rejoins(tmp_path: Path) -> None:
     ports = {number: free_port() for number in (1, 2, 3)}
     lines = {number: server_line(number, port) for number, port in ports.items()}
     with ExitStack() as stack:
@@ -52,7 +52,7 @@ def test_servers_with_a_wildcard_in_their_own_lines_found_an_ensemble_and_an_era
             wait_until(lambda: client.get("/zookeeper/config")[0].split()[:-1] == expected, 60, "the record is whole")
 
 
-def test_observers_come_back_erased_and_join_while_a_participant_is_away(tmp_path: Path) -> None:
+def test_observers_rejoin_after_data_loss_and_join_while_a_participant_is_down(tmp_path: Path) -> None:
     with Quorum(OurMember, tmp_path, 4, 1, settings={"reconfigEnabled": "true", "skipACL": "yes"}) as quorum:
         observer = quorum.with_mode("observer")
         quorum.with_mode("follower").kill()
@@ -64,7 +64,7 @@ def test_observers_come_back_erased_and_join_while_a_participant_is_away(tmp_pat
             assert line in client.reconfig(line, None, None)[0].decode()
 
 
-def test_a_reconfig_that_is_refused_changes_nothing_and_one_without_effect_says_so(tmp_path: Path) -> None:
+def test_a_refused_reconfig_changes_nothing_and_one_without_effect_is_logged(tmp_path: Path) -> None:
     with Quorum(OurMember, tmp_path, settings={"reconfigEnabled": "true", "skipACL": "yes"}) as quorum:
         first = quorum.members[0]
         with client_of(first) as client:
@@ -78,7 +78,7 @@ def test_a_reconfig_that_is_refused_changes_nothing_and_one_without_effect_says_
             assert "client_port_not_moved" in first.child.log_text()
 
 
-def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(tmp_path: Path) -> None:
+def test_a_standalone_server_refuses_an_ensembles_file_and_can_grow_by_reconfig(tmp_path: Path) -> None:
     ports = [free_port() for _ in range(3)]
     lines = [server_line(number, port) for number, port in enumerate(ports, 1)]
     growing = {"standaloneEnabled": "false", "reconfigEnabled": "true", "skipACL": "yes"}
@@ -90,10 +90,10 @@ def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(
             server.child.spawn()
             return server
 
-        alone = spawn(1, 1, {})
-        with client_of(alone) as client:
+        standalone = spawn(1, 1, {})
+        with client_of(standalone) as client:
             client.create("/kept", b"x")
-        alone.stop()
+        standalone.stop()
         refused = spawn(1, 3, {})
         wait_until(lambda: not refused.child.is_running() or refused.mode() != "", 120, "it ends, or serves")
         assert refused.child.exit_status() == 1
@@ -102,7 +102,7 @@ def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(
         first, second = spawn(1, 1, growing), spawn(2, 3, growing)
         with client_of(first) as client:
             wait_until(lambda: b"version=0" not in client.get("/zookeeper/config")[0], 60, "the record is written")
-            # The answer may be lost: the first has no majority until the second has joined.
+            # The reply may be lost, because the first server has no majority until the second has joined.
             client.reconfig_async(lines[1], None, None, -1)
             second.wait_serving()
         first.kill()
@@ -114,7 +114,7 @@ def test_a_standalone_server_refuses_the_file_of_an_ensemble_and_the_cure_works(
 
 @contextmanager
 def client_of(server: QuorumMember) -> Iterator[KazooClient]:
-    """Connects once the server serves."""
+    """Waits until the server is serving, and yields a client of it."""
     server.wait_serving()
     with connected(
         server.address, timeout=30, command_retry={"max_tries": -1, "max_delay": 1, "deadline": 120}

@@ -1,4 +1,4 @@
-"""A session's life in the bridge's log, as an operator looks for it who has its id from an application's log."""
+"""Checks the log lines by which an operator can follow a session, given its id from an application's log."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from integration.conformance.client.wire import connect_request
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 
-SECRET = b"a-password-that-nobody-may-read"
+SECRET = b"a-password-that-must-stay-secret"
 
 
 def _lines(bridge: Bridge, session_id: int) -> list[dict[str, object]]:
@@ -30,7 +30,7 @@ def _peer(client: RawClient) -> str:
 
 
 def test_a_session_is_found_by_its_id_from_its_opening_to_its_end(tmp_path: Path) -> None:
-    """Opened, its connection lost, taken up again, expired with its ephemerals; and another that is closed."""
+    """One session opens, disconnects, resumes and expires with its ephemerals. A second one is closed."""
     with Bridge(tmp_path, {"tickTime": "500"}) as bridge:
         first = RawClient(bridge.port)
         first.connect(8_000)
@@ -40,12 +40,12 @@ def test_a_session_is_found_by_its_id_from_its_opening_to_its_end(tmp_path: Path
         first.create("/b", flags=EPHEMERAL)
         peers = [_peer(first)]
         first.drop()
-        wait_until(lambda: len(_lines(bridge, session_id)) == 2, 60, "the loss of the connection is told")
+        wait_until(lambda: len(_lines(bridge, session_id)) == 2, 60, "the loss of the connection is logged")
         second = RawClient(bridge.port)
         second.connect(3_000, session_id, password)
         peers.append(_peer(second))
         second.drop()
-        wait_until(lambda: len(_lines(bridge, session_id)) == 5, 60, "the expiry is told")
+        wait_until(lambda: len(_lines(bridge, session_id)) == 5, 60, "the expiry is logged")
         third = RawClient(bridge.port)
         third.connect(2_000, session_id, password)
         peers.append(_peer(third))
@@ -56,10 +56,10 @@ def test_a_session_is_found_by_its_id_from_its_opening_to_its_end(tmp_path: Path
         closer_id, closer_peer = closer.session_id, _peer(closer)
         closer.call(wire.CLOSE_SESSION)
         closer.expect_closed()
-        wait_until(lambda: len(_lines(bridge, closer_id)) == 2, 60, "the close is told")
-        told = [(line.pop("event"), line) for line in _lines(bridge, session_id)]
+        wait_until(lambda: len(_lines(bridge, closer_id)) == 2, 60, "the close is logged")
+        logged = [(line.pop("event"), line) for line in _lines(bridge, session_id)]
         common = {"session_id": f"0x{session_id:x}", "level": "info"}
-        assert told == [
+        assert logged == [
             ("session_opened", {**common, "peer": peers[0], "timeout_ms": 8_000}),
             ("session_disconnected", {**common, "peer": peers[0]}),
             ("session_reattached", {**common, "peer": peers[1], "timeout_ms": 3_000}),
@@ -73,20 +73,19 @@ def test_a_session_is_found_by_its_id_from_its_opening_to_its_end(tmp_path: Path
         assert password.hex() not in bridge.child.log_text()
 
 
-def test_a_client_that_is_sent_to_another_server_is_not_blamed(tmp_path: Path) -> None:
+def test_a_client_that_is_ahead_of_the_server_is_logged_only_as_sent_away(tmp_path: Path) -> None:
     with Bridge(tmp_path) as bridge:
         client = RawClient(bridge.port)
         client.send_bytes(connect_request(1 << 40, 10_000, 0, NO_PASSWORD))
         client.expect_closed()
-        wait_until(lambda: bool(_lines(bridge, 0)), 60, "the refusal is told")
+        wait_until(lambda: bool(_lines(bridge, 0)), 60, "the refusal is logged")
         assert [line["event"] for line in _lines(bridge, 0)] == ["client_sent_away"]
 
 
-def test_many_sessions_at_once_are_summed_up(tmp_path: Path) -> None:
-    """A crowd that comes together: a few lines, and the sums of the rest."""
-    crowd = 150
+def test_a_burst_of_sessions_is_logged_as_a_summary(tmp_path: Path) -> None:
+    count = 150
     with Bridge(tmp_path) as bridge:
-        clients = [RawClient(bridge.port) for _ in range(crowd)]
+        clients = [RawClient(bridge.port) for _ in range(count)]
         for client in clients:
             client.send_bytes(connect_request(0, 10_000, 0, NO_PASSWORD, b"\x00"))
         for client in clients:
@@ -102,6 +101,6 @@ def test_many_sessions_at_once_are_summed_up(tmp_path: Path) -> None:
     assert sums and all(event["lines_max"] == 10 for event in sums)
     for kind in ("opened", "closed"):
         lines = [event for event in events if event["event"] == f"session_{kind}"]
-        # A second of ten or less has lines alone; one of more has ten lines, and its sum.
-        assert 10 <= len(lines) < crowd
-        assert sum(event.get(kind, 0) for event in sums) + len(lines) >= crowd
+        # A second with at most ten sessions logs each of them. A busier second logs ten and a summary.
+        assert 10 <= len(lines) < count
+        assert sum(event.get(kind, 0) for event in sums) + len(lines) >= count

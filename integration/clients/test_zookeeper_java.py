@@ -1,7 +1,7 @@
-"""The tests that ZooKeeper has of its own Java client, on an ensemble of three.
+"""Runs the tests of ZooKeeper's own Java client on an ensemble of three.
 
-Each test starts at another member, and goes on at the next when it restarts its server. All of them run with
-ZKBRIDGE_WHOLE_SUITES=1, but for LEFT_OUT, which says why of each.
+Each test starts on a different member, and moves to the next when it restarts its server.
+ZKBRIDGE_WHOLE_SUITES=1 adds OTHERS and ISOLATED. LEFT_OUT lists the excluded tests with their reasons.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ SHORT = (
     "test.SessionTimeoutTest",
     "test.WatcherFuncTest",
 )
-"""The short form of the suite."""
+"""The test classes of the short run."""
 OTHERS = (
     "GetAllChildrenNumberTest",
     "RemoveWatchesCmdTest",
@@ -53,9 +53,11 @@ OTHERS = (
     "test.WatcherTest",
     "test.ZooKeeperQuotaTest",
 )
-"""UnsupportedAddWatcherTest brings a stub of a server, and WatchEventWhenAutoResetTest a quorum: both are left out."""
-ALONE = ("AsyncOpsTest.testAsyncMultiSequential_NoSideEffect", "SessionTest.testSessionTimeoutAccess")
-"""These get a new server each: the first counts on the root's first sequence numbers, the second on its tickTime."""
+"""Further classes of the full run. UnsupportedAddWatcherTest and WatchEventWhenAutoResetTest are omitted, because they
+start their own stub server and quorum.
+"""
+ISOLATED = ("AsyncOpsTest.testAsyncMultiSequential_NoSideEffect", "SessionTest.testSessionTimeoutAccess")
+"""Tests that each need a fresh server: the first relies on the root's sequence numbers, the second on tickTime."""
 QUORUM = "starts a quorum of ZooKeeper's in its own process"
 SETTER = "changes a setting of the server in its own process while it runs"
 INSIDE = "asks the server in its own process which watches it has"
@@ -93,10 +95,10 @@ LEFT_OUT = {
     "SessionTest.testMaximumCnxnPerIP": SETTER,
     "SessionTest.testMinMaxSessionTimeout": SETTER,
     "SessionTimeoutTest.testSessionExpirationWhenNoServerUp": "meets no server, and gives the client 3 s for 300 ms",
-    "SessionTimeoutTest.testSessionRecoveredAfterMultipleFailedAttempts": "is luck, on ZooKeeper too: the client waits "
+    "SessionTimeoutTest.testSessionRecoveredAfterMultipleFailedAttempts": "flaky on ZooKeeper too: the client waits "
     "5 s at each of five addresses that never answer, in any order, and may give its session up before ours",
     "WatcherTest.testWatcherCount": INSIDE,
-    "ZKUtilTest.testUnreadableFileInput": "is about a file that nobody may read, and leaves itself out for root",
+    "ZKUtilTest.testUnreadableFileInput": "tests an unreadable file, and skips itself for root",
     "ZooKeeperQuotaTest.testDeleteBytesQuota": METRICS,
     "ZooKeeperQuotaTest.testDeleteCountQuota": METRICS,
     "ZooKeeperQuotaTest.testSetQuotaWhenCreateNodeExceedBytesQuota": METRICS,
@@ -118,8 +120,10 @@ TIMEOUT_S = 3000
 def test_zookeepers_own_client_tests_pass(tmp_path: Path) -> None:
     classes = [f"{PACKAGE}.{name}" for name in (SHORT + OTHERS if is_full_run() else SHORT)]
     with suite_servers(tmp_path / "servers", SETTINGS) as servers:
-        left_out = [f"-{name}" for name in (*LEFT_OUT, *ALONE)]
+        left_out = [f"-{name}" for name in (*LEFT_OUT, *ISOLATED)]
         java_suites.run(servers, tmp_path / "java", [*classes, *left_out], TIMEOUT_S).check_all_pass(TESTS_MIN)
         if is_full_run():
-            chosen = [line for name in ALONE for line in (f"{PACKAGE}.test.{name.partition('.')[0]}", f"+{name}")]
-            java_suites.run(servers.without_stage(), tmp_path / "alone", chosen, TIMEOUT_S).check_all_pass(len(ALONE))
+            chosen = [line for name in ISOLATED for line in (f"{PACKAGE}.test.{name.partition('.')[0]}", f"+{name}")]
+            java_suites.run(servers.without_stage(), tmp_path / "alone", chosen, TIMEOUT_S).check_all_pass(
+                len(ISOLATED)
+            )

@@ -1,4 +1,5 @@
-"""Two servers, one script: ours and the real one are asked the same and must answer the same.
+"""Sends the same requests to zkbridge and to a real ZooKeeper, and expects the same replies.
 
-The codec here is deliberately not the bridge's own: an encoder shared with the code under test would hide its faults.
+Each subpackage covers one subject. `client` is the raw client that they share. It does not use the server's codec,
+because a shared encoder would hide that codec's bugs.
 """

@@ -1,4 +1,4 @@
-"""Servers for the tests of single traps: each kind is started once, every test has a znode of its own on it."""
+"""Fixtures that run a test on both zkbridge and ZooKeeper. Each server starts once; each test gets its own znode."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ Sockets = Callable[[], RawClient]
 
 
 class FreshServer:
-    """A server with ZooKeeper's defaults, and what it said before anybody wrote to it."""
+    """A server with ZooKeeper's default settings, and the replies that it gave before any znode was written."""
 
     def __init__(self, server: ZooKeeperServer) -> None:
         self.port = server.port
@@ -51,26 +51,26 @@ class FreshServer:
 
 
 def _kinds() -> list[object]:
-    return [pytest.param(kind, marks=pytest.mark.xdist_group(f"traps-{kind}")) for kind in KINDS]
+    return [pytest.param(kind, marks=pytest.mark.xdist_group(f"conformance-{kind}")) for kind in KINDS]
 
 
 @pytest.fixture(scope="session", params=_kinds())
 def target(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ZooKeeperServer]:
-    """A server with short ticks, all types of znodes and a super user `super:test`."""
-    with KINDS[request.param](tmp_path_factory.mktemp("traps"), SETTINGS) as server:
+    """A server with a short tickTime, all znode types enabled, and the super user `super:test`."""
+    with KINDS[request.param](tmp_path_factory.mktemp("target"), SETTINGS) as server:
         yield server
 
 
 @pytest.fixture(scope="session")
 def fresh(target: ZooKeeperServer, tmp_path_factory: pytest.TempPathFactory) -> Iterator[FreshServer]:
-    """A server of the same kind with the defaults."""
+    """A server of the same kind as `target`, with default settings."""
     with type(target)(tmp_path_factory.mktemp("fresh"), PLAIN_SETTINGS) as server:
         yield FreshServer(server)
 
 
 @pytest.fixture
 def sockets(target: ZooKeeperServer) -> Iterator[Sockets]:
-    """Makes connections that have not spoken yet; their sessions end with the test."""
+    """A factory of connections that have sent nothing yet. Their sessions are closed after the test."""
     clients: list[RawClient] = []
 
     def make() -> RawClient:
@@ -90,11 +90,11 @@ def sockets(target: ZooKeeperServer) -> Iterator[Sockets]:
 
 @pytest.fixture
 def connect(sockets: Sockets) -> Connect:
-    """Makes connections with a session; takes the arguments of `RawClient.connect`."""
+    """A factory of connections with an open session. It takes the arguments of `RawClient.connect`."""
 
     def make(**arguments: int | bytes) -> RawClient:
         client = sockets()
-        assert client.connect(**arguments).session_id != 0  # type: ignore[arg-type]  # passed on as they come
+        assert client.connect(**arguments).session_id != 0
         return client
 
     return make
@@ -108,5 +108,5 @@ def client(connect: Connect) -> RawClient:
 
 @pytest.fixture
 def root(client: RawClient) -> str:
-    """A znode for this test alone; who is not the test's client sees it too."""
-    return client.create(f"/trap{next(_numbers)}")
+    """The path of a new znode that only this test uses. Every client may access it."""
+    return client.create(f"/test{next(_numbers)}")

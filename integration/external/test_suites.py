@@ -36,7 +36,7 @@ SUITES = {
     "zkcli": ["integration/zkcli/test_zkcli.py"],
     "kafka": [
         f"{KAFKA}a_topic_with_three_partitions_carries_ten_thousand_records",
-        f"{KAFKA}a_broker_goes_on_with_its_session_when_the_server_stops_and_starts",
+        f"{KAFKA}a_broker_keeps_its_session_across_a_server_restart",
     ],
 }
 TIMEOUT_S = 1200

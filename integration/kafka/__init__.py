@@ -1,1 +1,1 @@
-"""Kafka, for real: brokers 3.9 in ZooKeeper mode with a chroot on the server under test."""
+"""Runs real Kafka 3.9 brokers in ZooKeeper mode against the server under test."""

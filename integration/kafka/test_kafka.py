@@ -1,4 +1,4 @@
-"""Kafka 3.9 brokers on the server under test, from the first topic to the loss of a controller."""
+"""Runs Kafka 3.9 brokers on one server, from creating a topic to losing the controller. The tests run in order."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from tests.waiting import wait_until
 
 CHROOT = "/kafka"
 SESSION_TIMEOUT_S = 12.0
-# ZooKeeper expires in steps of a tick (2 s); electing and moving leaders takes the new controller a moment, and a busy
-# machine more.
+# ZooKeeper expires sessions in steps of a tick (2 s). The election and the moving of partition leaders add to that,
+# especially on a busy machine.
 TAKEOVER_SLACK_S = 60.0
 RECORD_COUNT = 10_000
-# What the brokers log as ERROR on a real ZooKeeper in this suite as well: (pattern, why).
+# The errors that the brokers also log on a real ZooKeeper in this suite, as (pattern, cause).
 ERRORS_OF_ZOOKEEPER_ITSELF = [
     (r"\[Broker id=\d\] Received LeaderAndIsrRequest .* the new leader -1 is unavailable", "killed: RF 1"),
     (
@@ -38,7 +38,7 @@ pytestmark = pytest.mark.timeout(900)
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The server, two brokers of which the second starts later, and an eye on the tree."""
+    """The server under test and two brokers. A later test starts the second broker."""
 
     zookeeper: ZooKeeperServer
     brokers: list[KafkaBroker]
@@ -47,11 +47,11 @@ class Cluster:
 
     @property
     def first(self) -> KafkaBroker:
-        """The broker that most tests ask."""
+        """The broker that most tests use."""
         return self.brokers[0]
 
     def read(self, path: str) -> tuple[dict[str, object], int]:
-        """A JSON node below the chroot and its ephemeral owner; empty if there is none."""
+        """Returns the JSON data and ephemeral owner of a znode below the chroot, or ({}, 0) if it is missing."""
         client = KazooClient(self.zookeeper.address + CHROOT, timeout=20)
         client.start(timeout=60)
         try:
@@ -66,7 +66,7 @@ class Cluster:
             client.close()
 
     def controller(self) -> int:
-        """The broker id of the controller, -1 if there is none."""
+        """Returns the controller's broker id, or -1 if there is no controller."""
         value, _ = self.read("/controller")
         found = value.get("brokerid", -1)
         assert isinstance(found, int)
@@ -89,12 +89,11 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def describe(cluster: Cluster, topic: str) -> str:
-    """kafka-topics --describe."""
+    """Returns the output of `kafka-topics --describe`."""
     return cluster.commands.topics(cluster.first.address, "--describe", "--topic", topic)
 
 
 def test_a_topic_with_three_partitions_carries_ten_thousand_records(cluster: Cluster) -> None:
-    """Create a topic, produce and consume."""
     address = cluster.first.address
     cluster.commands.topics(address, "--create", "--topic", "numbers", "--partitions", "3", "--replication-factor", "1")
     assert "PartitionCount: 3" in describe(cluster, "numbers")
@@ -103,8 +102,8 @@ def test_a_topic_with_three_partitions_carries_ten_thousand_records(cluster: Clu
     assert sorted(map(int, values)) == list(range(RECORD_COUNT))
 
 
-def test_topic_configs_are_altered_and_taken_back(cluster: Cluster) -> None:
-    """The brokers hear of a changed config through a sequential notification node."""
+def test_a_topic_config_can_be_set_and_deleted(cluster: Cluster) -> None:
+    """Brokers learn of a changed config through a sequential notification znode."""
     address, entity = cluster.first.address, ("--entity-type", "topics", "--entity-name", "numbers")
     cluster.commands.configs(address, *entity, "--alter", "--add-config", "retention.ms=123456")
     wait_until(
@@ -117,14 +116,14 @@ def test_topic_configs_are_altered_and_taken_back(cluster: Cluster) -> None:
 
 
 def test_partitions_are_added_to_a_topic(cluster: Cluster) -> None:
-    """From three to five, and all five get a leader."""
+    """The topic grows from three partitions to five, and each gets a leader."""
     cluster.commands.topics(cluster.first.address, "--alter", "--topic", "numbers", "--partitions", "5")
     wait_until(lambda: len(re.findall(r"Leader: \d", describe(cluster, "numbers"))) == 5, 90, "five leaders")
     cluster.commands.produce(cluster.first.address, "numbers", 50)
 
 
 def test_a_deleted_topic_is_gone_from_broker_and_tree(cluster: Cluster) -> None:
-    """Deleting goes through /admin/delete_topics and recursive deletes."""
+    """Kafka deletes a topic through /admin/delete_topics and recursive deletes."""
     cluster.commands.topics(cluster.first.address, "--delete", "--topic", "numbers")
     wait_until(
         lambda: "numbers" not in cluster.commands.topics(cluster.first.address, "--list").split(), 90, "topic deleted"
@@ -133,7 +132,7 @@ def test_a_deleted_topic_is_gone_from_broker_and_tree(cluster: Cluster) -> None:
 
 
 def client_config(folder: Path, user: str, password: str) -> Path:
-    """A client's properties for a SCRAM login."""
+    """Writes a client's properties file for a SCRAM login and returns its path."""
     path = folder / f"{user}.properties"
     module = "org.apache.kafka.common.security.scram.ScramLoginModule"
     path.write_text(
@@ -143,8 +142,8 @@ def client_config(folder: Path, user: str, password: str) -> Path:
     return path
 
 
-def test_scram_users_log_in_and_acls_decide_what_they_may(cluster: Cluster) -> None:
-    """Users live in /config/users, ACLs in /kafka-acl; both reach the broker through watches."""
+def test_scram_users_log_in_and_kafka_acls_are_enforced(cluster: Cluster) -> None:
+    """Kafka stores users in /config/users and ACLs in /kafka-acl. Both reach the broker through watches."""
     commands, broker = cluster.commands, cluster.first
     commands.topics(broker.address, "--create", "--topic", "secrets", "--partitions", "1", "--replication-factor", "1")
     for user in ("alice", "mallory"):
@@ -175,8 +174,7 @@ def test_scram_users_log_in_and_acls_decide_what_they_may(cluster: Cluster) -> N
     assert "User:alice" not in commands.acls(broker.address, "--list", "--topic", "secrets")
 
 
-def test_a_broker_goes_on_with_its_session_when_the_server_stops_and_starts(cluster: Cluster) -> None:
-    """Stop and start the server under a running broker: same session, no new registration."""
+def test_a_broker_keeps_its_session_across_a_server_restart(cluster: Cluster) -> None:
     _, owner = cluster.read("/brokers/ids/0")
     assert owner != 0
     cluster.zookeeper.stop()
@@ -189,7 +187,7 @@ def test_a_broker_goes_on_with_its_session_when_the_server_stops_and_starts(clus
 
 
 def test_the_other_broker_takes_over_when_the_controller_is_killed(cluster: Cluster) -> None:
-    """Two brokers, replication factor 2, kill -9: a new controller within the session timeout, the topic writable."""
+    """The topic has replication factor 2 and stays writable after the kill -9."""
     second = cluster.brokers[1]
     second.start()
     both = f"{cluster.first.address},{second.address}"
@@ -216,8 +214,8 @@ def test_the_other_broker_takes_over_when_the_controller_is_killed(cluster: Clus
     assert sorted(map(int, values)) == sorted([*range(1000), *range(1000)])
 
 
-def test_the_brokers_logged_no_error_that_zookeeper_would_not_have_caused(cluster: Cluster) -> None:
-    """Runs last: what all the tests above left in the logs."""
+def test_the_brokers_log_no_error_that_they_would_not_log_on_zookeeper(cluster: Cluster) -> None:
+    """This test must run last, because it checks the logs of all the others."""
     known = [re.compile(pattern) for pattern, _ in ERRORS_OF_ZOOKEEPER_ITSELF]
     errors = [error for broker in cluster.brokers for error in broker.errors()]
     assert [error for error in errors if not any(pattern.match(error) for pattern in known)] == []

@@ -1,4 +1,4 @@
-"""Two Kafka brokers on an ensemble of three, of which every server is stopped and started in turn."""
+"""Runs two Kafka brokers on an ensemble of three during a rolling restart of its servers."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from integration.peers.quorum import OurMember, Quorum
 from tests.waiting import wait_until
 
 CHROOT = "/kafka"
-RECORDS_A_SECOND = 50
+RECORDS_PER_SECOND = 50
 
 
 @pytest.mark.timeout(900)
 def test_no_broker_loses_its_session_and_no_record_is_lost(tmp_path: Path) -> None:
-    """Records flow all the while, and each server that is away sees a topic made: that needs the others' writes."""
+    """A producer runs throughout. While each server is down a topic is created, which needs the others to commit."""
     commands = KafkaCommands(tmp_path / "commands")
     with Quorum(OurMember, tmp_path / "servers") as quorum, ExitStack() as running:
         connect = quorum.addresses + CHROOT
@@ -30,11 +30,11 @@ def test_no_broker_loses_its_session_and_no_record_is_lost(tmp_path: Path) -> No
         make = ("--create", "--partitions", "2", "--replication-factor", "2")
         commands.topics(both, *make, "--topic", "records", "--config", "min.insync.replicas=2")
         before = registrations(connect)
-        producer = commands.producer(both, "records", RECORDS_A_SECOND)
+        producer = commands.producer(both, "records", RECORDS_PER_SECOND)
         running.callback(producer.kill)
         producer.spawn()
-        wait_until(lambda: len(acknowledged(producer.log_text())) > RECORDS_A_SECOND, 120, "records flow")
-        # The leader comes last: with it the lead changes in any case.
+        wait_until(lambda: len(acknowledged(producer.log_text())) > RECORDS_PER_SECOND, 120, "records flow")
+        # The leader restarts last, so that the leadership is certain to change.
         leader = quorum.leader()
         for member in sorted(quorum.members, key=lambda member: member is leader):
             assert member.stop() == 0
@@ -42,7 +42,7 @@ def test_no_broker_loses_its_session_and_no_record_is_lost(tmp_path: Path) -> No
             member.start()
             wait_until(lambda: quorum.leader().monitor().get("synced_followers") == "2", 120, "all three are back")
         producer.terminate()
-        # Two partitions acknowledge in an order of their own.
+        # The acknowledgements of two partitions interleave in any order.
         sent = sorted(acknowledged(producer.log_text()), key=int)
         assert registrations(connect) == before
         assert commands.topics(both, "--list").split() == ["records", *(f"without-{number}" for number in (1, 2, 3))]
@@ -50,7 +50,7 @@ def test_no_broker_loses_its_session_and_no_record_is_lost(tmp_path: Path) -> No
 
 
 def registrations(connect: str) -> dict[str, tuple[int, int]]:
-    """The session that each broker and the controller live by, and when it was written."""
+    """Returns the session id and mzxid of each broker's registration and of the controller's znode."""
     with connected(connect, timeout=20) as client:
         client.sync("/")
         paths = [*(f"/brokers/ids/{name}" for name in client.get_children("/brokers/ids")), "/controller"]

@@ -1,4 +1,4 @@
-"""A Kafka broker that is somebody to ZooKeeper, and keeps its znodes to itself."""
+"""Runs a Kafka broker that authenticates with SASL and protects its znodes with ACLs."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from integration.peers.target import target_class
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 
 
-def test_a_broker_authenticates_by_its_jaas_file_and_its_znodes_are_its_own(tmp_path: Path) -> None:
-    """Kafka's `zookeeper.set.acl`; it would not start if it were nobody."""
+def test_a_broker_authenticates_by_its_jaas_file_and_only_it_may_change_its_znodes(tmp_path: Path) -> None:
+    """The broker has `zookeeper.set.acl` enabled, and would not start without authentication."""
     login = tmp_path / "jaas.conf"
     login.write_text(
         f'Server {{ {MODULE} required user_kafka="kafka-pw"; }};\n'

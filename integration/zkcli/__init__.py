@@ -1,6 +1,4 @@
-"""zkCli, ZooKeeper's own command line client, unchanged: one transcript on two servers.
+"""Runs the same commands in ZooKeeper's unmodified zkCli against zkbridge and ZooKeeper, and compares the output.
 
-The script lives in `script`, running and normalising in `transcript`. May import `integration.peers`.
-Invariants: the client is Java's ZooKeeperMain from the published jar; what differs between two servers by nature (ids,
-zxids, times, ports) is masked by kind or replaced by its rank, and nothing else is.
+`script` holds the commands, and `transcript` runs them and normalises the output. May import `integration.peers`.
 """

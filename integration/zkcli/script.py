@@ -1,7 +1,7 @@
-"""What is typed into zkCli: every command that a standalone server answers, its modes, and its errors.
+"""The zkCli script: every command that a standalone server answers, with its options and its errors.
 
-FIRST and SECOND are two clients on one server; the second comes when the first has left, so that it finds what is
-persistent and finds no ephemerals. A line starting with `--` is not typed: it names what follows.
+FIRST and SECOND run one after the other as two clients of one server, so the second finds only persistent znodes. A
+line that starts with `--` is a heading and is not sent.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import hashlib
 
 
 def digest_id(user_and_password: str) -> str:
-    """The id under which ZooKeeper's digest scheme knows `user:password`."""
+    """Returns the digest id of `user:password`."""
     digest = base64.b64encode(hashlib.sha1(user_and_password.encode()).digest()).decode()
     return f"{user_and_password.split(':')[0]}:{digest}"
 
@@ -177,7 +177,7 @@ setAcl -s -v 1 /own auth:ignored:cdrwa,ip:127.0.0.1:r
 getAcl /own
 setAcl -R /own auth::cdrwa
 getAcl /own/child
-setAcl /own digest:nobody:wrong:x
+setAcl /own digest:unknown:wrong:x
 setAcl /own
 setAcl /missing world:anyone:r
 create /shared data digest:ALICE:cdrwa
@@ -291,7 +291,7 @@ REFUSED = """
 addauth nosuchscheme x
 ls /
 """
-"""The end of a client whose scheme nobody knows; whether it hears of that before or in its next command is a race."""
+"""Commands that fail authentication. zkCli reports that before or during the next command, which is a race."""
 
 ARGUMENTS = [
     ["create", "/argv", "from the command line"],
@@ -301,10 +301,10 @@ ARGUMENTS = [
     ["get", "/missing"],
     ["deleteall", "/argv"],
 ]
-"""Commands given as arguments: one client each, its output and its exit status."""
+"""Commands that are passed as arguments, each to a new zkCli. Output and exit status are compared."""
 
 
 def commands(text: str, address: str) -> list[str]:
-    """The lines that are typed."""
+    """Returns the commands of a script, with its placeholders filled in."""
     lines = [line.strip().replace("ALICE", ALICE_DIGEST).replace("ADDRESS", address) for line in text.splitlines()]
     return [line for line in lines if line and not line.startswith("--")]

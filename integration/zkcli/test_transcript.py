@@ -1,4 +1,4 @@
-"""What a transcript leaves out of a client's events, and what it keeps."""
+"""Checks which of zkCli's events a transcript omits and which it keeps."""
 
 from integration.zkcli.transcript import MARKER, events_of
 
@@ -11,10 +11,10 @@ COMMANDS = ["get -w /a", "connect ADDRESS", "ls /", "quit"]
 
 
 def printed(*events: list[str]) -> str:
-    """The events that came while each of the commands was carried out."""
+    """Builds zkCli output. Each argument lists the events that were printed during one command."""
     parts: list[str] = []
-    for number, while_it in enumerate(events):
-        parts += [f"\nWATCHER::\n\nWatchedEvent {event}\n" for event in while_it]
+    for number, during_command in enumerate(events):
+        parts += [f"\nWATCHER::\n\nWatchedEvent {event}\n" for event in during_command]
         if number < len(events) - 1:
             parts.append(MARKER.format(number) + "\n")
     return "".join(parts)
@@ -35,7 +35,7 @@ def test_a_closed_client_hides_one_disconnection_and_no_more() -> None:
     assert found.count(DISCONNECTED) == 1
 
 
-def test_a_refusal_that_was_lost_with_its_connection_is_told_once() -> None:
+def test_a_refusal_that_was_lost_with_its_connection_is_recorded_once() -> None:
     lost = [CONNECTED, CHANGED, DISCONNECTED, CONNECTED, DISCONNECTED, CONNECTED, REFUSED]
     assert events_of(printed(lost), ["addauth nosuchscheme x"]) == [CONNECTED, CHANGED, REFUSED]
 

@@ -1,12 +1,12 @@
-"""Runs zkCli on a server and writes down what it said, comparable between servers.
+"""Runs zkCli on a server and records its output in a form that is comparable between servers.
 
-Behind each command a marker is typed, a look at a node that can't exist, so that output belongs to a command. Events
-are printed by another thread whenever they come: they are taken out of the text and compared apart, in their order.
+Each command is followed by a marker, an `ls` of a missing znode, which separates the commands' output. Another thread
+of zkCli prints events at any time, so they are extracted and compared separately, in order.
 
 Invariants:
-1. Only these are masked: the server's address, session ids (by order of appearance), times (but for the epoch),
-   zxids (replaced by their rank among all zxids of the transcript, so that their order still counts).
-2. Lists that Java takes out of a hash set are sorted; nothing else is.
+1. Only these are masked: the server's address, session ids (by order of appearance), times other than the epoch, and
+   zxids (by their rank in the transcript, so that their order still counts).
+2. Only lists that Java takes from a hash set are sorted.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ MARKER = "Node does not exist: /==={}==="
 EPOCH = "Thu Jan 01 00:00:00 UTC 1970"
 EVENT = re.compile(r"\nWATCHER::\n|\nWatchedEvent (.*)\n")
 CLOSES = frozenset({"close", "connect", "quit"})
-"""The commands that close the client that they are typed into."""
+"""The commands that close zkCli's current session."""
 RECONNECTED = ["state:Disconnected", "state:SyncConnected"]
 SESSION = re.compile(r"(?<=ephemeralOwner = )0x[0-9a-f]+")
 ZXID = re.compile(r"((?<=[cmp]Zxid = )0x[0-9a-f]+|(?<= zxid: )\d+)")
@@ -40,8 +40,8 @@ TIME = re.compile(r"(?<=[cm]time = )(.*)")
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
-    """What one command printed."""
+class CommandOutput:
+    """One command and its output."""
 
     command: str
     text: str
@@ -49,14 +49,14 @@ class Said:
 
 @dataclass(slots=True)
 class Transcript:
-    """A conversation with zkCli, and the events that came meanwhile."""
+    """The output of each command of one zkCli run, and the events that it printed."""
 
-    said: list[Said]
+    outputs: list[CommandOutput]
     events: list[str]
 
 
 class ZkCli:
-    """ZooKeeperMain, pointed at one server."""
+    """Runs zkCli (ZooKeeperMain from the published jar) against one server."""
 
     def __init__(self, folder: Path, address: str, properties: Sequence[str] = ()) -> None:
         folder.mkdir(parents=True, exist_ok=True)
@@ -70,22 +70,22 @@ class ZkCli:
         self.command = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", address]
 
     def converse(self, commands: Sequence[str], last_event: str = "") -> Transcript:
-        """Type the commands into one client, which leaves when it is told to, or has printed `last_event`."""
+        """Feeds the commands to one zkCli. Its input stays open until it has printed `last_event` or has exited."""
         typed = "".join(f"{line}\nls /==={number}===\n" for number, line in enumerate(commands))
         rest = self._run([], typed, last_event)[1]
         events = events_of(rest, commands)
         rest = EVENT.sub("", rest)
-        said: list[Said] = []
+        outputs: list[CommandOutput] = []
         for number, command in enumerate(commands):
             text, found, after = rest.partition(MARKER.format(number) + "\n")
-            said.append(Said(command, text))
+            outputs.append(CommandOutput(command, text))
             if not found:
-                break  # the client has quit, or its connection is closed for good
+                break  # The client has quit, or its connection is permanently closed.
             rest = after
-        return Transcript(said, events)
+        return Transcript(outputs, events)
 
     def execute(self, arguments: Sequence[str]) -> str:
-        """One command given as arguments: its output, with the exit status behind it."""
+        """Runs one command, given as arguments, and returns its output followed by the exit status."""
         status, text = self._run(arguments, "")
         return f"{EVENT.sub('', text)}exit status {status}\n"
 
@@ -114,20 +114,19 @@ class ZkCli:
 
 
 def _read(output: IO[bytes]) -> bytes:
-    """All that is in the file, whose position is the writer's too."""
+    """Reads the whole file without moving its offset, which zkCli shares."""
     return os.pread(output.fileno(), os.fstat(output.fileno()).st_size, 0)
 
 
 def events_of(printed: str, commands: Sequence[str]) -> list[str]:
-    """The events, in order, without those by which a client tells itself of its own end.
+    """Returns the printed events in order, without those that a client generates when it closes.
 
-    That is `Closed`, and `Disconnected` before it if the server's end of the connection was seen before the thread that
-    called `close` got as far as to say that it has closed (ZooKeeper ClientCnxn.SendThread.run): on a busy machine it
-    often is. So each command that closes a client may bring one such event, after it was typed; any other stays.
+    Those are `Closed` and sometimes a `Disconnected` before it, which appears if the client sees the server's close
+    first (ZooKeeper ClientCnxn.SendThread.run). One `Disconnected` is dropped for each closing command before it.
 
-    A refused `addauth` is followed by the end of the connection. If the next command was on its way then, the server's
-    system resets the connection, and the client loses the answer that it had not read yet: it connects again, and is
-    refused again. Those connections before `AuthFailed` are left out too.
+    The server closes the connection after a refused `addauth`. If the next command is in flight, a TCP reset can
+    discard the unread reply, and the client reconnects and is refused again. Such reconnections before `AuthFailed` are
+    dropped too.
     """
     typed_at = [0, *(printed.find(MARKER.format(number)) for number in range(len(commands) - 1))]
     ends = [at for at, command in zip(typed_at, commands, strict=True) if command.split()[0] in CLOSES and at >= 0]
@@ -147,7 +146,7 @@ def events_of(printed: str, commands: Sequence[str]) -> list[str]:
 
 
 class Normaliser:
-    """Masks ids and times of one server's transcripts, which must all be shown to it before any is normalised."""
+    """Masks the ids, zxids and times of one server. The constructor needs all texts, to rank their zxids."""
 
     def __init__(self, texts: Sequence[str]) -> None:
         zxids = sorted({int(found, 0) for text in texts for found in ZXID.findall(text)} | {0})
@@ -155,7 +154,7 @@ class Normaliser:
         self.sessions: dict[str, str] = {"0x0": "0x0"}
 
     def normalise(self, text: str) -> str:
-        """The text as any server would have printed it."""
+        """Returns the text with its server-specific values masked."""
         text = WHO_AM_I.sub(lambda found: "".join(sorted(found.group().splitlines(keepends=True))), text)
         text = ZXID.sub(lambda found: f"zxid#{self.ranks[int(found.group(), 0)]}", text)
         text = SESSION.sub(lambda found: self._session(found.group()), text)

@@ -1,4 +1,4 @@
-"""A blocking socket that sends any bytes and reads whole frames; a close is told from a silence."""
+"""A blocking socket that sends arbitrary bytes and reads complete frames. It distinguishes a close from a timeout."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class Closed(Exception):
 
 
 class FrameSocket:
-    """One TCP connection to the client port. `received` is what came and is not read yet."""
+    """One TCP connection to the client port. `received` buffers the bytes that have not been consumed yet."""
 
     def __init__(
         self,
@@ -22,7 +22,7 @@ class FrameSocket:
         host: str = "127.0.0.1",
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        """With `tls`, raises Closed for a handshake that the server refuses."""
+        """Connects to the port. Raises Closed if `tls` is given and the server refuses the handshake."""
         self.socket = socket.socket()
         if receive_buffer is not None:
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
@@ -37,25 +37,25 @@ class FrameSocket:
                 raise Closed(str(error)) from error
 
     def send_bytes(self, data: bytes) -> None:
-        """Write; that the server has closed shows when reading."""
+        """Sends the bytes. If the server has closed the connection, the next read reports it."""
         try:
             self.socket.sendall(data)
         except (ConnectionResetError, BrokenPipeError, ssl.SSLError):
             return
 
     def fill(self) -> None:
-        """Read what comes next. Raises Closed and TimeoutError."""
+        """Appends the next bytes from the socket to `received`. Raises Closed or TimeoutError."""
         try:
             piece = self.socket.recv(1 << 18)
         except (ConnectionResetError, ssl.SSLError):
-            # TLS 1.3 tells a client only now that its certificate is refused.
+            # With TLS 1.3 a client learns only at its first read that its certificate was refused.
             piece = b""
         if not piece:
             raise Closed
         self.received += piece
 
     def read_frame(self) -> bytes:
-        """The body of the next frame. Raises Closed, and TimeoutError after a long silence."""
+        """Returns the body of the next frame. Raises Closed or TimeoutError."""
         while True:
             if len(self.received) >= 4:
                 size = int.from_bytes(self.received[:4], "big", signed=True)
@@ -66,5 +66,5 @@ class FrameSocket:
             self.fill()
 
     def drop(self) -> None:
-        """Close our side of the socket; a session lives on."""
+        """Closes the socket without closing the session."""
         self.socket.close()

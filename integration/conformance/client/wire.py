@@ -1,8 +1,8 @@
-"""Raw requests of the client port: a small encoder and decoder, independent of the bridge's codec.
+"""A small encoder and decoder for the ZooKeeper client protocol, independent of the server's codec.
 
-Layout: frame: length i32 BE (excludes itself) | xid i32 | opcode i32 | body. A string or buffer is a length i32 and its
-bytes, -1 for null; a vector is a count i32 and its elements, -1 for null. Strings are bytes here, so that a script can
-send what is not UTF-8.
+A frame is: length i32 BE (excludes itself) | xid i32 | opcode i32 | body.
+A string or buffer is an i32 length and its bytes. A vector is an i32 count and its elements. -1 means null in both.
+Strings are bytes here, so that a test can send invalid UTF-8.
 """
 
 from __future__ import annotations
@@ -56,51 +56,51 @@ class ShortReply(Exception):
 
 
 def i32(value: int) -> bytes:
-    """Four bytes, two's complement."""
+    """Encodes a signed 32-bit integer."""
     return struct.pack(">i", value)
 
 
 def i64(value: int) -> bytes:
-    """Eight bytes, two's complement."""
+    """Encodes a signed 64-bit integer."""
     return struct.pack(">q", value)
 
 
 def flag(value: bool) -> bytes:
-    """A boolean."""
+    """Encodes a boolean."""
     return b"\x01" if value else b"\x00"
 
 
 def buffer(value: bytes | None) -> bytes:
-    """A buffer or a string."""
+    """Encodes a buffer or a string."""
     return i32(-1) if value is None else i32(len(value)) + value
 
 
 def vector(items: Sequence[bytes] | None) -> bytes:
-    """A vector of encoded elements."""
+    """Encodes a vector whose elements are already encoded."""
     return i32(-1) if items is None else i32(len(items)) + b"".join(items)
 
 
 def acl_vector(acl: Sequence[Acl] | None) -> bytes:
-    """A vector of ACL records."""
+    """Encodes a vector of ACL records."""
     if acl is None:
         return vector(None)
     return vector([i32(perms) + buffer(scheme) + buffer(ident) for perms, scheme, ident in acl])
 
 
 def multi_header(opcode: int, done: bool, error: int) -> bytes:
-    """MultiHeader: type i32 | done bool | err i32."""
+    """Encodes a MultiHeader: type i32 | done bool | err i32."""
     return i32(opcode) + flag(done) + i32(error)
 
 
 def frame(body: bytes) -> bytes:
-    """A message with its length before it."""
+    """Prefixes a message with its length."""
     return i32(len(body)) + body
 
 
 def connect_request(
     last_zxid: int, timeout_ms: int, session_id: int, password: bytes | None, read_only: bytes = b"\x00"
 ) -> bytes:
-    """The first frame of a client; `read_only` is empty for clients that don't know the field."""
+    """Encodes a ConnectRequest frame. An empty `read_only` imitates old clients, which lack that field."""
     return frame(i32(0) + i64(last_zxid) + i32(timeout_ms) + i64(session_id) + buffer(password) + read_only)
 
 
@@ -112,7 +112,7 @@ class Cursor:
         self.at = 0
 
     def take(self, size: int) -> bytes:
-        """The next bytes. Raises ShortReply."""
+        """Consumes and returns `size` bytes. Raises ShortReply."""
         if size < 0 or self.at + size > len(self.data):
             raise ShortReply(f"{size} bytes wanted at {self.at} of {len(self.data)}")
         piece = self.data[self.at : self.at + size]
@@ -120,22 +120,19 @@ class Cursor:
         return piece
 
     def i32(self) -> int:
-        """A signed 32-bit integer."""
         return int.from_bytes(self.take(4), "big", signed=True)
 
     def i64(self) -> int:
-        """A signed 64-bit integer."""
         return int.from_bytes(self.take(8), "big", signed=True)
 
     def boolean(self) -> bool:
-        """One byte."""
         return self.take(1) != b"\x00"
 
     def buffer(self) -> bytes | None:
-        """A buffer or a string."""
+        """Reads a buffer or a string, which may be null."""
         size = self.i32()
         return None if size == -1 else self.take(size)
 
     def rest(self) -> bytes:
-        """What nobody has read."""
+        """Returns the unread bytes without consuming them."""
         return self.data[self.at :]

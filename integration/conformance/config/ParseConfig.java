@@ -1,7 +1,7 @@
 import java.util.Properties;
 import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
 
-/** Says of each configuration file that is named on the command line whether ZooKeeper's parser takes it, in one line. */
+/** Prints one line for each configuration file on the command line: whether ZooKeeper's parser accepts it. */
 public final class ParseConfig {
 
     public static void main(String[] paths) {

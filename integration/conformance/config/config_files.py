@@ -1,4 +1,4 @@
-"""Configuration files as an operator has them, for our server and for ZooKeeper's: written, started, parsed."""
+"""Writes configuration files, starts zkbridge or ZooKeeper on them, and runs ZooKeeper's parser on them."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ PARSER = Path(__file__).parent / "ParseConfig.java"
 
 @dataclass(frozen=True)
 class ConfigFile:
-    """A zoo.cfg with room for {data} (its directory), {folder} (of the file itself) and free ports {port}, {quorum},
-    {election}, {other}. `my_id`: the content of the file myid, None for no such file; `more`: files beside it."""
+    """The template of a zoo.cfg.
+
+    `text` may use {data} (the data directory), {folder} (the file's folder) and the free ports {port}, {quorum},
+    {election} and {other}. `my_id` is the content of myid, or None for no such file. `more` holds sibling files.
+    """
 
     text: str
     my_id: str | None = None
@@ -28,7 +31,7 @@ class ConfigFile:
 
 
 class Written:
-    """A configuration file on the disk."""
+    """A `ConfigFile` that has been filled in and written to a folder."""
 
     def __init__(self, config: ConfigFile, folder: Path) -> None:
         self.folder = folder
@@ -45,13 +48,13 @@ class Written:
             (data / "myid").write_text(config.my_id)
 
     def files(self) -> dict[str, bytes]:
-        """What lies beside the configuration file, itself included."""
+        """Returns the contents of the files in the zoo.cfg's folder, except logs."""
         paths = [path for path in self.folder.iterdir() if path.suffix != ".log" and path.is_file()]
         return {path.name: path.read_bytes() for path in paths}
 
 
 class Started:
-    """A server that was given nothing but a configuration file."""
+    """A zkbridge or ZooKeeper process that is configured only by a zoo.cfg."""
 
     def __init__(self, kind: str, written: Written) -> None:
         self.written = written
@@ -80,12 +83,12 @@ class Started:
         self.child.kill()
 
     def ask(self, word: str) -> str:
-        """A four-letter word's answer."""
+        """Sends a four-letter word and returns the response."""
         return ask_four_letters(self.written.port, word)
 
 
 def zookeepers_verdicts(paths: Sequence[Path]) -> dict[Path, str]:
-    """`taken` or `refused: …` for each file, of ZooKeeper's parser."""
+    """Runs ZooKeeper's parser on each file, and returns `taken` or `refused: …` by path."""
     jars = maven.install_jars("zookeeper", ZOOKEEPER_JARS)
     command = [require_java(), "-cp", maven.classpath(jars), str(PARSER), *map(str, paths)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)

@@ -1,4 +1,4 @@
-"""Configuration files that people have, on the bridge and on ZooKeeper: who starts, and what the server then is."""
+"""Starts zkbridge and ZooKeeper on typical zoo.cfg files, and compares whether they start and in which mode."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ PEER_CONF = (
     "initLimit=5\nsyncLimit=2\nelectionAlg=3\nelectionPort={election}\nquorumPort={quorum}\npeerType=0\nmembership: \n"
 )
 
-# Name: file; where a client reaches it (127.0.0.2 answers only who listens everywhere); data of /zookeeper/config.
+# Each value holds the file, the address that reaches the server, and the data of /zookeeper/config. 127.0.0.2 reaches
+# only a server that listens on all addresses.
 STARTING = {
     "the official image's default": (ConfigFile(BASE + LINE, "1\n"), EVERYWHERE, ""),
     "a client address in the line": (
@@ -74,7 +75,9 @@ STARTING = {
 
 @pytest.mark.parametrize("kind", ["bridge", "zookeeper"])
 @pytest.mark.parametrize("name", STARTING)
-def test_one_server_line_is_one_member(name: str, kind: str, tmp_path: Path) -> None:
+def test_a_file_with_one_server_line_starts_a_standalone_server_or_a_single_leader(
+    name: str, kind: str, tmp_path: Path
+) -> None:
     config, address, membership = STARTING[name]
     is_leader = bool(membership)
     written = Written(config, tmp_path)
@@ -100,8 +103,8 @@ def test_one_server_line_is_one_member(name: str, kind: str, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("kind", ["bridge", "zookeeper"])
-def test_srvr_is_answered_whatever_the_whitelist_leaves_empty(kind: str, tmp_path: Path) -> None:
-    """No other word is: not even `isro`, which clients ask that look for a server in read-only mode."""
+def test_an_empty_whitelist_allows_only_srvr(kind: str, tmp_path: Path) -> None:
+    """Even `isro` is refused, which clients send to find a server in read-only mode."""
     config = ConfigFile("dataDir={data}\nclientPort={port}\nadmin.enableServer=false\n4lw.commands.whitelist=\n")
     with Started(kind, Written(config, tmp_path)) as server:
         for word in sorted(ALL_WORDS - {"srvr"}):
@@ -109,20 +112,20 @@ def test_srvr_is_answered_whatever_the_whitelist_leaves_empty(kind: str, tmp_pat
             assert server.ask(word) == refusal, word
 
 
-# What the parser lets pass and the start does not: the classes that read system properties end it.
+# ZooKeeper's parser accepts these files, but the classes that read the system properties abort the start.
 SIMPLE = "dataDir={data}\nclientPort={port}\nadmin.enableServer=false\n"
-ENDING = {
-    "a digest nobody has": SIMPLE + "DigestAuthenticationProvider.digestAlg=FOO\n",
-    "a scheme nobody has": SIMPLE + "enforce.auth.enabled=true\nenforce.auth.schemes=sasl\n",
+ABORTING = {
+    "an unknown digest": SIMPLE + "DigestAuthenticationProvider.digestAlg=FOO\n",
+    "an unknown scheme": SIMPLE + "enforce.auth.enabled=true\nenforce.auth.schemes=sasl\n",
     "no scheme": SIMPLE + "enforce.auth.enabled=true\n",
-    "an address nobody has": SIMPLE + "clientPortAddress=no.such.host.invalid\n",
+    "an unknown host": SIMPLE + "clientPortAddress=no.such.host.invalid\n",
     "no directory": SIMPLE.replace("{data}", "{folder}/nowhere") + "datadir.autocreate=false\n",
 }
 
 
 @pytest.mark.parametrize("kind", ["bridge", "zookeeper"])
-def test_what_ends_zookeepers_start_ends_ours(kind: str, tmp_path: Path) -> None:
-    servers = [Started(kind, Written(ConfigFile(text), tmp_path / name)) for name, text in ENDING.items()]
+def test_settings_that_abort_zookeepers_start_abort_ours(kind: str, tmp_path: Path) -> None:
+    servers = [Started(kind, Written(ConfigFile(text), tmp_path / name)) for name, text in ABORTING.items()]
     for server in servers:
         server.child.spawn()
     for server in servers:
@@ -134,7 +137,7 @@ def test_what_ends_zookeepers_start_ends_ours(kind: str, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("line", ["serverCnxnFactory=a.B", "watchManagerName=a.B", "standaloneEnabled=false"])
-def test_what_a_release_started_with_ends_only_zookeepers_start(line: str, tmp_path: Path) -> None:
+def test_settings_that_an_earlier_release_accepted_abort_only_zookeepers_start(line: str, tmp_path: Path) -> None:
     config = ConfigFile(f"{SIMPLE}{line}\n")
     theirs = Started("zookeeper", Written(config, tmp_path / "zookeeper")).child
     theirs.spawn()
@@ -144,8 +147,8 @@ def test_what_a_release_started_with_ends_only_zookeepers_start(line: str, tmp_p
 
 
 @pytest.mark.parametrize("kind", ["bridge", "zookeeper"])
-def test_properties_that_are_no_numbers_and_no_booleans_are_passed_over(kind: str, tmp_path: Path) -> None:
-    """Each has its default then, and ours warns of it. One difference: `extendedTypesEnabled=yes` is true here."""
+def test_invalid_numbers_and_booleans_in_system_properties_are_ignored(kind: str, tmp_path: Path) -> None:
+    """The defaults apply, and zkbridge warns. One difference: zkbridge reads `extendedTypesEnabled=yes` as true."""
     text = (
         "4lw.commands.whitelist=*\nmaxCnxns=many\nglobalOutstandingLimit=x\nnio.sessionlessCnxnTimeout=1s\nsnapCount=x\n"
         "preAllocSize=x\ncommitLogCount=x\nsnapshot.compression.method=x\nextendedTypesEnabled=yes\nskipACL=true\n"
@@ -188,8 +191,8 @@ REFUSED = {
 }
 
 
-def test_what_zookeeper_refuses_of_members_is_refused(tmp_path: Path) -> None:
-    """Each by ZooKeeper's own parser, and by ours with the file's name and one line."""
+def test_membership_settings_that_zookeeper_refuses_are_refused(tmp_path: Path) -> None:
+    """Our error is one line that starts with the file's path."""
     written = {name: Written(config, tmp_path / name) for name, config in REFUSED.items()}
     written["taken"] = Written(STARTING["the official image's default"][0], tmp_path / "taken")
     verdicts = zookeepers_verdicts([one.path for one in written.values()])

@@ -1,4 +1,4 @@
-"""What keys of a zoo.cfg do to clients, on the bridge and on ZooKeeper."""
+"""Compares how zoo.cfg keys affect clients on zkbridge and on ZooKeeper."""
 
 from __future__ import annotations
 
@@ -21,13 +21,12 @@ KEEP_ALIVE_TIMER = "02"
 
 @pytest.fixture(params=["bridge", "zookeeper"])
 def kind(request: pytest.FixtureRequest) -> str:
-    """Which server."""
     return str(request.param)
 
 
 @pytest.fixture
 def guarded(kind: str, tmp_path: Path) -> Iterator[Started]:
-    """A server that enforces authentication, is of a named ensemble, and keeps connections alive."""
+    """A server that enforces authentication, has an ensemble name, and enables TCP keepalive."""
     text = (
         "enforce.auth.enabled=true\nenforce.auth.schemes= digest \nclientTcpKeepAlive=true\n"
         "authProvider.e=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider\nensembleAuthName=one, two\n"
@@ -36,8 +35,8 @@ def guarded(kind: str, tmp_path: Path) -> Iterator[Started]:
         yield server
 
 
-def test_a_guarded_server_sends_clients_away_that_show_no_identity(guarded: Started) -> None:
-    """Even a ping; sessions are opened all the same, and the rest of what came in one piece is dropped."""
+def test_enforced_authentication_disconnects_clients_without_an_identity(guarded: Started) -> None:
+    """The session still opens, but even a ping is refused, and requests pipelined after it are dropped."""
     port = guarded.written.port
     for opcode, body in ((wire.PING, b""), (wire.EXISTS, path_watch("/")), (wire.CLOSE_SESSION, b"")):
         client = RawClient(port)
@@ -58,7 +57,7 @@ def test_a_guarded_server_sends_clients_away_that_show_no_identity(guarded: Star
     client.add_auth("digest", b"user:secret")
     assert client.exists("/")
 
-    # The ensemble's name: the right one, none and another one.
+    # The right ensemble name and an empty one are accepted. Any other closes the connection.
     client.add_auth("ensemble", b"two")
     client.add_auth("ensemble", b"")
     assert client.exists("/")
@@ -74,7 +73,7 @@ def test_a_guarded_server_sends_clients_away_that_show_no_identity(guarded: Star
 
 
 def _connections(port: int) -> list[tuple[str, str]]:
-    """(state, timer) of the established connections at a server's port, as Linux tells them."""
+    """Returns the state and timer of each established connection to a port, from /proc/net."""
     rows: list[tuple[str, str]] = []
     for name in ("tcp", "tcp6"):
         for line in Path(f"/proc/net/{name}").read_text().splitlines()[1:]:
@@ -84,7 +83,7 @@ def _connections(port: int) -> list[tuple[str, str]]:
     return rows
 
 
-def test_without_digest_authentication_there_is_none_in_acls_either(kind: str, tmp_path: Path) -> None:
+def test_disabling_digest_authentication_also_makes_digest_acls_invalid(kind: str, tmp_path: Path) -> None:
     with Started(kind, Written(ConfigFile(BASE + "DigestAuthenticationProvider.enabled=false\n"), tmp_path)) as server:
         client = RawClient(server.written.port)
         client.connect()
@@ -99,7 +98,7 @@ def test_without_digest_authentication_there_is_none_in_acls_either(kind: str, t
             client.reply()
 
 
-def test_digests_are_of_the_algorithm_that_is_asked_for(kind: str, tmp_path: Path) -> None:
+def test_digests_use_the_configured_algorithm(kind: str, tmp_path: Path) -> None:
     text = BASE + "DigestAuthenticationProvider.digestAlg=SHA-256\n"
     with Started(kind, Written(ConfigFile(text), tmp_path)) as server:
         client = RawClient(server.written.port)
@@ -110,8 +109,8 @@ def test_digests_are_of_the_algorithm_that_is_asked_for(kind: str, tmp_path: Pat
 
 
 @pytest.mark.parametrize(("line", "limit"), [("maxClientCnxns=2", 2), ("maxClientCnxns=-1", None), ("maxCnxns=0x2", 2)])
-def test_a_limit_of_connections_is_the_files(kind: str, line: str, limit: int | None, tmp_path: Path) -> None:
-    """A negative one is none. One after the other: ZooKeeper counts a connection a moment after it accepted it."""
+def test_the_configured_connection_limit_applies(kind: str, line: str, limit: int | None, tmp_path: Path) -> None:
+    """A negative limit means none. Clients connect one by one, since ZooKeeper counts a connection with a delay."""
     with Started(kind, Written(ConfigFile(f"{BASE}{line}\n"), tmp_path)) as server:
         clients: list[RawClient] = []
         served = 0

@@ -1,7 +1,7 @@
-"""Values of a zoo.cfg: we accept and refuse what ZooKeeper's own parser does, except as `_is_accepted_only_here` says.
+"""Checks that zkbridge accepts the same zoo.cfg values as ZooKeeper's parser, except for `_is_accepted_only_here`.
 
-Only its parser is asked here (`QuorumPeerConfig.parse`), in one process. What becomes a system property is
-read by the class that uses it; those values are compared with a running server in the other tests of this folder.
+Only `QuorumPeerConfig.parse` runs here, in one JVM. The parser does not validate values that become system properties.
+The other tests in this folder compare those on a running server.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ BASE = "dataDir={data}\nclientPort={port}\n"
 NUMBERS = ("7", " 7 ", "+7", "07", "-7", "1h", "0x10", "7.0", "1_0", "", "2147483648", "99999999999999999999")
 BOOLEANS = ("true", "FALSE", " true ", "yes", "1", "")
 VALUES = {Kind.INT: NUMBERS, Kind.LONG: NUMBERS, Kind.BOOL: BOOLEANS}
-# Keys whose value has rules of its own beside its form, with values that keep them; and lines that make a key count.
+# Test values for keys that have constraints beyond their type. Some include other lines that the key needs.
 OWN_RULES = {
     "tickTime": ("1", "0", "-5", "2s"),
     "clientPort": ("1", "0", "-1", "65535", "65536", "x"),
@@ -53,7 +53,7 @@ FILES = [
     BASE + "peerType=voter",
     BASE + "electionAlg=3",
     BASE + "electionAlg=2",
-    BASE + "a.key.that.nobody.knows=1",
+    BASE + "an.unknown.key=1",
     BASE + "broken=\\u12",
 ]
 
@@ -82,7 +82,7 @@ LENIENT = (
 
 
 def _is_accepted_only_here(text: str) -> bool:
-    """Whether a file that ZooKeeper refuses starts here because a release started with it (docs/differences.md)."""
+    """Returns True for a file that ZooKeeper refuses and we accept because a release did (docs/differences.md)."""
     name, _, value = text.removeprefix(BASE).strip().partition("=")
     key = find_key(name)
     if key is None or "\n" in value:
@@ -96,7 +96,7 @@ def _is_accepted_only_here(text: str) -> bool:
     )
 
 
-def test_values_are_taken_and_refused_as_by_zookeepers_parser(tmp_path: Path) -> None:
+def test_values_are_accepted_and_refused_as_by_zookeepers_parser(tmp_path: Path) -> None:
     written = {text: Written(ConfigFile(text), tmp_path / str(index)) for index, text in enumerate(_files())}
     verdicts = zookeepers_verdicts([one.path for one in written.values()])
     wrong: list[str] = []
@@ -111,13 +111,13 @@ def test_values_are_taken_and_refused_as_by_zookeepers_parser(tmp_path: Path) ->
             ours == "taken" and _is_accepted_only_here(text)
         ):
             wrong.append(f"{text!r}\n  ours:      {ours}\n  ZooKeeper: {theirs}")
-    # A server without a port for clients starts there, and is of no use.
+    # ZooKeeper accepts a file without a client port, although such a server is useless.
     expected = [text for text in written if text == "dataDir={data}"]
     assert [line.split("\n")[0] for line in wrong] == [repr(text) for text in expected], "\n".join(wrong)
     assert len(written) > 200
 
 
-# Properties of ZooKeeper's client and of its other programs, which live in the same jar.
+# Properties of ZooKeeper's client and tools, which are in the same jar as the server.
 CLIENT_SIDE = re.compile(
     r"client\.(?!portUnification|certReload).*|clientCnxnSocket|disableAutoWatchReset|request\.timeout|server\.principal"
     r"|sasl\.client.*|kinit|login.*|controllerPort|configuration|version|test.*|dummy.*"
@@ -125,7 +125,7 @@ CLIENT_SIDE = re.compile(
 
 
 def test_every_property_that_zookeepers_server_reads_is_in_the_table() -> None:
-    """The names stand as strings in its classes."""
+    """The property names are extracted from the string constants of ZooKeeper's class files."""
     jars = maven.install_jars("zookeeper", ZOOKEEPER_JARS)
     (jar,) = [path for path in jars.iterdir() if path.name == f"zookeeper-{ZOOKEEPER_VERSION}.jar"]
     names: set[str] = set()
@@ -135,11 +135,11 @@ def test_every_property_that_zookeepers_server_reads_is_in_the_table() -> None:
                 found = re.findall(rb"\x01..zookeeper\.([A-Za-z0-9][A-Za-z0-9_.-]*)", archive.read(name), re.DOTALL)
                 names |= {one.decode() for one in found}
     assert len(names) > 100
-    # What ends in a dot is the beginning of several.
+    # A name that ends in a dot is the prefix of several properties.
     server_side = [name for name in names if not CLIENT_SIDE.fullmatch(name) and not name.endswith(".")]
     assert [name for name in sorted(server_side) if find_key(name) is None] == []
 
 
 @pytest.mark.parametrize("key", [key.name for key in KEYS if key.outcome is Outcome.WORKS and key.kind is Kind.INT])
-def test_every_number_that_works_is_compared(key: str) -> None:
+def test_every_supported_integer_key_is_compared(key: str) -> None:
     assert any(f"\n{key}=" in text for text in _files())

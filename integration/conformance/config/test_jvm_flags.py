@@ -63,7 +63,7 @@ def test_every_setting_has_the_value_that_zookeeper_would_read(tmp_path):
 
 
 @pytest.mark.parametrize("kind", ["bridge", "zookeeper"])
-def test_java_env_keeps_anonymous_clients_out(kind, tmp_path):
+def test_java_env_can_require_sasl_of_clients(kind, tmp_path):
     flags = "-Djava.security.auth.login.config={folder}/jaas.conf -Dzookeeper.sessionRequireClientSASLAuth=true"
     more = {
         "java.env": f'export SERVER_JVMFLAGS="{flags}"\n',

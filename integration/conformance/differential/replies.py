@@ -1,9 +1,9 @@
-"""Replies as text that two servers must agree on: ids and zxids by order of appearance, times masked.
+"""Formats replies as text that is equal on two correct servers. Ids and zxids become labels, and times are masked.
 
 Invariants:
-1. A zxid in a Stat or a notification gets a label when first seen; the same zxid has the same label ever after, and
-   `order_of_zxids` tells whether two servers' labels stand for zxids in the same order.
-2. What both servers give in one order keeps it, the orders of Java's hash tables included; children are sorted.
+1. A zxid in a Stat or a notification gets its label when it is first seen, and keeps it. `order_of_zxids` shows whether
+   the labelled zxids of two servers are in the same order.
+2. Lists keep their order, even one that comes from a Java hash table. Only lists of children are sorted.
 """
 
 from __future__ import annotations
@@ -15,31 +15,31 @@ from integration.conformance.client.wire import Cursor
 
 
 class Labels:
-    """What one server's ids and zxids are called in a transcript."""
+    """Maps one server's session ids and zxids to the labels that they have in a transcript."""
 
     def __init__(self) -> None:
         self.sessions: dict[int, str] = {}
         self.zxids: dict[int, str] = {}
 
     def session(self, session_id: int) -> str:
-        """S0, S1, … by order of the handshakes."""
+        """Returns a session's label: S0, S1, … in the order of the handshakes."""
         return "0" if session_id == 0 else self.sessions.get(session_id, "unknown-session")
 
     def add_session(self, session_id: int) -> str:
-        """Name a session that a handshake has just shown."""
+        """Assigns a label to the session of a handshake, unless it has one, and returns the label."""
         return self.sessions.setdefault(session_id, f"S{len(self.sessions)}") if session_id else "0"
 
     def zxid(self, zxid: int) -> str:
-        """z0, z1, … by order of appearance; zero and negative ones are themselves."""
+        """Returns a zxid's label: z0, z1, … in order of appearance. Zero and negative zxids stay numbers."""
         return str(zxid) if zxid <= 0 else self.zxids.setdefault(zxid, f"z{len(self.zxids)}")
 
     def order_of_zxids(self) -> list[str]:
-        """The labels in the order of the zxids they stand for."""
+        """Returns the zxid labels, sorted by their zxids."""
         return [self.zxids[zxid] for zxid in sorted(self.zxids)]
 
 
 def show(value: bytes | None) -> str:
-    """Bytes as short text."""
+    """Formats bytes, abbreviating long values."""
     if value is None:
         return "null"
     text = repr(value)[1:]
@@ -47,17 +47,16 @@ def show(value: bytes | None) -> str:
 
 
 def show_header_zxid(zxid: int) -> str:
-    """Only whether it is special: the figure itself counts failed writes on ZooKeeper."""
+    """Formats any positive zxid as "+". The value is not comparable, because ZooKeeper counts failed writes too."""
     return "+" if zxid > 0 else str(zxid)
 
 
 def show_time(time_ms: int) -> str:
-    """Masked, but for zero."""
+    """Formats any time except zero as "T"."""
     return "0" if time_ms == 0 else "T"
 
 
 def show_stat(cursor: Cursor, labels: Labels) -> str:
-    """A Stat of 68 bytes."""
     czxid, mzxid, ctime, mtime = cursor.i64(), cursor.i64(), cursor.i64(), cursor.i64()
     version, cversion, aversion, owner = cursor.i32(), cursor.i32(), cursor.i32(), cursor.i64()
     length, children, pzxid = cursor.i32(), cursor.i32(), cursor.i64()
@@ -69,13 +68,12 @@ def show_stat(cursor: Cursor, labels: Labels) -> str:
 
 
 def show_acl(cursor: Cursor) -> str:
-    """An ACL list in its order."""
     entries = [(cursor.i32(), cursor.buffer(), cursor.buffer()) for _ in range(cursor.i32())]
     return "[" + " ".join(f"{show(scheme)}:{show(ident)}:{perms}" for perms, scheme, ident in entries) + "]"
 
 
 def show_strings(cursor: Cursor, has_order: bool = False) -> str:
-    """A list of names; children come in another order here (docs: differences from ZooKeeper) and are sorted."""
+    """Formats a list of names, sorted unless `has_order`. The two servers list children in different orders."""
     count = cursor.i32()
     if count < 0:
         return "null"
@@ -84,7 +82,7 @@ def show_strings(cursor: Cursor, has_order: bool = False) -> str:
 
 
 def show_multi(cursor: Cursor, labels: Labels) -> str:
-    """The results of a multi or a multiRead, to the end header."""
+    """Formats the results of a multi or multiRead, including the end header."""
     parts: list[str] = []
     while True:
         opcode, done, error = cursor.i32(), cursor.boolean(), cursor.i32()
@@ -95,7 +93,7 @@ def show_multi(cursor: Cursor, labels: Labels) -> str:
 
 
 def show_body(opcode: int, cursor: Cursor, labels: Labels) -> str:
-    """The body of a successful reply."""
+    """Formats the body of a successful reply."""
     match opcode:
         case wire.CREATE | wire.SYNC:
             return show(cursor.buffer())
@@ -127,7 +125,7 @@ def show_body(opcode: int, cursor: Cursor, labels: Labels) -> str:
 
 
 def show_reply(opcode: int, error: int, cursor: Cursor, labels: Labels) -> str:
-    """A reply after its header; bytes left over are part of it."""
+    """Formats the part of a reply after its header, including any surplus bytes."""
     if error != 0 and (opcode != wire.MULTI_READ or not cursor.rest()):
         return f"error {error} {cursor.rest().hex()}".rstrip()
     outcome = "ok" if error == 0 else f"error {error}"
@@ -140,7 +138,6 @@ def show_reply(opcode: int, error: int, cursor: Cursor, labels: Labels) -> str:
 
 
 def show_notification(zxid: int, error: int, cursor: Cursor, labels: Labels) -> str:
-    """A watch event."""
     kind, state, path = cursor.i32(), cursor.i32(), cursor.buffer()
     rest = cursor.rest().hex()
     return f"event {kind} {show(path)} state={state} zxid={labels.zxid(zxid)} err={error} {rest}".rstrip()

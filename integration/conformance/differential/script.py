@@ -1,7 +1,7 @@
-"""Seeded random scripts: what a few clients do, good and bad, the same for every server.
+"""Generates seeded random scripts of valid and invalid requests from several clients.
 
-A script knows nothing of the answers. What it must take from one (a zxid to come back with) it names by where it was
-seen, and the player fills in the server's own figure.
+A script does not depend on any reply. Where a request needs a zxid from an earlier reply, the script names a
+`ZxidSource` and the player fills in that server's value.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ SUPER_DIGEST = "super:" + base64.b64encode(hashlib.sha1(b"super:test").digest())
 
 
 class StepKind(enum.Enum):
-    """What happens in one step."""
+    """The action that a connection takes in one step."""
 
     BATCH = "batch"
     REATTACH = "reattach after dropping the connection"
@@ -34,7 +34,7 @@ class StepKind(enum.Enum):
 
 
 class ZxidSource(enum.Enum):
-    """Which zxid a setWatches carries."""
+    """Selects the zxid that a setWatches request carries."""
 
     NONE = "none in this request"
     ZERO = "zero"
@@ -45,7 +45,7 @@ class ZxidSource(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """One request; with a zxid source, the player puts eight bytes before the body."""
+    """One request. If it has a zxid source, the player prepends that zxid to the body."""
 
     opcode: int
     body: bytes
@@ -57,7 +57,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """What one connection does before the others look."""
+    """One action of one connection. The other connections collect their events after it."""
 
     connection: int
     kind: StepKind
@@ -66,13 +66,13 @@ class Step:
     short_handshake: bool = False
 
     def describe(self) -> str:
-        """For the report of a difference."""
+        """Formats the step for the report of a difference."""
         asked = "\n".join(f"      {number}: {request.text}" for number, request in enumerate(self.requests))
         return f"connection {self.connection}: {self.kind.value} (timeout {self.timeout_ms})\n{asked}"
 
 
 def digest_id(user: str, password: str) -> bytes:
-    """The id that an auth packet `user:password` gives."""
+    """Returns the digest id of a client that authenticates as `user:password`."""
     hashed = hashlib.sha1(f"{user}:{password}".encode()).digest()
     return f"{user}:{base64.b64encode(hashed).decode()}".encode()
 
@@ -137,7 +137,7 @@ ACLS: list[list[Acl] | None] = [
     [(31, b"x509", b"CN=bob")],
     [(31, b"nosuch", b"x")],
     [(31, None, b"x")],
-    [(31, b"world", b"somebody")],
+    [(31, b"world", b"someone")],
     [(31, b"world", b"")],
     [(31, b"world", None)],
     [(31, b"digest", None)],
@@ -182,10 +182,10 @@ UNKNOWN_OPCODES = [-1, 0, 10, 13, 23, 24, 50, 99, 108, 200, -2, -12, 2**31 - 1, 
 
 
 class ScriptMaker:
-    """Makes steps from one generator of random numbers. It has more than thirty methods, one for each kind of step.
+    """Generates script steps from a seed. There is one method for each kind of request.
 
-    `is_well_formed`: every request can be decoded. For one that can't, a leader of ZooKeeper 3.9.4 gives two proposals
-    the same zxid, and its followers end themselves.
+    `is_well_formed` restricts a script to requests that can be decoded. After an undecodable request, a ZooKeeper 3.9.4
+    leader gives two proposals the same zxid, and its followers exit.
     """
 
     def __init__(self, seed: int, bad_utf8: bool = True, is_well_formed: bool = False) -> None:
@@ -219,7 +219,7 @@ class ScriptMaker:
         ]
 
     def script(self, operation_count: int) -> list[Step]:
-        """Steps with about so many operations in all."""
+        """Returns steps with about `operation_count` operations in total."""
         steps: list[Step] = []
         done = 0
         while done < operation_count:
@@ -229,7 +229,6 @@ class ScriptMaker:
         return steps
 
     def step(self) -> Step:
-        """What one connection does."""
         connection = self.random.randrange(CONNECTION_COUNT)
         dice = self.random.random()
         timeout_ms = self.random.choice([30000, 30000, 30000, 20000, 40000, 60000, 2**31 - 1, 39999])
@@ -262,7 +261,7 @@ class ScriptMaker:
     # Arguments.
 
     def path(self) -> bytes | None:
-        """Mostly one of some forty good paths, so that requests meet."""
+        """Usually returns one of about forty valid paths, so that requests often touch the same znode."""
         dice = self.random.random()
         if dice < 0.05:
             path = self.random.choice(BAD_PATHS)
@@ -278,27 +277,27 @@ class ScriptMaker:
         return b"/" + b"/".join(names)
 
     def version(self) -> int:
-        """Mostly any."""
+        """Returns an expected version, most often -1."""
         return self.random.choice([-1, -1, -1, -1, 0, 0, 1, 2, 3, -2, 2**31 - 1, -(2**31)])
 
     def data(self) -> bytes | None:
-        """Null, empty, short, and now and then long."""
+        """Returns null, empty, short or long data."""
         return self.random.choice([None, b"", b"x", b"hello", b"\x00\xff", b"y" * 256, self.random.randbytes(40)])
 
     def acl(self) -> list[Acl] | None:
-        """Mostly open to all."""
+        """Usually returns the open ACL."""
         if self.random.random() >= 0.15:
             return OPEN
-        # A null id inside a multi makes ZooKeeper answer -5 and forget to take back what the operations before it had
-        # promised: later names and checks then depend on its timing.
+        # After a null id inside a multi, ZooKeeper answers -5 but does not roll back the pending changes of the earlier
+        # operations. Later sequence names and checks would then depend on its timing.
         return self.random.choice(ACLS_WITHOUT_NULL_IDS if self.inside_multi or self.is_well_formed else ACLS)
 
     def watch(self) -> bytes:
-        """A watch flag; any byte but zero is true."""
+        """Returns a watch flag. Any nonzero byte is true."""
         return self.random.choice([b"\x00", b"\x00", b"\x01", b"\x01", b"\x02"])
 
     def sequential_path(self, flags: int) -> bytes | None:
-        """Sequential creates get a prefix, sometimes an empty one."""
+        """Returns the path of a create. For a sequential create it sometimes ends in a slash."""
         path = self.path()
         if flags in (2, 3, 6) and path is not None and self.random.random() < 0.3:
             return path.rstrip(b"0123456789") + b"/"
@@ -307,20 +306,18 @@ class ScriptMaker:
     # Requests.
 
     def create(self) -> Request:
-        """create, create2 or createContainer."""
+        """Returns a create, create2 or createContainer."""
         opcode = self.random.choices([wire.CREATE, wire.CREATE2, wire.CREATE_CONTAINER], [6, 3, 1])[0]
         usual = 4 if opcode == wire.CREATE_CONTAINER else self.random.choice([0, 0, 0, 0, 1, 1, 2, 3])
         flags = usual if self.random.random() < 0.93 else self.random.choice([0, 1, 3, 4, 5, 6, 7, -1, 100])
         return self.create_request(opcode, flags)
 
     def create_request(self, opcode: int, flags: int) -> Request:
-        """One create of the plain form."""
         path, data, acl = self.sequential_path(flags), self.data(), self.acl()
         body = buffer(path) + buffer(data) + acl_vector(acl) + i32(flags)
         return Request(opcode, body, f"{wire.OPCODE_NAMES[opcode]}({path!r}, {data!r}, acl={acl}, flags={flags})")
 
     def create_ttl(self) -> Request:
-        """createTTL."""
         flags = self.random.choice([5, 5, 5, 6, 6, 0, 1, 4, 7])
         ttl = self.random.choice([1 << 39, 1 << 30, 3600000, 3600000, 0, -1, -2, 1 << 40, (1 << 40) - 1, 1 << 62])
         if flags not in (5, 6):
@@ -331,91 +328,79 @@ class ScriptMaker:
         return Request(wire.CREATE_TTL, body, f"createTTL({path!r}, {data!r}, acl={acl}, flags={flags}, ttl={ttl})")
 
     def delete(self) -> Request:
-        """delete."""
         return self.path_and_version(wire.DELETE)
 
     def path_and_version(self, opcode: int) -> Request:
-        """delete or check."""
+        """Returns a delete or a check."""
         path, version = self.path(), self.version()
         return Request(opcode, buffer(path) + i32(version), f"{wire.OPCODE_NAMES[opcode]}({path!r}, {version})")
 
     def path_and_watch(self, opcode: int) -> Request:
-        """A read that may leave a watch."""
+        """Returns a read that may set a watch."""
         path, watch = self.path(), self.watch()
         return Request(opcode, buffer(path) + watch, f"{wire.OPCODE_NAMES[opcode]}({path!r}, watch={watch!r})")
 
     def exists(self) -> Request:
-        """exists."""
         return self.path_and_watch(wire.EXISTS)
 
     def get_data(self) -> Request:
-        """getData."""
         return self.path_and_watch(wire.GET_DATA)
 
     def get_children(self) -> Request:
-        """getChildren."""
         return self.path_and_watch(wire.GET_CHILDREN)
 
     def get_children2(self) -> Request:
-        """getChildren2."""
         return self.path_and_watch(wire.GET_CHILDREN2)
 
     def set_data(self) -> Request:
-        """setData."""
         path, data, version = self.path(), self.data(), self.version()
         body = buffer(path) + buffer(data) + i32(version)
         return Request(wire.SET_DATA, body, f"setData({path!r}, {data!r}, {version})")
 
     def get_acl(self) -> Request:
-        """getACL."""
         return self.path_only(wire.GET_ACL)
 
     def set_acl(self) -> Request:
-        """setACL, mostly opening again."""
+        """Returns a setACL, which often restores the open ACL."""
         path, version = self.path(), self.version()
         acl = OPEN if self.random.random() < 0.4 else self.random.choice(ACLS)
         body = buffer(path) + acl_vector(acl) + i32(version)
         return Request(wire.SET_ACL, body, f"setACL({path!r}, {acl}, {version})")
 
     def path_only(self, opcode: int) -> Request:
-        """A request of one path."""
+        """Returns a request whose only argument is a path."""
         path = self.path()
         return Request(opcode, buffer(path), f"{wire.OPCODE_NAMES[opcode]}({path!r})")
 
     def sync(self) -> Request:
-        """sync."""
         return self.path_only(wire.SYNC)
 
     def get_ephemerals(self) -> Request:
-        """getEphemerals."""
         prefix = self.random.choice([None, b"", b"/", b" ", b"/a", b"/a/", b"/b/c", b"zzz"])
         return Request(wire.GET_EPHEMERALS, buffer(prefix), f"getEphemerals({prefix!r})")
 
     def get_all_children_number(self) -> Request:
-        """getAllChildrenNumber."""
         return self.path_only(wire.GET_ALL_CHILDREN_NUMBER)
 
     def ping(self) -> Request:
-        """ping, with the usual xid or another one."""
+        """Returns a ping, with the reserved xid or an ordinary one."""
         return Request(wire.PING, b"", "ping", self.random.choice([wire.XID_PING, None]))
 
     def who_am_i(self) -> Request:
-        """whoAmI."""
         return Request(wire.WHO_AM_I, b"", "whoAmI")
 
     def reconfig(self) -> Request:
-        """reconfig, which a server on its own refuses."""
+        """Returns a reconfig, which a standalone server refuses."""
         body = buffer(b"server.2=localhost:1:2;3") + buffer(None) + buffer(None) + i64(-1)
         return Request(wire.RECONFIG, body, "reconfig")
 
     def watch_paths(self) -> list[bytes | None] | None:
-        """Paths of a setWatches."""
         if self.random.random() < 0.03:
             return None
         return [self.path() for _ in range(self.random.randrange(4))]
 
     def set_watches(self) -> Request:
-        """setWatches or setWatches2, from a zxid that the player knows."""
+        """Returns a setWatches or setWatches2. The player fills in its zxid."""
         opcode = self.random.choice([wire.SET_WATCHES, wire.SET_WATCHES2, wire.SET_WATCHES2])
         lists = [self.watch_paths() for _ in range(3 if opcode == wire.SET_WATCHES else 5)]
         body = b"".join(vector(None if paths is None else [buffer(path) for path in paths]) for paths in lists)
@@ -424,18 +409,16 @@ class ScriptMaker:
         return Request(opcode, body, text, self.random.choice([-8, None]), source, self.random.random())
 
     def add_watch(self) -> Request:
-        """addWatch."""
         path, mode = self.path(), self.random.choice([0, 0, 1, 1, 2, -1])
         return Request(wire.ADD_WATCH, buffer(path) + i32(mode), f"addWatch({path!r}, {mode})")
 
     def check_or_remove_watches(self) -> Request:
-        """checkWatches or removeWatches."""
         opcode = self.random.choice([wire.CHECK_WATCHES, wire.REMOVE_WATCHES])
         path, kind = self.path(), self.random.choice([1, 2, 3, 4, 5, 1, 2, 3, 0, 6, -1])
         return Request(opcode, buffer(path) + i32(kind), f"{wire.OPCODE_NAMES[opcode]}({path!r}, {kind})")
 
     def multi_operation(self) -> Request:
-        """One operation of a multi, now and then one that has no business there."""
+        """Returns one operation for a multi, occasionally of a type that is not allowed there."""
         dice = self.random.random()
         if dice < 0.015 and not self.is_well_formed:
             return self.random.choice([self.get_data, self.set_acl, self.sync, self.multi, self.exists])()
@@ -444,11 +427,11 @@ class ScriptMaker:
         return self.random.choice([self.delete, self.set_data, self.set_data, self.check, self.create_ttl])()
 
     def check(self) -> Request:
-        """check, only inside a multi."""
+        """Returns a check, for use inside a multi."""
         return self.path_and_version(wire.CHECK)
 
     def multi(self) -> Request:
-        """multi of up to five operations."""
+        """Returns a multi of up to five operations."""
         outermost = not self.inside_multi
         self.inside_multi = True
         operations = [self.multi_operation() for _ in range(self.random.choice([0, 1, 1, 2, 2, 2, 3, 3, 5]))]
@@ -456,14 +439,13 @@ class ScriptMaker:
         return self.framed_together(wire.MULTI, operations)
 
     def multi_read(self) -> Request:
-        """multiRead."""
         operations = [self.random.choice([self.get_data, self.get_children])() for _ in range(self.random.randrange(5))]
         if self.random.random() < 0.06 and not self.is_well_formed:
             operations.append(self.random.choice([self.delete, self.exists])())
         return self.framed_together(wire.MULTI_READ, operations)
 
     def framed_together(self, opcode: int, operations: list[Request]) -> Request:
-        """Operations with their headers and the end header, which may be missing."""
+        """Combines operations into one multi or multiRead, occasionally without the end header."""
         body = b"".join(multi_header(one.opcode, False, -1) + one.body for one in operations)
         complete = self.random.random() > 0.01 or self.is_well_formed
         if complete:
@@ -472,22 +454,22 @@ class ScriptMaker:
         return Request(opcode, body, f"{wire.OPCODE_NAMES[opcode]}[{text}]{'' if complete else ' without an end'}")
 
     def truncated(self) -> Request:
-        """A body that ends too early or goes on too long."""
+        """Returns a request whose body is truncated or has trailing bytes."""
         makers = [self.create, self.create_ttl, self.delete, self.get_data, self.set_data, self.set_acl]
         makers += [self.get_children2, self.exists, self.add_watch, self.check_or_remove_watches, self.get_acl]
         whole = self.random.choice(makers)()
         if self.random.random() < 0.3:
             return Request(whole.opcode, whole.body + b"trailing", f"{whole.text} + trailing bytes")
-        cut = self.random.randrange(len(whole.body))
-        return Request(whole.opcode, whole.body[:cut], f"{whole.text} cut to {cut} bytes")
+        size = self.random.randrange(len(whole.body))
+        return Request(whole.opcode, whole.body[:size], f"{whole.text} truncated to {size} bytes")
 
     def auth(self) -> Request:
-        """An auth packet, alone in its step: its answer may overtake others."""
+        """Returns an auth packet. It gets a step of its own, because its reply may overtake other replies."""
         scheme, payload = self.random.choice(AUTHS if self.random.random() < 0.9 else FAILING_AUTHS)
         body = i32(0) + buffer(scheme) + buffer(payload)
         return Request(wire.AUTH, body, f"auth({scheme!r}, {payload!r})", self.random.choice([wire.XID_AUTH, None]))
 
     def unknown(self) -> Request:
-        """An opcode that no server serves (a check on its own too); the answer is followed by a close."""
+        """Returns an unknown opcode or a check outside a multi. The server replies and then closes."""
         opcode = self.random.choice(UNKNOWN_OPCODES)
         return Request(opcode, buffer(b"/a") + flag(False), f"opcode {opcode}")

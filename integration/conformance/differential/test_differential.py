@@ -43,7 +43,7 @@ VARIANTS = [
 
 
 def first_difference(script: Sequence[Step], real: Sequence[Entry], ours: Sequence[Entry]) -> str | None:
-    """The first entry that differs, with what was asked and seen just before."""
+    """Describes the first entry that differs, with its request and the entries before it. Returns None if none does."""
     for number in range(max(len(real), len(ours))):
         expected = real[number] if number < len(real) else None
         found = ours[number] if number < len(ours) else None
@@ -52,15 +52,17 @@ def first_difference(script: Sequence[Step], real: Sequence[Entry], ours: Sequen
         at = expected or found
         assert at is not None
         step = script[at.step].describe() if at.step < len(script) else "the end of the script"
-        asked = asked_by(script, at)
-        before = "\n".join(f"    {entry.step} {entry.who} {entry.text}" for entry in real[max(0, number - 8) : number])
+        asked = request_of(script, at)
+        before = "\n".join(
+            f"    {entry.step} {entry.client_name} {entry.text}" for entry in real[max(0, number - 8) : number]
+        )
         answers = f"  asked:     {asked}\n  ZooKeeper: {expected}\n  ours:      {found}"
         return f"step {at.step}, {step}\n  before:\n{before}\n{answers}"
     return None
 
 
-def asked_by(script: Sequence[Step], entry: Entry) -> str:
-    """The request that an entry answers; an event has none."""
+def request_of(script: Sequence[Step], entry: Entry) -> str:
+    """Returns the text of the request that an entry answers. An event has no request."""
     number = entry.text.split(" ", 1)[0]
     if entry.step >= len(script) or not number.isdigit() or int(number) >= len(script[entry.step].requests):
         return "nothing in particular"
@@ -68,7 +70,7 @@ def asked_by(script: Sequence[Step], entry: Entry) -> str:
 
 
 def play_both(real: Player, ours: Player, seed: int, operation_count: int, is_well_formed: bool = False) -> str | None:
-    """Play one script on both servers; the first difference, if there is one."""
+    """Plays one script on both servers and describes the first difference, if any."""
     script = ScriptMaker(seed, is_well_formed=is_well_formed).script(operation_count)
     with ThreadPoolExecutor(2) as pool:
         answers = [pool.submit(player.play, script) for player in (real, ours)]
@@ -84,7 +86,7 @@ def play_both(real: Player, ours: Player, seed: int, operation_count: int, is_we
 def test_the_same_script_gets_the_same_answers_from_both_servers(
     variant: Variant, tmp_path: Path, pytestconfig: pytest.Config
 ) -> None:
-    """Error codes, data, Stat fields and the order of events are ZooKeeper's, zxids by their order."""
+    """Compares error codes, data, Stat fields, the order of events and the relative order of zxids."""
     seed_asked: int | None = pytestconfig.getoption("--seed", None)
     operations: int = pytestconfig.getoption("--operations", None) or OPERATIONS
     script_count = max(1, int(operations * variant.share) // OPERATIONS_PER_SCRIPT)
@@ -99,7 +101,7 @@ def test_the_same_script_gets_the_same_answers_from_both_servers(
             difference = play_both(real_player, our_player, seed, OPERATIONS_PER_SCRIPT)
             if difference is not None:
                 differences.append(f"--seed {seed} ({variant.name}): {difference}")
-                # Labels of the two no longer match: go on with fresh ones, in the hope of finding other differences.
+                # The two players' labels no longer match. Fresh players can still find other differences.
                 real_player, our_player = Player(real.port), Player(ours.port)
             if len(differences) >= (pytestconfig.getoption("--differences", None) or DIFFERING_SCRIPTS_MAX):
                 break
@@ -107,8 +109,8 @@ def test_the_same_script_gets_the_same_answers_from_both_servers(
 
 
 @pytest.mark.timeout(900)
-def test_three_members_answer_as_three_of_zookeeper(tmp_path: Path, pytestconfig: pytest.Config) -> None:
-    """Each client of the script is on another member."""
+def test_an_ensemble_of_three_replies_like_a_zookeeper_ensemble(tmp_path: Path, pytestconfig: pytest.Config) -> None:
+    """The script's clients are spread over the members."""
     operations: int = pytestconfig.getoption("--operations", None) or OPERATIONS_OF_MEMBERS
     seed_asked: int | None = pytestconfig.getoption("--seed", None)
     seeds = [seed_asked] if seed_asked is not None else range(5000, 5000 + max(1, operations // OPERATIONS_PER_SCRIPT))

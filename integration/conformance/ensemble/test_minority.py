@@ -1,4 +1,4 @@
-"""A server that starts without a majority beside it, on both servers."""
+"""Compares a zkbridge server and a ZooKeeper server that start while a majority of their ensemble is down."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.waiting import wait_until
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 READ_ONLY = {
     "readonlymode.enabled": "true",
-    "localSessionsEnabled": "true",  # ZooKeeper's read-only servers take no others.
+    "localSessionsEnabled": "true",  # A read-only ZooKeeper accepts only local sessions.
     "localSessionsUpgradingEnabled": "true",
 }
 
@@ -25,7 +25,7 @@ READ_ONLY = {
 def test_a_server_that_starts_in_a_minority_serves_readers(
     kind: type[QuorumMember], count: int, started: int, tmp_path: Path
 ) -> None:
-    """Source: ZooKeeper QuorumPeer.run (LOOKING) and ReadOnlyZooKeeperServer. When the others come, it serves all."""
+    """It accepts writes once a majority is up. Source: ZooKeeper QuorumPeer.run, ReadOnlyZooKeeperServer."""
     quorum = Quorum(kind, tmp_path, count, settings=READ_ONLY)
     with quorum:
         client = KazooClient(quorum.members[0].address)
@@ -36,11 +36,11 @@ def test_a_server_that_starts_in_a_minority_serves_readers(
         quorum.kill()
         for member in quorum.members[:started]:
             member.child.spawn()
-        alone = quorum.members[0]
-        wait_until(lambda: ask_four_letters(alone.port, "isro") == "ro", 60, "it serves readers")
-        assert "READ-ONLY mode; serving only read-only clients\n" in ask_four_letters(alone.port, "srvr")
-        assert alone.mode() == "read-only"
-        reader = KazooClient(alone.address, read_only=True)
+        server = quorum.members[0]
+        wait_until(lambda: ask_four_letters(server.port, "isro") == "ro", 60, "it serves readers")
+        assert "READ-ONLY mode; serving only read-only clients\n" in ask_four_letters(server.port, "srvr")
+        assert server.mode() == "read-only"
+        reader = KazooClient(server.address, read_only=True)
         reader.start(timeout=60)
         try:
             assert reader.client_state == KeeperState.CONNECTED_RO
@@ -52,21 +52,23 @@ def test_a_server_that_starts_in_a_minority_serves_readers(
                 member.child.spawn()
             wait_until(lambda: reader.client_state == KeeperState.CONNECTED, 120, "the reader may write now")
             reader.retry(reader.set, "/kept", b"changed")
-            assert ask_four_letters(alone.port, "isro") == "rw"
+            assert ask_four_letters(server.port, "isro") == "rw"
         finally:
             reader.stop()
             reader.close()
 
 
 @pytest.mark.parametrize("kind", [OurMember, RealMember])
-def test_without_the_setting_it_says_that_it_does_not_serve(kind: type[QuorumMember], tmp_path: Path) -> None:
-    """Its port is open, and its data directory new."""
+def test_without_read_only_mode_a_server_in_a_minority_reports_that_it_is_not_serving(
+    kind: type[QuorumMember], tmp_path: Path
+) -> None:
+    """The server starts on an empty data directory and still opens its client port."""
     quorum = Quorum(kind, tmp_path, 3)
-    alone = quorum.members[0]
+    server = quorum.members[0]
     try:
-        alone.child.spawn()
-        wait_until(lambda: ask_four_letters(alone.port, "ruok") == "imok", 60, "the port is open")
-        shown = {word: ask_four_letters(alone.port, word) for word in ("srvr", "mntr", "stat", "conf", "cons", "isro")}
+        server.child.spawn()
+        wait_until(lambda: ask_four_letters(server.port, "ruok") == "imok", 60, "the port is open")
+        shown = {word: ask_four_letters(server.port, word) for word in ("srvr", "mntr", "stat", "conf", "cons", "isro")}
         assert shown == dict.fromkeys(shown, NOT_SERVING) | {"isro": "null"}
     finally:
         quorum.kill()

@@ -1,4 +1,4 @@
-"""What operators see of an ensemble, on both servers: the same files start each, and the words say the same."""
+"""Starts a zkbridge and a ZooKeeper ensemble from the same files, and compares their status output and reconfig."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LEADER_KEYS = {
     "synced_observers": "1",
     "pending_syncs": "0",
 }
-"""What mntr has on the leader of an ensemble beside its uptime and the sizes of proposals."""
+"""The mntr values that only a leader has, except for its uptime and the proposal sizes."""
 SETTINGS = {
     "admin.enableServer": "true",
     "reconfigEnabled": "true",
@@ -33,23 +33,23 @@ SETTINGS = {
 
 
 @pytest.mark.parametrize("kind", [OurMember, RealMember])
-def test_three_servers_and_an_observer_say_what_they_are(kind: type[QuorumMember], tmp_path: Path) -> None:
-    """Expected is what ZooKeeper 3.9.4 says; the same must hold for both."""
+def test_three_participants_and_an_observer_report_their_roles(kind: type[QuorumMember], tmp_path: Path) -> None:
+    """The expected values are those of ZooKeeper 3.9.4."""
     with Quorum(kind, tmp_path, 4, observers=1, settings=SETTINGS) as quorum:
         leader = quorum.leader()
         shown: dict[str, str] = {}
 
-        def is_whole() -> bool:
+        def is_synced() -> bool:
             shown.clear()
             shown.update(leader.monitor())
             return {key: shown.get(key) for key in LEADER_KEYS} == LEADER_KEYS
 
-        wait_until(is_whole, 60, f"the followers and the observer are synced, and mntr has {LEADER_KEYS}")
+        wait_until(is_synced, 60, f"the followers and the observer are synced, and mntr has {LEADER_KEYS}")
         assert {"last_proposal_size", "min_proposal_size", "max_proposal_size"} <= shown.keys()
         assert int(shown["leader_uptime"]) > 0
         assert re.search(r"Proposal sizes last/min/max: -?\d+/-?\d+/-?\d+\n", ask_four_letters(leader.port, "srvr"))
         for member in quorum.members:
-            wait_until(lambda asked=member: "version=0" not in ask_four_letters(asked.port, "conf"), 60, "a version")  # type: ignore[misc]
+            wait_until(lambda asked=member: "version=0" not in ask_four_letters(asked.port, "conf"), 60, "a version")
         modes = ["follower", "follower", "leader", "observer"]
         wait_until(lambda: sorted(member.mode() for member in quorum.members) == modes, 60, f"srvr says {modes}")
         assert quorum.members[3].mode() == "observer", "the line says who has no vote"
@@ -83,21 +83,21 @@ def test_three_servers_and_an_observer_say_what_they_are(kind: type[QuorumMember
             return (observers["synced_observers"], [one["sid"] for one in observers["observers"]]) == (1, [4])
 
         wait_until(has_observer, 60, "the leader's AdminServer lists the observer")
-        an_observer_serves_a_session(quorum)
-        members_are_changed(quorum)
+        check_observer_session(quorum)
+        check_reconfig(quorum)
 
 
-def an_observer_serves_a_session(quorum: Quorum) -> None:
-    """Its client writes, reads and watches like any other, and its ephemeral znode ends with the session."""
+def check_observer_session(quorum: Quorum) -> None:
+    """Checks that an observer's client can write, read and watch, and that its ephemeral ends with its session."""
     observed, other = KazooClient(quorum.members[3].address, 30), KazooClient(quorum.members[0].address, 30)
     try:
         for client in (observed, other):
             client.start(timeout=60)
         observed.create("/observed", b"first", ephemeral=True)
-        heard: list[str] = []
-        assert observed.get("/observed", watch=lambda event: heard.append(event.type))[0] == b"first"
+        events: list[str] = []
+        assert observed.get("/observed", watch=lambda event: events.append(event.type))[0] == b"first"
         assert other.set("/observed", b"second").ephemeralOwner == observed.client_id[0]
-        wait_until(lambda: heard == ["CHANGED"], 60, "the observer's client hears of the change")
+        wait_until(lambda: events == ["CHANGED"], 60, "the observer's client is notified")
         observed.sync("/")
         assert observed.get("/observed")[0] == b"second"
         assert outcome(lambda: observed.create("/observed")) == "NodeExistsError"
@@ -109,15 +109,15 @@ def an_observer_serves_a_session(quorum: Quorum) -> None:
             client.close()
 
 
-def members_are_changed(quorum: Quorum) -> None:
-    """`reconfig` with all its refusals; a client of another server hears of the change."""
-    anybody, operator = KazooClient(quorum.members[0].address), KazooClient(quorum.members[1].address)
-    for client in (anybody, operator):
+def check_reconfig(quorum: Quorum) -> None:
+    """Checks each refusal of `reconfig`, and that a change notifies a client of another server."""
+    anonymous, operator = KazooClient(quorum.members[0].address), KazooClient(quorum.members[1].address)
+    for client in (anonymous, operator):
         client.start(timeout=60)
     try:
         operator.add_auth("digest", "super:test")
-        heard: list[str] = []
-        data, stat = anybody.get("/zookeeper/config", watch=lambda event: heard.append(event.type))
+        events: list[str] = []
+        data, stat = anonymous.get("/zookeeper/config", watch=lambda event: events.append(event.type))
         *lines, last = data.decode().split("\n")
         assert lines == quorum.lines and stat.version == -1
         version = int(last.removeprefix("version="), 16)
@@ -125,8 +125,8 @@ def members_are_changed(quorum: Quorum) -> None:
         new = "server.9=127.0.0.1:4001:4002:observer;4003"
         not_running = ",".join(server_line(number, free_port()) for number in (7, 8))
         assert {
-            "nobody may": outcome(lambda: anybody.reconfig(new, None, None)),
-            "stale": outcome(lambda: anybody.reconfig(new, None, None, version + 1)),
+            "no permission": outcome(lambda: anonymous.reconfig(new, None, None)),
+            "stale": outcome(lambda: anonymous.reconfig(new, None, None, version + 1)),
             "no client port": outcome(lambda: operator.reconfig("server.9=127.0.0.1:4001:4002:observer", None, None)),
             "no server": outcome(lambda: operator.reconfig("some thing", None, None)),
             "one participant": outcome(lambda: operator.reconfig(None, "1,2", None)),
@@ -134,7 +134,7 @@ def members_are_changed(quorum: Quorum) -> None:
             "no number": outcome(lambda: operator.reconfig(None, "two", None)),
             "no majority runs": outcome(lambda: operator.reconfig(not_running, "1,3", None)),
         } == {
-            "nobody may": "NoAuthError",
+            "no permission": "NoAuthError",
             "stale": "BadVersionError",
             "no client port": "BadArgumentsError",
             "no server": "BadArgumentsError",
@@ -143,30 +143,30 @@ def members_are_changed(quorum: Quorum) -> None:
             "no number": "MarshallingError",
             "no majority runs": "NewConfigNoQuorumError",
         }
-        assert not heard
+        assert not events
         data, stat = operator.reconfig(new, None, None, version)
         lines = members_in(data)
         assert lines == [*quorum.lines, "server.9=127.0.0.1:4001:4002:observer;0.0.0.0:4003"]
         assert stat.mzxid == int(data.decode().partition("version=")[2], 16) > version
-        wait_until(lambda: heard == ["CHANGED"], 60, "the other server's client hears of it")
-        assert members_in(anybody.get("/zookeeper/config")[0]) == lines
+        wait_until(lambda: events == ["CHANGED"], 60, "the other server's client is notified")
+        assert members_in(anonymous.get("/zookeeper/config")[0]) == lines
         assert members_in(operator.reconfig(None, "9,4", None)[0]) == quorum.lines[:3]
         assert members_in(operator.reconfig(None, None, ",".join(quorum.lines[:3]))[0]) == quorum.lines[:3]
-        # The server that is asked leaves, and says so first.
+        # A server that is asked to remove itself replies before it leaves.
         assert members_in(operator.reconfig(None, "2", None)[0]) == [quorum.lines[0], quorum.lines[2]]
     finally:
-        for client in (anybody, operator):
+        for client in (anonymous, operator):
             client.stop()
             client.close()
 
 
 def members_in(data: bytes) -> list[str]:
-    """The lines by number. After a change each of ZooKeeper's servers has them in an order of its own."""
+    """Returns the server lines, sorted. After a change each ZooKeeper server lists them in its own order."""
     return sorted(data.decode().partition("version=")[0].split())
 
 
 def outcome(ask: Callable[[], object]) -> str:
-    """The name of the error that it ends in."""
+    """Runs a call and returns the name of the kazoo exception that it raises, or "done"."""
     try:
         ask()
     except KazooException as error:

@@ -1,4 +1,4 @@
-"""Two servers with their monitoring open, ours and the real one, and the ways to ask them."""
+"""Starts zkbridge and ZooKeeper with their monitoring ports open, and queries those ports."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
 
 SESSION_TIMEOUT_MS = 600_000
 PINGS = 2
-"""That `work` sends."""
+"""The number of pings that `run_workload` sends."""
 PROVIDER = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
 
 
 @dataclass(frozen=True)
 class Answer:
-    """What a port said over HTTP; header names in lower case."""
+    """An HTTP response. Header names are in lower case."""
 
     status: int
     headers: dict[str, str]
@@ -43,7 +43,7 @@ class Answer:
 
 @dataclass
 class Monitored:
-    """One server, its ports, and a client with a session whose work is the same on both."""
+    """One server with its monitoring ports and the clients that ran the workload on it."""
 
     server: ZooKeeperServer
     admin_port: int
@@ -54,14 +54,14 @@ class Monitored:
         return ask_four_letters(self.server.port, word)
 
     def mntr(self) -> dict[str, str]:
-        """Keys without `zk_`, values as printed."""
+        """Returns mntr's values as text, by key without the `zk_` prefix."""
         return dict(re.findall(r"^zk_([^\t]+)\t(.*)$", self.word("mntr"), re.MULTILINE))
 
     def admin(self, path: str, method: str = "GET", headers: dict[str, str] | None = None, body: str = "") -> Answer:
         return ask(self.admin_port, path, method, headers, body)
 
     def command(self, name: str) -> dict[str, Any]:
-        """The fields of a command that must be answered with 200."""
+        """Runs an admin command, checks for status 200, and returns its JSON fields."""
         answer = self.admin(f"/commands/{name}")
         assert answer.status == 200 and answer.headers["content-type"] == "application/json", answer
         return answer.fields
@@ -71,7 +71,7 @@ class Monitored:
 
 
 def ask(port: int, path: str, method: str = "GET", headers: dict[str, str] | None = None, body: str = "") -> Answer:
-    """One request on a connection of its own."""
+    """Sends one HTTP request on a new connection."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     try:
         connection.request(method, path, body=body or None, headers=headers or {})
@@ -84,10 +84,10 @@ def ask(port: int, path: str, method: str = "GET", headers: dict[str, str] | Non
 def monitored(
     kind: type[ZooKeeperServer], folder: Path, with_metrics: bool, settings: dict[str, str] | None = None
 ) -> Monitored:
-    """Not started. Without the Prometheus provider, mntr is what ZooKeeper's default provider prints."""
+    """Configures a server without starting it. `with_metrics` enables the Prometheus provider."""
     admin_port, metrics_port = free_port(), free_port()
     lines = {
-        # Nobody pings for the clients, and a test may wait for a busy machine.
+        # The raw clients send no pings by themselves, and a test may be slow on a busy machine.
         "maxSessionTimeout": str(SESSION_TIMEOUT_MS),
         "admin.enableServer": "true",
         "admin.serverPort": str(admin_port),
@@ -101,21 +101,21 @@ def monitored(
 
 
 @contextmanager
-def both_at_work(folder: Path, with_metrics: bool) -> Iterator[tuple[Monitored, Monitored]]:
-    """Ours and ZooKeeper's, after the same work."""
+def both_after_workload(folder: Path, with_metrics: bool) -> Iterator[tuple[Monitored, Monitored]]:
+    """Starts zkbridge and ZooKeeper, runs the same workload on each, and yields them in that order."""
     ours = monitored(Bridge, folder / "ours", with_metrics)
     real = monitored(RealZooKeeper, folder / "real", with_metrics)
     with ours.server, real.server:
         for server in (ours, real):
-            work(server)
+            run_workload(server)
         yield ours, real
         for server in (ours, real):
             for client in server.clients:
                 client.drop()
 
 
-def work(server: Monitored) -> RawClient:
-    """The same on each: reads and writes in two namespaces, events of all kinds, errors. The session stays open."""
+def run_workload(server: Monitored) -> RawClient:
+    """Runs reads and writes in two namespaces, with errors and all kinds of events. The sessions stay open."""
     client, other = RawClient(server.server.port), RawClient(server.server.port)
     for each in (client, other):
         each.connect(timeout_ms=SESSION_TIMEOUT_MS)
@@ -141,5 +141,5 @@ def work(server: Monitored) -> RawClient:
     client.exists("/none", watch=True)
     client.children("/", watch=True)
     for each in (client, other):
-        each.taken_events()
+        each.take_events()
     return client

@@ -1,4 +1,4 @@
-"""The AdminServer, on the bridge and on ZooKeeper: names, fields, types, status codes, errors.
+"""Compares the AdminServer of zkbridge with ZooKeeper's: commands, fields, types, status codes and errors.
 
 Source: ZooKeeper admin.Commands, admin.JettyAdminServer.
 """
@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from integration.conformance.monitoring.monitored import Monitored, ask, both_at_work, monitored
+from integration.conformance.monitoring.monitored import Monitored, ask, both_after_workload, monitored
 from integration.peers.process import free_port
 from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
 from tests.waiting import wait_until
@@ -46,21 +46,21 @@ COMMANDS = {
     "zabstate": (),
 }
 RESETS = {"connection_stat_reset": ("crst",), "stat_reset": ("srst",)}
-# Names of fields that are data: sessions, paths, moments. What stands below is compared for one of them.
+# Matches JSON keys that are data: session ids, paths and times. Only one of their values is compared.
 DATA_KEYS = re.compile(r"\d+|/.*")
-# Compared elsewhere (test_monitoring), or Java's own.
+# test_monitoring compares the fields of `monitor`, and those of `environment` are specific to Java.
 UNCOMPARED = {"monitor", "environment"}
 
 
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Monitored, Monitored]]:
-    """Ours and ZooKeeper's, after the same work, each with its metrics port open too."""
-    with both_at_work(tmp_path_factory.mktemp("admin"), with_metrics=True) as servers:
+    """A zkbridge and a ZooKeeper server after the same workload, with their metrics ports open."""
+    with both_after_workload(tmp_path_factory.mktemp("admin"), with_metrics=True) as servers:
         yield servers
 
 
 def shape_of(value: Any) -> Any:
-    """The value with types in the place of values; of alike elements the first that is not empty."""
+    """Replaces each scalar of a JSON value by its type. Similar elements are reduced to one."""
     if isinstance(value, dict):
         shapes: dict[str, Any] = {}
         for key, element in value.items():
@@ -101,17 +101,17 @@ def test_values_that_do_not_depend_on_the_server_are_equal(both: tuple[Monitored
         assert f"admin.serverPort={server.admin_port}\n" in server.command("icfg")["initial_configuration"]
 
 
-def test_answers_look_as_zookeepers_do(both: tuple[Monitored, Monitored]) -> None:
-    """Down to blanks and line ends; and nothing else than the data differs where there is some."""
+def test_responses_are_formatted_like_zookeepers(both: tuple[Monitored, Monitored]) -> None:
+    """The comparison includes spaces and line ends. Values that depend on the server are masked."""
     for name in ("ruok", "hash", "observers", "voting_view", "zabstate", "leader", "nope"):
         assert both[0].admin(f"/commands/{name}").body == both[1].admin(f"/commands/{name}").body
     for name in ("connections", "stats", "dump", "watches", "watches_by_path", "server_stats"):
-        ours, real = (blank(server.admin(f"/commands/{name}").text) for server in both)
+        ours, real = (mask_values(server.admin(f"/commands/{name}").text) for server in both)
         assert ours == real
 
 
-def blank(text: str) -> str:
-    """Without values; lines that repeat are one. ZooKeeper leaves empty lists where watches and sessions were."""
+def mask_values(text: str) -> str:
+    """Masks all values and merges equal lines. Drops the empty lists that ZooKeeper keeps for former watches."""
     lines = re.sub(r'("/[^"]*"|"[\w.:-]+,? ?[^"]*"(?! :)|-?\d+(\.\d+)?)', "_", text).splitlines()
     return "\n".join(sorted({re.sub(r'"_"|"\d*_+"', "_", line).rstrip(",") for line in lines} - {"    _ : [ ]"}))
 
@@ -186,14 +186,14 @@ def test_status_and_headers_are_zookeepers(
         assert ours.body == real.body
 
 
-def test_a_command_for_get_is_refused_to_post(both: tuple[Monitored, Monitored]) -> None:
-    """Differs: ZooKeeper ends in a NullPointerException."""
+def test_a_get_command_refuses_post(both: tuple[Monitored, Monitored]) -> None:
+    """ZooKeeper differs: it fails with a NullPointerException."""
     ours, real = (server.admin("/commands/ruok", "POST") for server in both)
     assert (ours.status, real.status) == (405, 500)
 
 
-def test_snapshot_and_restore_say_what_to_do_instead(both: tuple[Monitored, Monitored]) -> None:
-    """Differs: as a ZooKeeper whose configuration disables both, with the reason."""
+def test_snapshot_and_restore_are_refused_with_a_hint(both: tuple[Monitored, Monitored]) -> None:
+    """zkbridge responds like a ZooKeeper that has both commands disabled, and adds the reason."""
     ours = both[0]
     for path, method in (("/commands/snapshot", "GET"), ("/commands/restore", "POST")):
         answer = ours.admin(path, method, {"Authorization": "digest root:secret"})
@@ -201,7 +201,7 @@ def test_snapshot_and_restore_say_what_to_do_instead(both: tuple[Monitored, Moni
         assert "etcdc" in answer.fields["error"]
 
 
-def test_who_may_not_do_all_on_the_root_is_told_so(both: tuple[Monitored, Monitored]) -> None:
+def test_snapshot_requires_all_permissions_on_the_root(both: tuple[Monitored, Monitored]) -> None:
     for server in both:
         client = server.clients[0]
         stat_acl = client.get_acl("/")[0]
@@ -213,7 +213,7 @@ def test_who_may_not_do_all_on_the_root_is_told_so(both: tuple[Monitored, Monito
 
 
 def test_metrics_have_zookeepers_names_and_kinds(both: tuple[Monitored, Monitored]) -> None:
-    """What is missing is what mntr misses too, and the Java machine's."""
+    """The only missing metrics are the JVM's and those that mntr lacks too."""
     from integration.conformance.monitoring.test_monitoring import is_absent
 
     ours, real = (kinds_of(server.metrics().text) for server in both)
@@ -247,7 +247,7 @@ def kinds_of(text: str) -> dict[str, str]:
 
 
 def samples_of(text: str) -> dict[str, str]:
-    """Ours has no comma behind the last label."""
+    """Parses Prometheus samples, dropping the comma that ZooKeeper prints after the last label."""
     found = re.findall(r"^([^#\s][^{\s]*(?:\{[^}]*\})?) (\S+)$", text, re.MULTILINE)
     return {name.replace(",}", "}"): value for name, value in found}
 
@@ -265,13 +265,13 @@ def test_the_metrics_port_answers_as_zookeepers(both: tuple[Monitored, Monitored
         assert ours.headers["content-type"] == real.headers["content-type"]
 
 
-def test_some_metrics_can_be_asked_for_by_name(both: tuple[Monitored, Monitored]) -> None:
+def test_metrics_can_be_selected_by_name(both: tuple[Monitored, Monitored]) -> None:
     for server in both:
         text = server.metrics("/metrics?name[]=znode_count&name[]=updatelatency_sum").text
         assert samples_of(text).keys() == {"znode_count", "updatelatency_sum"}
 
 
-def test_counters_for_prometheus_do_not_go_back_with_srst(both: tuple[Monitored, Monitored]) -> None:
+def test_srst_does_not_reset_prometheus_counters(both: tuple[Monitored, Monitored]) -> None:
     for server in both:
         before = samples_of(server.metrics().text)
         assert server.command("srst") == {"command": "stat_reset", "error": None}
@@ -282,7 +282,7 @@ def test_counters_for_prometheus_do_not_go_back_with_srst(both: tuple[Monitored,
 
 
 def test_a_prometheus_client_reads_the_page(both: tuple[Monitored, Monitored]) -> None:
-    """Each sample once, nothing that its parser refuses; ZooKeeper itself has a family twice for that parser."""
+    """No sample occurs twice. Only ZooKeeper's page has a metric family that the parser sees twice."""
     for server in both:
         families = list(text_string_to_metric_families(server.metrics().text))
         samples = [(sample.name, *sorted(sample.labels.items())) for family in families for sample in family.samples]
@@ -292,9 +292,7 @@ def test_a_prometheus_client_reads_the_page(both: tuple[Monitored, Monitored]) -
 
 @pytest.mark.parametrize("taken", ["admin.serverPort", "metricsProvider.httpPort"])
 @pytest.mark.parametrize("kind", [Bridge, RealZooKeeper])
-def test_a_monitoring_port_that_cannot_be_had_is_the_end(
-    tmp_path: Path, kind: type[ZooKeeperServer], taken: str
-) -> None:
+def test_a_server_exits_if_a_monitoring_port_is_in_use(tmp_path: Path, kind: type[ZooKeeperServer], taken: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = str(other.getsockname()[1])
         server = monitored(kind, tmp_path / "server", with_metrics=True, settings={taken: port}).server
@@ -308,14 +306,14 @@ def test_a_monitoring_port_that_cannot_be_had_is_the_end(
             server.child.kill()
 
 
-def test_a_crowd_on_the_admin_port_takes_nothing_from_the_tree(both: tuple[Monitored, Monitored]) -> None:
-    """Ours: connections past a bound are closed at once; ZooKeeper's clients are served beside such a crowd too."""
+def test_many_admin_connections_do_not_block_zookeeper_clients(both: tuple[Monitored, Monitored]) -> None:
+    """zkbridge closes the admin connections beyond its limit at once."""
     for server in both:
-        crowd = [socket.create_connection(("127.0.0.1", server.admin_port), timeout=60) for _ in range(100)]
+        connections = [socket.create_connection(("127.0.0.1", server.admin_port), timeout=60) for _ in range(100)]
         assert server.clients[0].exists("/jobs")
-        for conn in crowd:
+        for conn in connections:
             conn.close()
-        wait_until(lambda port=server.admin_port: answers(port), 30, "the port answers again")  # type: ignore[misc]
+        wait_until(lambda port=server.admin_port: answers(port), 30, "the port answers again")
 
 
 def answers(port: int) -> bool:
@@ -327,7 +325,7 @@ def answers(port: int) -> bool:
 
 @pytest.fixture(scope="module")
 def leaders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Monitored, Monitored]]:
-    """Both with `standaloneEnabled=false` and one server line, which makes each a leader of itself."""
+    """Both servers as leaders of a one-member ensemble (`standaloneEnabled=false` and one server line)."""
     folder = tmp_path_factory.mktemp("leaders")
     settings = {"standaloneEnabled": "false", "initLimit": "5", "syncLimit": "2"}
     servers: list[Monitored] = []
@@ -340,12 +338,12 @@ def leaders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Monitore
     ours, real = servers
     with ours.server, real.server:
         for server in servers:
-            wait_until(lambda asked=server: asked.command("zabstate")["zabstate"] == "broadcast", 60, "it leads")  # type: ignore[misc]
+            wait_until(lambda asked=server: asked.command("zabstate")["zabstate"] == "broadcast", 60, "it leads")
         yield ours, real
 
 
 @pytest.mark.parametrize("name", ["leader", "zabstate", "voting_view", "observers", "server_stats", "configuration"])
-def test_a_leader_shows_what_zookeepers_shows(leaders: tuple[Monitored, Monitored], name: str) -> None:
+def test_a_leaders_admin_commands_match_zookeepers(leaders: tuple[Monitored, Monitored], name: str) -> None:
     shown = [server.command(name) for server in leaders]
     assert shape_of(shown[0]) == shape_of(shown[1])
     if name in ("leader", "zabstate", "voting_view", "observers"):
@@ -367,7 +365,7 @@ def test_a_leaders_mntr_and_srvr_have_the_leaders_lines(leaders: tuple[Monitored
         assert ours.mntr()[key] == real.mntr()[key]
     more = {"leader_uptime", "last_proposal_size", "max_proposal_size", "min_proposal_size"}
     assert ours.mntr().keys() >= more <= real.mntr().keys()
-    # Ours has written to its log before anybody asks.
+    # zkbridge writes to its log before the first request, so its proposal sizes are not -1.
     texts = [server.word("srvr").replace("-1", "1") for server in leaders]
     words = [re.sub(r"0x[0-9a-f]+|\d+(\.\d+)?|-\S+, built", "_", text) for text in texts]
     assert words[0].splitlines()[1:] == words[1].splitlines()[1:]

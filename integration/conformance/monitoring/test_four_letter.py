@@ -1,4 +1,4 @@
-"""What each four-letter word prints, on both servers. Source: docs/zookeeper-protocol.md#four-letter-words."""
+"""Checks each four-letter word's output on both servers. Source: docs/zookeeper-protocol.md#four-letter-words."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ Zxid: 0x[0-9a-f]+
 Mode: standalone
 Node count: \d+
 """
-BRIEF = rf" {ADDRESS}\[[01]\]\(queued=\d+,recved=\d+,sent=\d+\)\n"
+CONNECTION_LINE = rf" {ADDRESS}\[[01]\]\(queued=\d+,recved=\d+,sent=\d+\)\n"
 LATENCIES = r"llat=\d+,minlat=\d+,avglat=\d+,maxlat=\d+"
 WATCHED = r"(0x[0-9a-f]+\n(\t/\S*\n)+)*\n"
-# Gauges that monitoring looks at, with the form of their values.
+# The gauges that monitoring systems commonly read, with the pattern of each value.
 GAUGES = {
     "zk_avg_latency": DOUBLE,
     "zk_max_latency": r"\d+",
@@ -46,7 +46,7 @@ GAUGES = {
     "zk_packets_received": r"\d+",
     "zk_packets_sent": r"\d+",
     "zk_num_alive_connections": r"\d+",
-    "zk_outstanding_requests": r"-?\d+",  # ZooKeeper's is -1 when it is read between two of its steps
+    "zk_outstanding_requests": r"-?\d+",  # ZooKeeper can briefly report -1.
     "zk_server_state": "standalone",
     "zk_znode_count": r"\d+",
     "zk_watch_count": r"\d+",
@@ -83,7 +83,7 @@ FORMS = {
     "ruok": "imok",
     "isro": "rw",
     "srvr": rf"Zookeeper version: {VERSION}\n{SUMMARY}",
-    "stat": rf"Zookeeper version: {VERSION}\nClients:\n({BRIEF})*\n{SUMMARY}",
+    "stat": rf"Zookeeper version: {VERSION}\nClients:\n({CONNECTION_LINE})*\n{SUMMARY}",
     "conf": r"clientPort=\d+\nsecureClientPort=-1\n"
     r"dataDir=/\S+/version-2\ndataDirSize=\d+\ndataLogDir=/\S+/version-2\ndataLogSize=\d+\n"
     rf"tickTime={TICK_MS}\nmaxClientCnxns=0\nminSessionTimeout={2 * TICK_MS}\nmaxSessionTimeout={20 * TICK_MS}\n"
@@ -108,7 +108,7 @@ FORMS = {
 
 @pytest.fixture
 def busy(connect: Connect, client: RawClient, root: str) -> RawClient:
-    """The client, with an ephemeral and watches of all kinds, beside another that watches too."""
+    """A client with an ephemeral znode and several kinds of watches. A second client has a watch too."""
     client.create(f"{root}/e", flags=EPHEMERAL)
     client.get_data(root, watch=True)
     client.exists(f"{root}/missing", watch=True)
@@ -119,7 +119,7 @@ def busy(connect: Connect, client: RawClient, root: str) -> RawClient:
 
 
 @pytest.mark.parametrize("word", FORMS)
-def test_a_words_answer_has_zookeepers_form(target: ZooKeeperServer, busy: RawClient, word: str) -> None:
+def test_the_response_to_each_word_has_zookeepers_format(target: ZooKeeperServer, busy: RawClient, word: str) -> None:
     text = ask_four_letters(target.port, word)
     assert re.fullmatch(FORMS[word], text), text
 
@@ -128,13 +128,13 @@ FIELDS = ("avg", "min", "max", "cnt", "sum")
 
 
 def value_of(text: str, key: str) -> str:
-    """The value in a line `key: value` or `key<tab>value`."""
+    """Returns the value from a line `key: value`, `key=value` or `key<tab>value`."""
     found = re.search(rf"^{re.escape(key)}(?:: |\t|=)(.*)$", text, re.MULTILINE)
     assert found is not None, f"no {key} in {text}"
     return found[1]
 
 
-def test_srvr_counts_the_words_that_asked_and_its_own_answer_comes_after(target: ZooKeeperServer) -> None:
+def test_srvr_counts_four_letter_words_as_received_and_sent_packets(target: ZooKeeperServer) -> None:
     ask_four_letters(target.port, "srst")
     texts = [ask_four_letters(target.port, "srvr") for _ in range(3)]
     received = [int(value_of(text, "Received")) for text in texts]
@@ -143,7 +143,7 @@ def test_srvr_counts_the_words_that_asked_and_its_own_answer_comes_after(target:
     assert sent[2] == sent[1] + 1
 
 
-def test_srvr_shows_the_zxid_and_the_connection_that_asks(
+def test_srvr_shows_the_zxid_and_counts_its_own_connection(
     target: ZooKeeperServer, client: RawClient, root: str
 ) -> None:
     text = ask_four_letters(target.port, "srvr")
@@ -163,7 +163,7 @@ def test_a_new_znode_counts_once(target: ZooKeeperServer, client: RawClient, roo
     assert int(value_of(ask_four_letters(target.port, "srvr"), "Node count")) == before + 1
 
 
-def test_mntr_has_the_gauges_that_monitoring_looks_at(target: ZooKeeperServer, busy: RawClient) -> None:
+def test_mntr_has_the_common_gauges(target: ZooKeeperServer, busy: RawClient) -> None:
     text = ask_four_letters(target.port, "mntr")
     wrong = {key: value_of(text, key) for key, form in GAUGES.items() if not re.fullmatch(form, value_of(text, key))}
     assert not wrong
@@ -172,13 +172,14 @@ def test_mntr_has_the_gauges_that_monitoring_looks_at(target: ZooKeeperServer, b
 
 
 def test_mntr_has_the_counters_and_summaries_too(target: ZooKeeperServer, busy: RawClient) -> None:
-    """Each is ZooKeeper's; ZooKeeper has more, of processors that are not here."""
+    """ZooKeeper has further ones, for request processors that zkbridge does not have."""
     keys = set(re.findall(r"^zk_(\w+)\t", ask_four_letters(target.port, "mntr"), re.MULTILINE))
     assert not (COUNTERS | {f"{field}_{name}" for field in FIELDS for name in SUMMARIES}) - keys
 
 
-def test_mntr_counts_what_is_done(target: ZooKeeperServer, connect: Connect, client: RawClient, root: str) -> None:
-    """One change each that a watch hears of, and the bytes and requests of a new client."""
+def test_mntr_counts_connections_writes_bytes_and_fired_watches(
+    target: ZooKeeperServer, connect: Connect, client: RawClient, root: str
+) -> None:
 
     def counts() -> dict[str, int]:
         text = ask_four_letters(target.port, "mntr")
@@ -208,7 +209,7 @@ def test_mntr_counts_what_is_done(target: ZooKeeperServer, connect: Connect, cli
     assert change["response_bytes"] > 200
 
 
-def test_mntr_counts_watches_of_both_tables_and_wchs_those_of_one(
+def test_mntr_counts_data_and_child_watches_and_wchs_only_data_watches(
     target: ZooKeeperServer, connect: Connect, root: str
 ) -> None:
     def both() -> tuple[int, int]:
@@ -227,7 +228,7 @@ def test_mntr_counts_watches_of_both_tables_and_wchs_those_of_one(
     assert both() == (table + 5, data + 3)
 
 
-def test_the_watch_words_name_sessions_and_paths(target: ZooKeeperServer, busy: RawClient, root: str) -> None:
+def test_wchc_and_wchp_list_sessions_and_paths(target: ZooKeeperServer, busy: RawClient, root: str) -> None:
     by_session = ask_four_letters(target.port, "wchc")
     block = by_session.split(f"{busy.session_id:#x}\n")[1].split("0x")[0]
     assert set(block.split()) == {root, f"{root}/missing", f"{root}/p"}
@@ -236,7 +237,7 @@ def test_the_watch_words_name_sessions_and_paths(target: ZooKeeperServer, busy: 
     assert re.search(rf"^{root}\n(\t0x[0-9a-f]+\n){{2}}", by_path, re.MULTILINE)
 
 
-def test_cons_tells_the_last_operation_of_each_session(target: ZooKeeperServer, busy: RawClient, root: str) -> None:
+def test_cons_shows_the_last_operation_of_each_session(target: ZooKeeperServer, busy: RawClient, root: str) -> None:
     for opcode, body, name in [
         (wire.PING, b"", "PING"),
         (wire.EXISTS, wire.buffer(b"/") + b"\0", "EXIS"),
@@ -255,7 +256,7 @@ def test_cons_tells_the_last_operation_of_each_session(target: ZooKeeperServer, 
             assert f",lcxid={reply.xid:#x}," in mine
 
 
-def test_crst_forgets_what_connections_have_done(target: ZooKeeperServer, busy: RawClient) -> None:
+def test_crst_resets_the_statistics_of_connections(target: ZooKeeperServer, busy: RawClient) -> None:
     ask_four_letters(target.port, "crst")
     lines = ask_four_letters(target.port, "cons").splitlines()
     mine = next(line for line in lines if f"sid={busy.session_id:#x}," in line)
@@ -263,7 +264,7 @@ def test_crst_forgets_what_connections_have_done(target: ZooKeeperServer, busy: 
     assert mine.endswith(",lzxid=0xffffffffffffffff,lresp=0,llat=0,minlat=0,avglat=0,maxlat=0)")
 
 
-def test_the_connection_that_asks_for_stat_is_in_it_with_its_word(target: ZooKeeperServer) -> None:
+def test_stat_lists_its_own_connection(target: ZooKeeperServer) -> None:
     text = ask_four_letters(target.port, "stat")
     assert len(re.findall(rf"^ {ADDRESS}\[0\]\(queued=0,recved=1,sent=0\)$", text, re.MULTILINE)) == 1
 
@@ -282,12 +283,12 @@ def test_conf_names_the_port(target: ZooKeeperServer) -> None:
 
 
 def test_envi_gives_the_version_in_the_first_bytes(target: ZooKeeperServer) -> None:
-    """kazoo reads it out of one receive."""
+    """kazoo reads the version with a single recv."""
     assert re.match(r"Environment:\nzookeeper\.version=\d+\.\d+\.\d+", ask_four_letters(target.port, "envi"))
 
 
-def test_envi_has_javas_names_for_what_runs(target: ZooKeeperServer) -> None:
-    """ZooKeeper's own test reads java.version; others look for os.arch as Java spells it."""
+def test_envi_uses_the_names_of_javas_system_properties(target: ZooKeeperServer) -> None:
+    """ZooKeeper's own test reads java.version, and other tools expect Java's spelling of os.arch."""
     names = re.findall(r"^([\w.]+)=", ask_four_letters(target.port, "envi"), re.MULTILINE)
     assert names[: len(ENVIRONMENT)] == ENVIRONMENT
     assert re.fullmatch(r"\d+\.\d+\.\d+\S*", value_of(ask_four_letters(target.port, "envi"), "java.version"))
@@ -306,7 +307,7 @@ def test_a_ping_leaves_the_xid_of_the_last_real_operation(target: ZooKeeperServe
 def test_the_response_sizes_are_those_of_replies_and_events(
     target: ZooKeeperServer, client: RawClient, root: str
 ) -> None:
-    """A ping's reply is a header, 16 bytes; the answer to the handshake, and a word's own, count for nothing."""
+    """A ping's reply is a 16-byte header. Responses to handshakes and four-letter words are not counted."""
     client.set_data(root, b"x" * 5000)
     client.get_data(root)
     client.call(wire.PING, xid=wire.XID_PING)
@@ -316,19 +317,21 @@ def test_the_response_sizes_are_those_of_replies_and_events(
     assert int(value_of(text, "zk_max_client_response_size")) >= 5000 + 4 + 68 + 16
 
 
-def test_crst_leaves_what_the_server_has_sent(target: ZooKeeperServer, busy: RawClient) -> None:
+def test_crst_keeps_the_servers_count_of_sent_packets(target: ZooKeeperServer, busy: RawClient) -> None:
     before = int(value_of(ask_four_letters(target.port, "srvr"), "Sent"))
     ask_four_letters(target.port, "crst")
     assert int(value_of(ask_four_letters(target.port, "srvr"), "Sent")) > before
 
 
-def test_srst_forgets_what_open_connections_have_sent(target: ZooKeeperServer, busy: RawClient) -> None:
+def test_srst_resets_packet_counts_including_those_of_open_connections(
+    target: ZooKeeperServer, busy: RawClient
+) -> None:
     ask_four_letters(target.port, "srst")
     text = ask_four_letters(target.port, "srvr")
     assert int(value_of(text, "Sent")) < 5 and int(value_of(text, "Received")) < 5
 
 
-def test_stmk_echoes_its_mask_and_gtmk_tells_it(target: ZooKeeperServer) -> None:
+def test_stmk_echoes_the_mask_and_gtmk_returns_it(target: ZooKeeperServer) -> None:
     for mask in (5, 306):
         with socket.create_connection(("127.0.0.1", target.port), timeout=60) as conn:
             conn.sendall(b"stmk" + mask.to_bytes(8, "big"))
@@ -338,7 +341,7 @@ def test_stmk_echoes_its_mask_and_gtmk_tells_it(target: ZooKeeperServer) -> None
 
 
 @pytest.mark.parametrize("word", [*sorted(set(FORMS) - {"srvr", "ruok"}), "hash"])
-def test_a_word_off_the_whitelist_is_refused_in_words(fresh: FreshServer, word: str) -> None:
+def test_a_word_outside_the_whitelist_is_refused_with_a_message(fresh: FreshServer, word: str) -> None:
     expected = f"{word} is not executed because it is not in the whitelist.\n"
     assert ask_four_letters(fresh.port, word) == expected
 
@@ -350,6 +353,6 @@ def test_a_connection_whose_watches_have_fired_is_listed_without_any(
     before = int(ask_four_letters(target.port, "wchs").split(" ")[0])
     client.get_data(root, watch=True)
     client.set_data(root, b"1")
-    client.taken_events()
+    client.take_events()
     assert int(ask_four_letters(target.port, "wchs").split(" ")[0]) == before + 1
     assert re.search(rf"^{client.session_id:#x}\n(?!\t)", ask_four_letters(target.port, "wchc"), re.MULTILINE)

@@ -1,4 +1,4 @@
-"""`mntr` after the same work on the bridge and on ZooKeeper: the same keys, of the same types, with the same counts.
+"""Compares the keys, types and counts of `mntr` on zkbridge and on ZooKeeper after the same workload.
 
 Source: ZooKeeper ServerMetrics, ServerStats, AvgMinMaxCounter, AvgMinMaxPercentileCounter.
 """
@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from integration.conformance.monitoring.monitored import PINGS, Monitored, both_at_work
+from integration.conformance.monitoring.monitored import PINGS, Monitored, both_after_workload
 
 ABSENT = {
     "there are no queues between request processors; what they take is in updatelatency and readlatency": (
@@ -48,7 +48,7 @@ ABSENT = {
 }
 FIELDS = r"(avg|min|max|cnt|sum|p50|p95|p99|p999)_"
 OURS = {"zkbridge_compiled"}
-# The same work gives the same of these on both.
+# These values are equal on both servers after the same workload.
 COUNTED = (
     "ephemerals_count",
     "znode_count",
@@ -76,8 +76,8 @@ COUNTED = (
 
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Monitored, Monitored]]:
-    """Ours and ZooKeeper's, after the same work."""
-    with both_at_work(tmp_path_factory.mktemp("monitoring"), with_metrics=False) as servers:
+    """A zkbridge and a ZooKeeper server after the same workload."""
+    with both_after_workload(tmp_path_factory.mktemp("monitoring"), with_metrics=False) as servers:
         yield servers
 
 
@@ -92,7 +92,7 @@ def is_absent(key: str) -> bool:
     return any(re.fullmatch(pattern, name) for patterns in ABSENT.values() for pattern in patterns)
 
 
-def test_every_key_of_zookeepers_is_there_with_its_type_or_absent_for_a_reason(
+def test_every_zookeeper_key_is_present_with_its_type_or_listed_as_absent(
     both: tuple[Monitored, Monitored],
 ) -> None:
     ours, real = (server.mntr() for server in both)
@@ -104,18 +104,18 @@ def test_every_key_of_zookeepers_is_there_with_its_type_or_absent_for_a_reason(
     }
 
 
-def test_the_same_work_is_counted_alike(both: tuple[Monitored, Monitored]) -> None:
+def test_the_same_workload_gives_the_same_counts(both: tuple[Monitored, Monitored]) -> None:
     ours, real = (server.mntr() for server in both)
     assert {key: ours[key] for key in COUNTED} == {key: real[key] for key in COUNTED}
 
 
-def test_response_bytes_are_those_of_replies(both: tuple[Monitored, Monitored]) -> None:
-    """Without lengths, events, handshakes and words. ZooKeeper leaves out those of a ping too, 16 each."""
+def test_response_bytes_counts_only_replies(both: tuple[Monitored, Monitored]) -> None:
+    """Length prefixes, events, handshakes and four-letter words do not count. ZooKeeper also omits ping replies."""
     ours, real = (int(server.mntr()["response_bytes"]) for server in both)
     assert ours == real + 16 * PINGS
 
 
-def test_percentiles_are_of_what_was_measured(both: tuple[Monitored, Monitored]) -> None:
+def test_latency_percentiles_ascend_from_min_to_max(both: tuple[Monitored, Monitored]) -> None:
     for server in both:
         values = server.mntr()
         for name in ("readlatency", "updatelatency"):
@@ -123,7 +123,7 @@ def test_percentiles_are_of_what_was_measured(both: tuple[Monitored, Monitored])
             assert found == sorted(found)
 
 
-def test_mntr_and_the_admin_servers_monitor_say_the_same(both: tuple[Monitored, Monitored]) -> None:
+def test_mntr_and_the_admin_servers_monitor_have_the_same_keys(both: tuple[Monitored, Monitored]) -> None:
     for server in both:
         fields = server.command("monitor")
         assert (fields.pop("command"), fields.pop("error")) == ("monitor", None)
@@ -131,7 +131,7 @@ def test_mntr_and_the_admin_servers_monitor_say_the_same(both: tuple[Monitored, 
 
 
 def test_srst_leaves_every_key_and_resets_what_zookeeper_resets(both: tuple[Monitored, Monitored]) -> None:
-    """The last test here: what was counted is gone."""
+    """This test must run last, because it resets the counters."""
     before = [server.mntr() for server in both]
     for server in both:
         assert server.word("srst") == "Server stats reset.\n"
@@ -139,7 +139,7 @@ def test_srst_leaves_every_key_and_resets_what_zookeeper_resets(both: tuple[Moni
     for earlier, later in zip(before, after, strict=True):
         assert earlier.keys() == later.keys()
     changing = {"uptime", "open_file_descriptor_count", "bytes_received_count", "packets_sent", "packets_received"}
-    # ZooKeeper's monitor of pauses is off, and its commits are the quorum's: both are always 0 there.
+    # ZooKeeper's pause monitor is off, and it counts commits only in a quorum, so both are always 0 there.
     changing |= {key for key in ours if key.endswith("_jvm_pause_time_ms")} | OURS | {"version"}
     assert {key: ours[key] for key in ours.keys() - changing} == {key: real[key] for key in ours.keys() - changing}
     for values in after:

@@ -7,8 +7,8 @@ import org.apache.zookeeper.server.NIOServerCnxnFactory;
 import org.apache.zookeeper.server.ZooKeeperServer;
 
 /**
- * A ZooKeeper whose counters can be set, since no test can count to 2^31: "path cversion version aversion" a line, each
- * of which is answered by "done".
+ * A ZooKeeper server whose znode counters can be set, since no test can count to 2^31. It reads lines of the form
+ * "path cversion version aversion" and answers each with "done".
  */
 public class AgedServer {
     public static void main(String[] args) throws Exception {

@@ -11,9 +11,9 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.apache.zookeeper.data.Id;
 
 /**
- * Plays histories of sets, one a line, and prints in which order the set gives back its items.
- * Steps are parted by tabs: "+item" adds, "-item" removes, "clone" goes on with a clone. A line that begins with "ids"
- * has a scheme and an id in turns, all of which are added to a set over a ConcurrentHashMap.
+ * Reads one history of set operations per line, and prints the set's final iteration order.
+ * Tabs separate the steps: "+item" adds, "-item" removes, "clone" continues with a clone. A line that begins with "ids"
+ * holds pairs of scheme and id, which are added to a set backed by a ConcurrentHashMap.
  */
 public class JavaOrders {
     public static void main(String[] args) throws Exception {

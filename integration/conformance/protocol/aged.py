@@ -1,4 +1,4 @@
-"""Servers whose counters stand where a test wants them: ZooKeeper in a JVM of ours, the bridge by its etcd port."""
+"""Servers whose znode counters a test can set: ZooKeeper through AgedServer.java, zkbridge through its etcd port."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from zkbridge.keyspace.records import encode_children, encode_znode
 
 
 class AgedServer(ABC):
-    """A running server."""
+    """A running server whose znode counters can be set to values that a test could not count up to."""
 
     port: int
 
     @abstractmethod
     def age(self, path: str, created_count: int, version: int = 0, aversion: int = 0) -> None:
-        """Set the counters of an open znode with no data: ZooKeeper's inner cversion, version and aversion."""
+        """Sets the internal cversion, version and aversion of a znode that has the open ACL and no data."""
 
     @abstractmethod
     def stop(self) -> None: ...
@@ -84,7 +84,7 @@ class AgedBridge(AgedServer):
         self.port = self._server.port
 
     def put(self, key: bytes, value: bytes) -> None:
-        """A foreign put, through etcd's JSON gateway."""
+        """Writes a key through the etcd JSON gateway."""
         body = json.dumps({"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()})
         url = f"http://127.0.0.1:{self._server.etcd_port}/v3/kv/put"
         with urllib.request.urlopen(urllib.request.Request(url, body.encode()), timeout=30) as answer:
@@ -95,7 +95,7 @@ class AgedBridge(AgedServer):
         self.put(b"/zk/c" + path.encode(), encode_children(created_count))
 
     def restart(self) -> None:
-        """On the same data."""
+        """Restarts the server on the same data."""
         self._server.restart()
 
     def stop(self) -> None:

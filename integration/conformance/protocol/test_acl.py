@@ -1,4 +1,4 @@
-"""Traps of ACLs and auth packets (docs/zookeeper-protocol.md), on the bridge and on ZooKeeper."""
+"""Checks ACLs and auth packets on zkbridge and on ZooKeeper (docs/zookeeper-protocol.md)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def world(perms: int) -> Acl:
     return perms, b"world", b"anyone"
 
 
-# What each operation needs
+# Required permissions
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_a_check_needs_read(client: RawClient, root: str) -> None:
     assert client.multi((wire.CHECK, path_version(f"{root}/x")))[0].code == -102
 
 
-def test_deleting_asks_the_parent_and_not_the_znode(client: RawClient, root: str) -> None:
+def test_delete_checks_the_acl_of_the_parent_only(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", acl=(world(0),))
     assert client.error(wire.DELETE, path_version(f"{root}/x")) == 0
 
@@ -81,7 +81,7 @@ def test_acls_are_not_inherited(client: RawClient, root: str) -> None:
     assert client.error(wire.GET_DATA, path_watch(f"{root}/p/x")) == 0
 
 
-def test_watches_ephemerals_and_sync_need_nothing(client: RawClient, root: str) -> None:
+def test_add_watch_and_sync_need_no_permission(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", acl=(world(0),))
     assert client.error(wire.ADD_WATCH, path_number(f"{root}/x", 0)) == 0
     assert client.error(wire.SYNC, text(f"{root}/x")) == 0
@@ -93,7 +93,7 @@ def test_any_permissions_are_stored(client: RawClient, root: str, perms: int) ->
     assert client.get_acl(f"{root}/x")[0] == [world(perms), world(READ)]
 
 
-# What an ACL may say
+# Valid ACLs
 
 
 @pytest.mark.parametrize(
@@ -135,18 +135,20 @@ def test_any_permissions_are_stored(client: RawClient, root: str, perms: int) ->
         ("WORLD", "anyone", False),
     ],
 )
-def test_what_an_entry_may_say(client: RawClient, root: str, scheme: str, ident: str, valid: bool) -> None:
+def test_an_acl_entry_is_validated_by_its_scheme(
+    client: RawClient, root: str, scheme: str, ident: str, valid: bool
+) -> None:
     acl = ((ALL, scheme.encode(), ident.encode()),)
     assert client.error(wire.CREATE, create_body(f"{root}/x", acl=acl)) == (0 if valid else -114)
     assert client.error(wire.SET_ACL, set_acl_body(root, acl)) == (0 if valid else -114)
 
 
-def test_one_bad_entry_spoils_the_list(client: RawClient, root: str) -> None:
+def test_one_invalid_entry_makes_the_acl_invalid(client: RawClient, root: str) -> None:
     acl = (world(ALL), (ALL, b"nonsense", b"x"))
     assert client.error(wire.CREATE, create_body(f"{root}/x", acl=acl)) == -114
 
 
-def test_null_schemes_and_ids(client: RawClient, root: str) -> None:
+def test_null_schemes_and_ids_are_refused(client: RawClient, root: str) -> None:
     assert client.error(wire.CREATE, create_body(f"{root}/x", acl=((ALL, None, b"anyone"),))) == -114
     assert client.error(wire.CREATE, create_body(f"{root}/x", acl=((ALL, b"world", None),))) == -5
     assert client.error(wire.CREATE, create_body(f"{root}/x", acl=((ALL, b"digest", None),))) == -5
@@ -154,7 +156,7 @@ def test_null_schemes_and_ids(client: RawClient, root: str) -> None:
 
 
 @pytest.mark.parametrize("acl", [None, ()])
-def test_no_list_is_no_acl(client: RawClient, root: str, acl: tuple[Acl, ...] | None) -> None:
+def test_a_null_or_empty_acl_is_invalid(client: RawClient, root: str, acl: tuple[Acl, ...] | None) -> None:
     assert client.error(wire.CREATE, create_body(f"{root}/x", acl=acl)) == -114
     assert client.error(wire.SET_ACL, set_acl_body(root, acl)) == -114
 
@@ -168,7 +170,7 @@ def test_exact_duplicates_are_dropped_and_the_order_kept(client: RawClient, root
 # auth entries
 
 
-def test_auth_stands_for_the_digests_of_the_connection(client: RawClient, root: str) -> None:
+def test_auth_expands_to_the_digests_of_the_connection(client: RawClient, root: str) -> None:
     client.add_auth("digest", b"user:secret")
     client.create(f"{root}/x", acl=((ALL, b"auth", b"whatever"),))
     assert client.get_acl(f"{root}/x")[0] == [(ALL, b"digest", USER)]
@@ -180,7 +182,7 @@ def test_auth_without_an_id_is_refused_though_the_connection_has_an_address(clie
     assert client.error(wire.CREATE, create_body(f"{root}/x", acl=((ALL, b"auth", b""),))) == -114
 
 
-def test_auth_stands_for_all_ids_and_super_is_none(client: RawClient, root: str) -> None:
+def test_auth_expands_to_all_digests_but_not_to_the_super_id(client: RawClient, root: str) -> None:
     client.add_auth("digest", b"super:test")
     client.add_auth("digest", b"other:secret")
     client.create(f"{root}/x", acl=((READ, b"auth", b""),))
@@ -196,7 +198,7 @@ def test_auth_is_expanded_after_duplicates_are_dropped(client: RawClient, root: 
     assert client.get_acl(f"{root}/x")[0] == [(ALL, b"digest", USER)] * 2
 
 
-def test_auth_in_set_acl_and_in_a_multi(client: RawClient, root: str) -> None:
+def test_auth_is_expanded_in_set_acl_and_in_a_multi(client: RawClient, root: str) -> None:
     client.add_auth("digest", b"user:secret")
     client.set_acl(root, ((ALL, b"auth", b""),))
     assert client.get_acl(root)[0] == [(ALL, b"digest", USER)]
@@ -204,10 +206,12 @@ def test_auth_in_set_acl_and_in_a_multi(client: RawClient, root: str) -> None:
     assert client.get_acl(f"{root}/x")[0] == [(ALL, b"digest", USER), world(WRITE)]
 
 
-# Who matches
+# Matching identities
 
 
-def test_a_digest_opens_for_who_knows_the_secret(connect: Connect, client: RawClient, root: str) -> None:
+def test_a_digest_entry_matches_only_a_connection_with_the_password(
+    connect: Connect, client: RawClient, root: str
+) -> None:
     client.create(f"{root}/x", acl=((ALL, b"digest", USER),))
     assert client.error(wire.GET_DATA, path_watch(f"{root}/x")) == -102
     client.add_auth("digest", b"user:wrong")
@@ -239,12 +243,12 @@ def test_several_users_of_one_connection_all_count(client: RawClient, root: str)
         (b"128.0.0.0/8", False),
     ],
 )
-def test_addresses_match_by_their_first_bits(client: RawClient, root: str, ident: bytes, matches: bool) -> None:
+def test_an_ip_entry_matches_by_address_prefix(client: RawClient, root: str, ident: bytes, matches: bool) -> None:
     client.create(f"{root}/x", acl=((ALL, b"ip", ident),))
     assert client.error(wire.GET_DATA, path_watch(f"{root}/x")) == (0 if matches else -102)
 
 
-def test_a_bit_of_any_matching_entry_will_do(client: RawClient, root: str) -> None:
+def test_any_matching_entry_can_grant_a_permission(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", acl=((WRITE, b"ip", b"127.0.0.1"), world(READ)))
     assert client.error(wire.GET_DATA, path_watch(f"{root}/x")) == 0
     assert client.error(wire.SET_DATA, set_data_body(f"{root}/x", b"")) == 0
@@ -271,7 +275,7 @@ def test_a_wrong_super_password_is_only_another_user(client: RawClient, root: st
 # Reading ACLs
 
 
-def test_who_may_not_administer_sees_digests_redacted(connect: Connect, client: RawClient, root: str) -> None:
+def test_get_acl_redacts_digests_without_the_admin_permission(connect: Connect, client: RawClient, root: str) -> None:
     acl = ((ALL, b"digest", USER), (READ, b"digest", b"odd:x"), (READ, b"ip", b"127.0.0.1"), world(WRITE))
     client.create(f"{root}/x", acl=acl)
     redacted = [(ALL, b"digest", b"user:x"), (READ, b"digest", b"odd:x"), *acl[2:]]
@@ -282,13 +286,13 @@ def test_who_may_not_administer_sees_digests_redacted(connect: Connect, client: 
     assert client.get_acl(f"{root}/x")[0] == list(acl)
 
 
-def test_who_may_administer_but_not_read_sees_it_all(client: RawClient, root: str) -> None:
+def test_get_acl_shows_digests_with_admin_but_no_read_permission(client: RawClient, root: str) -> None:
     acl = ((READ, b"digest", USER), world(ADMIN))
     client.create(f"{root}/x", acl=acl)
     assert client.get_acl(f"{root}/x")[0] == list(acl)
 
 
-def test_get_acl_without_either_is_refused(client: RawClient, root: str) -> None:
+def test_get_acl_without_read_or_admin_is_refused(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", acl=(world(WRITE | CREATE | DELETE),))
     assert client.error(wire.GET_ACL, text(f"{root}/x")) == -102
 
@@ -353,7 +357,7 @@ def test_ids_do_not_follow_a_session_to_its_next_connection(connect: Connect, cl
     assert again.error(wire.GET_DATA, path_watch(f"{root}/x")) == -102
 
 
-def test_a_request_behind_an_auth_packet_has_its_id(client: RawClient, root: str) -> None:
+def test_a_request_after_an_auth_packet_has_its_id(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", acl=((ALL, b"digest", USER),))
     client.send(wire.AUTH, auth_body("digest", b"user:secret"), 1)
     client.send(wire.GET_DATA, path_watch(f"{root}/x"), 2)

@@ -1,7 +1,7 @@
-"""Counters at their end, on the bridge and on ZooKeeper: names of sequential znodes, cversion, versions.
+"""Checks the overflow of sequence numbers, cversion and versions on zkbridge and on ZooKeeper.
 
 Source: ZooKeeper PrepRequestProcessor.pRequest2TxnCreate (the pending parent's cversion wraps around) and
-DataTree.createNode (the tree's own never goes down, so it stays at its end).
+DataTree.createNode (the stored cversion never decreases, so it stays at its maximum).
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def aged(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
 
 @pytest.fixture
 def client(aged: AgedServer) -> Iterator[RawClient]:
-    """A session, and `/c` for this test."""
+    """A client with a session. The znode `/c` exists for the duration of the test."""
     client = RawClient(aged.port)
     client.connect()
     client.create("/c")
@@ -59,10 +59,10 @@ def client(aged: AgedServer) -> Iterator[RawClient]:
         (FIRST, ["-2147483648", "-2147483647", "-2147483646"], 3),
     ],
 )
-def test_a_multi_counts_on_past_the_end(
+def test_sequence_numbers_wrap_around_within_a_multi(
     client: RawClient, aged: AgedServer, start: int, numbers: list[str], cversion: int
 ) -> None:
-    """And what comes after it meets the last name again, unless the count was not at its end."""
+    """If the counter has reached its maximum, the next sequential create collides with an existing name."""
     aged.age("/c", start)
     results = client.multi(*[SEQUENTIAL_CREATE] * 3)
     assert [result.path for result in results] == [f"/c/n-{number}" for number in numbers]
@@ -70,8 +70,8 @@ def test_a_multi_counts_on_past_the_end(
     assert client.error(*SEQUENTIAL_CREATE) == (-110 if start > 0 else 0)
 
 
-def test_a_count_at_its_end_stays_there_and_znodes_are_made_all_the_same(client: RawClient, aged: AgedServer) -> None:
-    """Differs, and is not looked at: such a create moves no pzxid in ZooKeeper, which a later setWatches relies on."""
+def test_a_counter_at_its_maximum_stays_there_and_creates_still_succeed(client: RawClient, aged: AgedServer) -> None:
+    """One difference is not checked: in ZooKeeper such a create does not advance the pzxid, which setWatches needs."""
     aged.age("/c", LAST)
     assert client.stat("/c").cversion == -2
     client.create("/c/plain")

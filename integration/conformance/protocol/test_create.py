@@ -1,5 +1,7 @@
-"""Traps of creating: paths, sequence names, flags and opcodes, containers, TTLs and their reaping, on the bridge and
-on ZooKeeper. Source: docs/zookeeper-protocol.md#paths."""
+"""Checks creates on zkbridge and on ZooKeeper: paths, sequence names, flags, containers, TTLs and their reaping.
+
+Source: docs/zookeeper-protocol.md#paths.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ LONG_TTL_MS = 3_600_000
 @pytest.mark.parametrize(
     "name", ["...", "..b", "b..", ".b", "a b", " ", "é", "中", "퟿", "豈", "￯", "*?%\\", "~", "\xa0"]
 )
-def test_odd_names_are_names(client: RawClient, root: str, name: str) -> None:
+def test_unusual_names_are_accepted(client: RawClient, root: str, name: str) -> None:
     assert client.create(f"{root}/{name}") == f"{root}/{name}"
     assert client.children(root) == [name]
 
@@ -50,12 +52,12 @@ def test_odd_names_are_names(client: RawClient, root: str, name: str) -> None:
         *["\ue000", "\uf8ff", "\ufff0", "\uffff", "\U0001f600"],
     ],
 )
-def test_other_names_are_bad_arguments(client: RawClient, root: str, name: str) -> None:
-    expected = -101 if "/" in name else -8  # the parent is looked for before the name is looked at
+def test_invalid_names_are_refused(client: RawClient, root: str, name: str) -> None:
+    expected = -101 if "/" in name else -8  # The parent is checked before the name.
     assert client.error(wire.CREATE, create_body(f"{root}/{name}")) == expected
 
 
-def test_bytes_that_are_no_utf_8_are_no_path(client: RawClient, root: str) -> None:
+def test_a_path_with_invalid_utf_8_is_refused(client: RawClient, root: str) -> None:
     assert client.error(wire.CREATE, create_body(root.encode() + b"/\xff\xfe")) != 0
     assert client.children(root) == []
 
@@ -99,7 +101,7 @@ def test_a_failed_create_does_not_count(client: RawClient, root: str) -> None:
     assert client.create(f"{root}/s", flags=SEQUENTIAL) == f"{root}/s0000000001"
 
 
-def test_the_counter_dies_with_its_znode(client: RawClient, root: str) -> None:
+def test_a_recreated_parent_restarts_its_sequence(client: RawClient, root: str) -> None:
     client.create(f"{root}/p")
     client.create(f"{root}/p/s", flags=SEQUENTIAL)
     client.delete(f"{root}/p/s0000000000")
@@ -119,7 +121,7 @@ def test_a_sequential_name_is_checked_with_its_number(client: RawClient, root: s
     assert client.error(wire.CREATE, create_body("s", flags=SEQUENTIAL)) == -8
 
 
-def test_sequential_creates_in_a_multi_count_on(client: RawClient, root: str) -> None:
+def test_sequential_creates_in_a_multi_count_the_earlier_creates(client: RawClient, root: str) -> None:
     sequential = (wire.CREATE, create_body(f"{root}/s-", flags=SEQUENTIAL))
     results = client.multi(sequential, (wire.CREATE, create_body(f"{root}/plain")), sequential)
     assert [result.path for result in results] == [f"{root}/s-0000000000", f"{root}/plain", f"{root}/s-0000000002"]
@@ -208,7 +210,7 @@ def test_a_ttl_znode_may_have_children_an_ephemeral_may_not(client: RawClient, r
 # Reaping, every 100 ms on these servers
 
 
-def test_a_container_goes_with_its_last_child_and_watchers_are_told(client: RawClient, root: str) -> None:
+def test_a_container_is_reaped_after_its_last_child_and_fires_watches(client: RawClient, root: str) -> None:
     client.ok(wire.CREATE_CONTAINER, create_body(f"{root}/c", flags=CONTAINER))
     client.create(f"{root}/c/x")
     client.get_data(f"{root}/c", watch=True)
@@ -236,7 +238,7 @@ def test_a_container_with_a_child_stays(client: RawClient, root: str) -> None:
     assert client.exists(f"{root}/c")
 
 
-def test_nested_containers_go_one_after_the_other(client: RawClient, root: str) -> None:
+def test_nested_containers_are_all_reaped(client: RawClient, root: str) -> None:
     for path in ("/c", "/c/d", "/c/d/e"):
         client.ok(wire.CREATE_CONTAINER, create_body(root + path, flags=CONTAINER))
     client.create(f"{root}/c/d/e/x")
@@ -244,7 +246,7 @@ def test_nested_containers_go_one_after_the_other(client: RawClient, root: str) 
     wait_gone(client, f"{root}/c")
 
 
-def test_a_childs_create_in_a_container_that_has_gone_is_no_node(client: RawClient, root: str) -> None:
+def test_a_create_below_a_reaped_container_fails_with_no_node(client: RawClient, root: str) -> None:
     client.ok(wire.CREATE_CONTAINER, create_body(f"{root}/c", flags=CONTAINER))
     client.create(f"{root}/c/x")
     client.delete(f"{root}/c/x")
@@ -252,7 +254,7 @@ def test_a_childs_create_in_a_container_that_has_gone_is_no_node(client: RawClie
     assert client.error(wire.CREATE, create_body(f"{root}/c/x")) == -101
 
 
-def test_a_ttl_znode_goes_after_its_time_and_not_before(client: RawClient, root: str) -> None:
+def test_a_ttl_znode_is_reaped_only_after_its_ttl(client: RawClient, root: str) -> None:
     client.create(f"{root}/seen")
     client.exists(f"{root}/t", watch=True)
     started = time.monotonic()
@@ -273,7 +275,7 @@ def test_only_set_data_renews_a_ttl(client: RawClient, root: str) -> None:
     assert time.monotonic() - renewed >= 2.5
 
 
-def test_children_keep_a_ttl_znode_and_give_it_no_more_time(client: RawClient, root: str) -> None:
+def test_a_ttl_znode_is_kept_while_it_has_children(client: RawClient, root: str) -> None:
     client.ok(wire.CREATE_TTL, ttl_body(f"{root}/t", 2000))
     client.create(f"{root}/t/x")
     time.sleep(2.5)
@@ -282,7 +284,7 @@ def test_children_keep_a_ttl_znode_and_give_it_no_more_time(client: RawClient, r
     wait_gone(client, f"{root}/t")
 
 
-def test_a_container_may_be_deleted_by_hand(client: RawClient, root: str) -> None:
+def test_a_client_may_delete_a_container(client: RawClient, root: str) -> None:
     client.ok(wire.CREATE_CONTAINER, create_body(f"{root}/c", flags=CONTAINER))
     client.create(f"{root}/c/x")
     assert client.error(wire.DELETE, path_version(f"{root}/c")) == -111

@@ -1,6 +1,6 @@
-"""Which error comes first (docs/zookeeper-protocol.md#errors): a table of requests that are wrong in two ways.
+"""Checks which error wins when a request breaks several rules (docs/zookeeper-protocol.md#errors).
 
-Each row is a request that breaks two rules or more; the code expected is that of the rule that stands first.
+A row named "A before B" breaks both rules and expects the error of A.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ CREATES = [wire.CREATE, wire.CREATE2, wire.CREATE_CONTAINER, wire.CREATE_TTL]
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A request below the test's znode `{r}`, and the error that it gets."""
+    """A request and its expected error. `body` receives the path of the test's znode."""
 
     what: str
     opcode: int
@@ -47,7 +47,7 @@ class Row:
 
 @pytest.fixture
 def tree(connect: Connect, root: str) -> str:
-    """Znodes to go wrong on: locked for everybody but their owner, ephemeral, with children, with versions."""
+    """Creates znodes that provoke errors: some only their owner may access, some are ephemeral, some have children."""
     owner = connect()
     owner.add_auth("digest", b"owner:secret")
     mine = ((31, b"auth", b""),)
@@ -65,7 +65,7 @@ def tree(connect: Connect, root: str) -> str:
 
 
 def creation(opcode: int, path: str | None, acl: tuple[wire.Acl, ...] | None, flags: int | None) -> bytes:
-    """The body that an opcode wants."""
+    """Encodes the body of a create request in the form that `opcode` requires."""
     if opcode == wire.CREATE_TTL:
         return ttl_body(path, 100_000, TTL if flags is None else flags, acl)
     plain = CONTAINER if opcode == wire.CREATE_CONTAINER else 0
@@ -104,7 +104,7 @@ CREATE_ROWS: list[tuple[str, str | None, tuple[wire.Acl, ...] | None, int | None
 
 
 @pytest.mark.parametrize("opcode", CREATES, ids=wire.OPCODE_NAMES.__getitem__)
-def test_creates_refuse_in_order(client: RawClient, tree: str, opcode: int) -> None:
+def test_creates_check_errors_in_zookeepers_order(client: RawClient, tree: str, opcode: int) -> None:
     wrong: list[str] = []
     for what, path, acl, flags, expected in CREATE_ROWS:
         where = None if path is None else path.replace("{r}", tree)
@@ -136,7 +136,7 @@ def test_create_ttl_with_another_flag_is_bad(client: RawClient, root: str, flags
     assert client.error(wire.CREATE_TTL, ttl_body(f"{root}/x", 1000, flags)) == -8
 
 
-def test_the_largest_ttl_is_taken(client: RawClient, root: str) -> None:
+def test_the_largest_ttl_is_accepted(client: RawClient, root: str) -> None:
     assert client.error(wire.CREATE_TTL, ttl_body(f"{root}/x", (1 << 40) - 1)) == 0
 
 
@@ -178,7 +178,7 @@ ROWS = [
     Row("a missing znode before the version", wire.SET_ACL, lambda r: set_acl_body(f"{r}/missing", OPEN_ACL, 7), -101),
     Row("no permission before the version", wire.SET_ACL, lambda r: set_acl_body(f"{r}/locked", OPEN_ACL, 7), -102),
     Row("the ACL's version", wire.SET_ACL, lambda r: set_acl_body(f"{r}/there", OPEN_ACL, 7), -103),
-    # Reads: no path is bad, some just do not exist.
+    # Reads do not validate paths, so an invalid path is a missing znode.
     *[
         row
         for opcode in (wire.GET_DATA, wire.GET_CHILDREN, wire.GET_CHILDREN2, wire.GET_ACL, wire.GET_ALL_CHILDREN_NUMBER)
@@ -214,7 +214,7 @@ TABLE_OPCODES = sorted({row.opcode for row in ROWS})
 
 
 @pytest.mark.parametrize("opcode", TABLE_OPCODES, ids=wire.OPCODE_NAMES.__getitem__)
-def test_requests_refuse_in_order(client: RawClient, tree: str, opcode: int) -> None:
+def test_other_requests_check_errors_in_zookeepers_order(client: RawClient, tree: str, opcode: int) -> None:
     wrong: list[str] = []
     for row in ROWS:
         if row.opcode == opcode:
@@ -234,7 +234,7 @@ def test_requests_refuse_in_order(client: RawClient, tree: str, opcode: int) -> 
         ("any version", "{r}/there", -1, 0),
     ],
 )
-def test_a_check_refuses_in_order(
+def test_a_check_operation_checks_errors_in_zookeepers_order(
     client: RawClient, tree: str, what: str, path: str | None, version: int, expected: int
 ) -> None:
     where = None if path is None else path.replace("{r}", tree)
@@ -260,7 +260,7 @@ def test_a_refused_request_has_no_effect(client: RawClient, tree: str) -> None:
     assert client.stat(tree) == before
 
 
-def test_removing_a_watch_needs_no_znode_but_a_path(client: RawClient) -> None:
+def test_remove_watches_needs_a_complete_body_but_no_valid_path(client: RawClient) -> None:
     assert client.error(wire.REMOVE_WATCHES, path_number(None, 3)) == -121
     assert client.error(wire.REMOVE_WATCHES, path_number("/no such znode", 3)) == -121
     assert client.error(wire.CHECK_WATCHES, text("/x")) == -5

@@ -1,4 +1,4 @@
-"""The orders of `zkbridge.tree.java_order` are those of a Java that runs here, over 10,000 random histories."""
+"""Compares `zkbridge.tree.java_order` with the iteration order of a real JVM, over 10,000 random histories."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zkbridge.tree.java_order import JavaHashSet, concurrent_order, id_hash
 SET_HISTORIES = 8_000
 ID_HISTORIES = 2_000
 NEW_CLONES = 19
-"""From this Java on a clone's table is smaller where the set filled three quarters of a power of two."""
+"""From this Java version on, the clone of a set that fills three quarters of a power of two has a smaller table."""
 
 _ALPHABETS = ("0123456789", "abcdefghijklmnop/-_", "äßЖ中文", "😀😁🂡𐍈a")
 
@@ -29,7 +29,7 @@ def _name(source: random.Random) -> str:
 
 
 def _set_history(source: random.Random, clones_are_old: bool) -> tuple[list[str], list[str]]:
-    """Steps for Java, and the order at the end here."""
+    """Returns random set operations for the JVM, and the order that our implementation has after them."""
     names = [_name(source) for _ in range(source.choice((3, 10, 30, 200)))]
     items = JavaHashSet()
     steps: list[str] = []
@@ -61,7 +61,7 @@ def _id_history(source: random.Random) -> tuple[list[str], list[str]]:
             added.append(entry)
     order = concurrent_order([id_hash(scheme, id) for scheme, id in added])
     steps = [text for entry in added for text in entry]
-    return ["ids", *steps], [":".join(added[place]) for place in order]
+    return ["ids", *steps], [":".join(added[index]) for index in order]
 
 
 def _ask_java(lines: list[str]) -> list[str]:
@@ -80,7 +80,7 @@ def _ask_java(lines: list[str]) -> list[str]:
 
 @pytest.mark.timeout(300)
 def test_sets_and_ids_come_in_the_order_of_a_real_java() -> None:
-    """HashSet with adds, removes and clones; a set over ConcurrentHashMap of ZooKeeper's own Id class."""
+    """Covers HashSet with adds, removes and clones, and a ConcurrentHashMap set of ZooKeeper's Id class."""
     source = random.Random(5)
     clones_are_old = int(_ask_java([])[0]) < NEW_CLONES
     histories = [_set_history(source, clones_are_old) for _ in range(SET_HISTORIES)]

@@ -1,4 +1,4 @@
-"""Traps of multi and multiRead (docs/zookeeper-protocol.md#multi), on the bridge and on ZooKeeper."""
+"""Checks multi and multiRead on zkbridge and on ZooKeeper (docs/zookeeper-protocol.md#multi)."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def check(path: str, version: int = -1) -> Operation:
 
 
 def codes(client: RawClient, *operations: Operation) -> list[int]:
-    """What a multi failed with, one code for each operation; every result must be an error result."""
+    """Sends a multi that must fail, and returns the error code of each operation."""
     results = client.multi(*operations)
     assert all(result.opcode == -1 and result.error == result.code for result in results)
     return [result.code for result in results]
@@ -89,7 +89,7 @@ def test_all_operations_have_one_zxid_and_one_time(client: RawClient, root: str)
     assert client.last_zxid >= first.czxid
 
 
-def test_a_results_stat_is_that_of_its_moment(client: RawClient, root: str) -> None:
+def test_each_result_has_the_stat_as_of_its_own_operation(client: RawClient, root: str) -> None:
     results = client.multi(
         create(f"{root}/p", b"12", opcode=wire.CREATE2),
         create(f"{root}/p/x"),
@@ -120,7 +120,7 @@ def test_operations_see_those_before_them(client: RawClient, root: str) -> None:
     assert (client.stat(f"{root}/a").cversion, client.stat(f"{root}/a").child_count) == (3, 1)
 
 
-def test_kafkas_registration_create_with_null_data_and_set_it(client: RawClient, root: str) -> None:
+def test_kafkas_registration_creates_an_ephemeral_and_sets_its_data_in_one_multi(client: RawClient, root: str) -> None:
     results = client.multi(create(f"{root}/id", None, EPHEMERAL), set_data(f"{root}/id", b"{}", 0))
     stat = results[1].stat
     assert stat is not None
@@ -129,7 +129,7 @@ def test_kafkas_registration_create_with_null_data_and_set_it(client: RawClient,
     assert client.get_data(f"{root}/id") == (b"{}", stat)
 
 
-def test_create_delete_and_create_of_one_path(client: RawClient, root: str) -> None:
+def test_a_multi_can_create_delete_and_recreate_one_path(client: RawClient, root: str) -> None:
     path = f"{root}/x"
     client.multi(create(path, b"1"), set_data(path, b"2"), delete(path), create(path, b"3"))
     data, stat = client.get_data(path)
@@ -153,7 +153,7 @@ def test_delete_and_create_of_a_znode_is_a_new_znode(client: RawClient, root: st
     assert (changed.czxid, changed.version) == (stat.czxid, 1)
 
 
-def test_create_and_delete_leaves_only_the_count(client: RawClient, root: str) -> None:
+def test_create_and_delete_change_only_the_parents_counters(client: RawClient, root: str) -> None:
     client.multi(create(f"{root}/x"), delete(f"{root}/x"))
     stat = client.stat(root)
     assert (stat.cversion, stat.child_count) == (2, 0)
@@ -169,7 +169,7 @@ def test_an_ephemeral_may_be_replaced_by_a_persistent_znode(connect: Connect, cl
     assert client.exists(f"{root}/e")
 
 
-def test_a_multi_of_a_thousand_operations_is_one(client: RawClient, root: str) -> None:
+def test_a_multi_of_a_thousand_operations_has_one_zxid(client: RawClient, root: str) -> None:
     results = client.multi(*[create(f"{root}/{number}", opcode=wire.CREATE2) for number in range(1000)])
     assert len({result.stat.czxid for result in results if result.stat}) == 1
     assert client.stat(root).child_count == 1000
@@ -182,11 +182,11 @@ def test_an_empty_multi_is_an_end_header(client: RawClient, root: str) -> None:
     assert (reply.error, reply.body) == (0, wire.multi_header(-1, True, -1))
 
 
-def test_a_multi_of_checks_only(client: RawClient, root: str) -> None:
+def test_a_multi_of_only_checks_succeeds(client: RawClient, root: str) -> None:
     assert [result.opcode for result in client.multi(check(root, 0), check("/"))] == [wire.CHECK] * 2
 
 
-def test_bytes_behind_the_end_header_are_ignored_and_the_headers_error_too(client: RawClient, root: str) -> None:
+def test_trailing_bytes_and_the_error_field_of_a_request_header_are_ignored(client: RawClient, root: str) -> None:
     body = wire.multi_header(wire.CHECK, False, 77) + path_version(root) + wire.multi_header(-1, True, -1) + b"more"
     assert [result.error for result in read_multi(client.ok(wire.MULTI, body))] == [0]
 
@@ -211,7 +211,7 @@ def test_a_ttl_operation_with_a_plain_flag_is_a_plain_create(
 # Failure
 
 
-def test_a_failure_is_zero_before_its_code_and_minus_two_behind(client: RawClient, root: str) -> None:
+def test_a_failed_multi_reports_zero_before_the_failure_and_minus_two_after_it(client: RawClient, root: str) -> None:
     before = client.stat(root)
     assert codes(
         client, create(f"{root}/a"), check(root, 0), delete(f"{root}/missing"), create(f"{root}/b"), check(root, 9)
@@ -219,7 +219,7 @@ def test_a_failure_is_zero_before_its_code_and_minus_two_behind(client: RawClien
     assert client.stat(root) == before
 
 
-def test_the_bytes_of_a_failure(client: RawClient, root: str) -> None:
+def test_a_failed_multi_has_zookeepers_exact_bytes(client: RawClient, root: str) -> None:
     reply = client.call(wire.MULTI, multi_body(delete(f"{root}/missing"), delete(f"{root}/missing")), 5)
     assert reply.error == 0
     assert reply.body.hex() == "ffffffff00ffffff9bffffff9bffffffff00fffffffefffffffeffffffff01ffffffff"
@@ -247,14 +247,16 @@ def test_the_bytes_of_a_failure(client: RawClient, root: str) -> None:
     ],
     ids=lambda value: f"{value[0]}-{zlib.crc32(value[1]):08x}" if isinstance(value, tuple) else None,
 )
-def test_the_failing_operations_own_code(client: RawClient, root: str, operation: Operation, code: int) -> None:
+def test_the_failing_operation_reports_its_own_error_code(
+    client: RawClient, root: str, operation: Operation, code: int
+) -> None:
     opcode, body = operation
     size = int.from_bytes(body[:4], "big")
     path = body[4 : 4 + size].replace(b"{r}", root.encode())
     assert codes(client, (opcode, wire.buffer(path) + body[4 + size :])) == [code]
 
 
-def test_a_check_before_another_clients_write_loses(connect: Connect, client: RawClient, root: str) -> None:
+def test_a_check_fails_after_another_clients_write(connect: Connect, client: RawClient, root: str) -> None:
     connect().set_data(root, b"other")
     assert codes(client, check(root, 0), create(f"{root}/x")) == [-103, -2]
     assert client.children(root) == []
@@ -300,7 +302,7 @@ def read_ephemerals(client: RawClient) -> list[bytes | None]:
     ],
     ids=lambda body: f"{zlib.crc32(body):08x}",
 )
-def test_what_is_no_multi_is_minus_five_as_a_whole(client: RawClient, body: bytes) -> None:
+def test_a_malformed_multi_is_minus_five_as_a_whole(client: RawClient, body: bytes) -> None:
     reply = client.call(wire.MULTI, body)
     assert (reply.error, reply.body) == (-5, b"")
     assert client.error(wire.EXISTS, path_watch("/x")) == -101
@@ -348,7 +350,7 @@ def test_a_failed_multi_fires_nothing_and_keeps_the_watches(client: RawClient, r
 # multiRead
 
 
-def test_a_multi_read_answers_each_on_its_own(client: RawClient, root: str) -> None:
+def test_the_reads_of_a_multi_read_succeed_or_fail_independently(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", b"data")
     body = multi_body(
         (wire.GET_DATA, path_watch(f"{root}/x")),
@@ -393,7 +395,7 @@ def test_an_empty_multi_read_is_an_end_header(client: RawClient) -> None:
     ],
     ids=["writes", "a null path of a check", "a bad flag", "a null path", "a null path of a list"],
 )
-def test_a_multi_read_that_fails_on_its_way_is_minus_five_with_an_empty_answer(
+def test_a_multi_read_that_aborts_at_its_first_operation_is_minus_five_with_no_results(
     client: RawClient, operations: list[Operation]
 ) -> None:
     reply = client.call(wire.MULTI_READ, multi_body(*operations))
@@ -401,7 +403,7 @@ def test_a_multi_read_that_fails_on_its_way_is_minus_five_with_an_empty_answer(
     assert client.call(wire.PING).error == 0
 
 
-def test_a_multi_read_that_fails_on_its_way_keeps_the_results_so_far(client: RawClient, root: str) -> None:
+def test_a_multi_read_that_aborts_keeps_the_results_so_far(client: RawClient, root: str) -> None:
     read = (wire.GET_DATA, path_watch(root))
     reply = client.call(wire.MULTI_READ, multi_body(read, read, (wire.GET_DATA, path_watch(None)), read))
     assert reply.error == -5
@@ -422,7 +424,7 @@ def test_a_multi_read_that_fails_on_its_way_keeps_the_results_so_far(client: Raw
     ],
     ids=["read, write", "write, read", "exists", "unknown", "bad flags", "no end", "a short body", "nothing"],
 )
-def test_what_is_no_multi_read_is_minus_five_without_a_body(client: RawClient, body: bytes) -> None:
+def test_a_malformed_multi_read_is_minus_five_without_a_body(client: RawClient, body: bytes) -> None:
     reply = client.call(wire.MULTI_READ, body)
     assert (reply.error, reply.body) == (-5, b"")
     assert client.call(wire.PING).error == 0

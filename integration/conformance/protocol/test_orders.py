@@ -1,7 +1,7 @@
-"""Orders that come out of Java's hash tables, on the bridge and on ZooKeeper; see `zkbridge.tree.java_order`.
+"""Checks orders that come from Java's hash tables, on zkbridge and on ZooKeeper. See `zkbridge.tree.java_order`.
 
-A session's ephemerals go in the order of a cloned `HashSet` of their paths (DataTree.getEphemerals,
-PrepRequestProcessor closeSession); a connection's ids stand in that of a `ConcurrentHashMap` (ServerCnxn.authInfo).
+A session's ephemerals are deleted in the order of a cloned `HashSet` of their paths (DataTree.getEphemerals,
+PrepRequestProcessor closeSession). A connection's ids have the order of a `ConcurrentHashMap` (ServerCnxn.authInfo).
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ NAMES = ("c0000000006", "b0000000005", "s-0020000000017", "a", "z")
 DELETED_ORDER = ["s-0020000000017", "c0000000006", "a", "z", "b0000000005"]
 KEPT_ORDER = ["n3", "again", "n35", "n14", "n26", "n15"]
 AUTH_ORDER = ["eve", "u3", "carol", "u1", "alice"]
-WHO_AM_I_PLACE = 3
-"""Where the address stands among them."""
+WHO_AM_I_ADDRESS_INDEX = 3
+"""The position of the IP address among the ids that whoAmI returns."""
 
 GROWN_ORDER = b"25 0 11 4 1 21 3 23 5 19 24 10 16 27 7 12 22 28 9 6 15 2 8 13 26 29 20 14 17 18".split()
 
 
-def _gone(client: RawClient) -> list[str]:
-    return [event.path.rpartition("/")[2] for event in client.taken_events() if event.kind == 2]
+def _deleted_names(client: RawClient) -> list[str]:
+    return [event.path.rpartition("/")[2] for event in client.take_events() if event.kind == 2]
 
 
 @pytest.mark.parametrize("end", ["close", "expiry"])
@@ -49,12 +49,12 @@ def test_the_end_of_a_session_deletes_in_the_order_of_a_hash_set(connect: Connec
     else:
         owner.drop()
         wait_gone(client, "/co/a")
-    assert _gone(client) == DELETED_ORDER
+    assert _deleted_names(client) == DELETED_ORDER
     client.delete("/co")
 
 
-def test_the_order_keeps_the_size_that_the_table_once_had(connect: Connect, client: RawClient) -> None:
-    """The set has grown for forty names, its clone is made for the five that are left."""
+def test_the_deletion_order_depends_on_the_earlier_size_of_the_hash_table(connect: Connect, client: RawClient) -> None:
+    """The set grows to forty names, and is cloned when six are left."""
     owner = connect()
     client.create("/ot")
     for number in range(40):
@@ -67,12 +67,12 @@ def test_the_order_keeps_the_size_that_the_table_once_had(connect: Connect, clie
     for name in left:
         client.exists(f"/ot/{name}", watch=True)
     owner.close_session()
-    assert _gone(client) == KEPT_ORDER
+    assert _deleted_names(client) == KEPT_ORDER
     client.delete("/ot")
 
 
 def test_the_ids_of_a_connection_come_in_the_order_of_a_concurrent_map(client: RawClient, root: str) -> None:
-    """What auth expands to is stored; whoAmI shows the address among them."""
+    """The order shows in the stored expansion of an `auth` ACL and in whoAmI."""
     users = ("eve", "u1", "carol", "u3", "alice")
     for user in users:
         client.add_auth("digest", f"{user}:{user}".encode())
@@ -83,10 +83,10 @@ def test_the_ids_of_a_connection_come_in_the_order_of_a_concurrent_map(client: R
     cursor = client.ok(wire.WHO_AM_I)
     infos = [(read_text(cursor), read_text(cursor)) for _ in range(cursor.i32())]
     assert [user for scheme, user in infos if scheme == "digest"] == AUTH_ORDER
-    assert infos[WHO_AM_I_PLACE] == ("ip", "127.0.0.1")
+    assert infos[WHO_AM_I_ADDRESS_INDEX] == ("ip", "127.0.0.1")
 
 
-def test_more_ids_than_the_map_begins_with_make_it_grow(client: RawClient, root: str) -> None:
+def test_the_order_of_ids_follows_the_growth_of_the_map(client: RawClient, root: str) -> None:
     for number in range(30):
         client.add_auth("digest", f"user{number}:x".encode())
     client.create(f"{root}/a", acl=[(31, b"auth", b"")])

@@ -1,4 +1,4 @@
-"""Quotas on the bridge and on ZooKeeper: the figures in zookeeper_stats, and limits that are enforced.
+"""Checks quotas on zkbridge and on ZooKeeper: the usage in zookeeper_stats, and the enforcement of limits.
 
 Source: ZooKeeper DataTree (updateQuotaStat, getCounts), ZooKeeperServer.checkQuota, StatsTrack.
 """
@@ -44,7 +44,7 @@ def enforcing(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
 
 @pytest.fixture
 def strict(enforcing: ZooKeeperServer, request: pytest.FixtureRequest) -> Iterator[RawClient]:
-    """A session on it, with nothing but system znodes in the tree before and after the test."""
+    """A client of the enforcing server. The tree holds only the system znodes before and after the test."""
     client = RawClient(enforcing.port)
     client.connect()
     yield client
@@ -64,7 +64,7 @@ def _below(client: RawClient, path: str) -> list[str]:
 
 
 def set_quota(client: RawClient, path: str, limits: str | bytes | None) -> None:
-    """As zkCli's setquota: the path's znodes below the quota's, limits, then stats."""
+    """Sets a quota as zkCli's setquota does: creates the path below /zookeeper/quota, then limits, then stats."""
     at = QUOTA
     for name in path.split("/")[1:]:
         at += f"/{name}"
@@ -75,51 +75,50 @@ def set_quota(client: RawClient, path: str, limits: str | bytes | None) -> None:
     client.create(f"{at}/zookeeper_stats", b"count=0,bytes=0")
 
 
-def figures(client: RawClient, path: str) -> str:
-    """What the stats say."""
+def usage(client: RawClient, path: str) -> str:
+    """Returns the data of the zookeeper_stats znode of a path's quota."""
     data, stat = client.get_data(f"{QUOTA}{path}/zookeeper_stats")
     assert data is not None and stat.data_length == len(data)
     return data.decode()
 
 
-# Figures
+# Usage
 
 
 def test_stats_follow_what_happens_below_the_path(strict: RawClient, enforcing: ZooKeeperServer) -> None:
-    """The znode itself counts; each kind of znode does; the end of a session takes its ephemerals off again."""
+    """The znode itself and every type of znode count. Closing a session subtracts its ephemerals."""
     client = strict
     client.create("/q", b"12345")
     client.create("/q/a", b"123")
     client.create("/other", b"123456")
     set_quota(client, "/q", "count=-1,bytes=-1")
-    assert figures(client, "/q") == "count=2,bytes=8"
+    assert usage(client, "/q") == "count=2,bytes=8"
     client.create("/q/a/b", None)
     client.create("/q/s-", b"1", flags=SEQUENTIAL)
     client.ok(wire.CREATE_CONTAINER, create_body("/q/c", b"22", flags=CONTAINER))
     client.ok(wire.CREATE_TTL, ttl_body("/q/t", 100_000, TTL))
-    assert figures(client, "/q") == "count=6,bytes=11"
+    assert usage(client, "/q") == "count=6,bytes=11"
     owner = RawClient(enforcing.port)
     owner.connect()
     owner.create("/q/e", b"4444", flags=EPHEMERAL)
-    assert figures(client, "/q") == "count=7,bytes=15"
+    assert usage(client, "/q") == "count=7,bytes=15"
     owner.close_session()
     owner.drop()
-    assert figures(client, "/q") == "count=6,bytes=11"
+    assert usage(client, "/q") == "count=6,bytes=11"
     client.set_data("/q", b"1")
     client.set_data("/q/a", None)
     client.set_data("/other", b"")
     client.create("/qq", b"not below")
-    assert figures(client, "/q") == "count=6,bytes=4"
+    assert usage(client, "/q") == "count=6,bytes=4"
     client.multi(
         (wire.DELETE, path_version("/q/c")),
         (wire.CREATE, create_body("/q/c", b"333")),
         (wire.SET_DATA, set_data_body("/q/c", b"55555")),
     )
-    assert figures(client, "/q") == "count=6,bytes=7"
+    assert usage(client, "/q") == "count=6,bytes=7"
 
 
-def test_stats_change_without_a_trace(strict: RawClient) -> None:
-    """Neither version nor mzxid nor a watch tells of it."""
+def test_a_stats_update_changes_no_version_or_mzxid_and_fires_no_watch(strict: RawClient) -> None:
     client = strict
     client.create("/q")
     set_quota(client, "/q", "count=5,bytes=100")
@@ -132,7 +131,7 @@ def test_stats_change_without_a_trace(strict: RawClient) -> None:
     client.set_data(f"{QUOTA}/q/zookeeper_stats", b"count=70,bytes=700=;more=1")
     assert client.fired() == [(3, f"{QUOTA}/q/zookeeper_stats")]
     client.create("/q/next", b"1")
-    assert figures(client, "/q") == "count=71,bytes=701=;more=1"
+    assert usage(client, "/q") == "count=71,bytes=701=;more=1"
 
 
 def test_the_deepest_quota_counts_and_ends_with_its_limits(strict: RawClient) -> None:
@@ -143,29 +142,29 @@ def test_the_deepest_quota_counts_and_ends_with_its_limits(strict: RawClient) ->
     set_quota(client, "/q/in", "count=-1,bytes=-1")
     client.create("/q/in/x", b"22")
     client.create("/q/y", b"333")
-    assert (figures(client, "/q"), figures(client, "/q/in")) == ("count=4,bytes=6", "count=3,bytes=4")
+    assert (usage(client, "/q"), usage(client, "/q/in")) == ("count=4,bytes=6", "count=3,bytes=4")
     client.delete(f"{QUOTA}/q/in/zookeeper_limits")
     client.create("/q/in/z", b"4444")
-    assert (figures(client, "/q"), figures(client, "/q/in")) == ("count=5,bytes=10", "count=3,bytes=4")
+    assert (usage(client, "/q"), usage(client, "/q/in")) == ("count=5,bytes=10", "count=3,bytes=4")
     client.delete(f"{QUOTA}/q/in/zookeeper_stats")
     client.create(f"{QUOTA}/q/in/zookeeper_stats", b"")
-    assert figures(client, "/q/in") == "count=4,bytes=8"
+    assert usage(client, "/q/in") == "count=4,bytes=8"
 
 
-def test_stats_alone_are_made_once_and_those_of_no_znode_are_zero(strict: RawClient) -> None:
+def test_stats_without_limits_are_computed_once_and_those_of_a_missing_znode_are_zero(strict: RawClient) -> None:
     client = strict
     client.create("/q", b"1")
     client.create(f"{QUOTA}/q")
     client.create(f"{QUOTA}/q/zookeeper_stats", b"anything")
     client.create("/q/a")
-    assert figures(client, "/q") == "count=1,bytes=1"
+    assert usage(client, "/q") == "count=1,bytes=1"
     set_quota(client, "/none", "count=-1,bytes=-1")
-    assert figures(client, "/none") == "count=0,bytes=0"
+    assert usage(client, "/none") == "count=0,bytes=0"
     client.create("/none", b"1")
     client.delete("/none")
-    assert figures(client, "/none") == "count=0,bytes=0"
+    assert usage(client, "/none") == "count=0,bytes=0"
     set_quota(client, "/zookeeper", "count=-1,bytes=-1")
-    assert figures(client, "/zookeeper") == "count=12,bytes=94"
+    assert usage(client, "/zookeeper") == "count=12,bytes=94"
 
 
 # Limits
@@ -196,10 +195,10 @@ def test_stats_alone_are_made_once_and_those_of_no_znode_are_zero(strict: RawCli
         (b"\xff\xfe=3", [0, 0, 0], [0, 0]),
     ],
 )
-def test_hard_limits_refuse(
+def test_hard_limits_refuse_writes(
     strict: RawClient, limits: str | bytes | None, count_codes: list[int], size_codes: list[int]
 ) -> None:
-    """Three creates without data, then setData of 10 and of 11 bytes."""
+    """Each case sends three creates without data, then a setData of 10 bytes and one of 11."""
     client = strict
     client.create("/q", b"")
     set_quota(client, "/q", limits)
@@ -208,7 +207,7 @@ def test_hard_limits_refuse(
     assert (creates, sizes) == (count_codes, size_codes)
 
 
-def test_limits_are_looked_at_after_the_parent_and_before_the_version(strict: RawClient) -> None:
+def test_limits_are_checked_after_the_parent_and_before_the_version(strict: RawClient) -> None:
     client = strict
     client.create("/q", b"12345")
     client.create("/q/e", flags=EPHEMERAL)
@@ -231,7 +230,7 @@ def test_a_multi_is_refused_as_a_whole_but_its_own_operations_do_not_count(stric
     set_quota(client, "/q", "countHardLimit=2")
     creates = [(wire.CREATE, create_body(f"/q/{number}")) for number in range(4)]
     assert [result.error for result in client.multi(*creates)] == [0] * 4
-    assert figures(client, "/q") == "count=5,bytes=0"
+    assert usage(client, "/q") == "count=5,bytes=0"
     refused = client.multi((wire.CREATE, create_body("/elsewhere")), (wire.CREATE, create_body("/q/x")))
     assert [result.error for result in refused] == [0, EXCEEDED]
     deleted = [(wire.DELETE, path_version(f"/q/{number}")) for number in range(4)]
@@ -239,7 +238,7 @@ def test_a_multi_is_refused_as_a_whole_but_its_own_operations_do_not_count(stric
     assert [result.error for result in refused] == [0, 0, 0, 0, EXCEEDED]
 
 
-def test_without_stats_nothing_is_refused_and_unreadable_ones_refuse(strict: RawClient) -> None:
+def test_missing_stats_allow_writes_and_unparsable_stats_refuse_them(strict: RawClient) -> None:
     client = strict
     client.create("/q")
     set_quota(client, "/q", "countHardLimit=1")
@@ -248,14 +247,14 @@ def test_without_stats_nothing_is_refused_and_unreadable_ones_refuse(strict: Raw
     assert client.error(wire.CREATE, create_body("/q/a")) == UNREADABLE
     client.set_data(stats, b"")
     assert client.error(wire.CREATE, create_body("/q/a")) == 0
-    assert figures(client, "/q") == "count=0,bytes=-1"
+    assert usage(client, "/q") == "count=0,bytes=-1"
     client.delete(stats)
     assert client.error(wire.CREATE, create_body("/q/b")) == 0
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_restart_gives_the_same_figures(kind: str, tmp_path: Path) -> None:
-    """Differs, and is not looked at: figures that a client wrote itself live on there until the next snapshot."""
+def test_usage_is_the_same_after_a_restart(kind: str, tmp_path: Path) -> None:
+    """One difference is not checked: ZooKeeper keeps stats that a client wrote until its next snapshot."""
     with KINDS[kind](tmp_path, {**SETTINGS, "enforceQuota": "true"}) as server:
         client = RawClient(server.port)
         client.connect()
@@ -267,32 +266,32 @@ def test_a_restart_gives_the_same_figures(kind: str, tmp_path: Path) -> None:
         server.restart()
         client = RawClient(server.port)
         client.connect()
-        assert figures(client, "/q") == "count=2,bytes=3"
+        assert usage(client, "/q") == "count=2,bytes=3"
         client.create("/q/b", b"4")
-        assert figures(client, "/q") == "count=3,bytes=4"
+        assert usage(client, "/q") == "count=3,bytes=4"
         assert client.error(wire.CREATE, create_body("/q/c")) == EXCEEDED
         client.close_session()
         client.drop()
 
 
 @pytest.mark.parametrize("limits", ["count=1,bytes=-1", "countHardLimit=1"])
-def test_limits_that_are_passed_are_told_to_the_log(strict: RawClient, enforcing: ZooKeeperServer, limits: str) -> None:
+def test_an_exceeded_limit_is_logged(strict: RawClient, enforcing: ZooKeeperServer, limits: str) -> None:
     client = strict
-    path = "/told-soft" if "Hard" not in limits else "/told-hard"
+    path = "/logged-soft" if "Hard" not in limits else "/logged-hard"
     client.create(path)
     set_quota(client, path, limits)
     client.error(wire.CREATE, create_body(f"{path}/a"))
     log = enforcing.child.log_path
 
-    def is_told() -> bool:
+    def is_logged() -> bool:
         lines = [line.lower() for line in log.read_text().splitlines() if path in line]
         return any("quota" in line and "exceeded" in line and "count" in line for line in lines)
 
-    wait_until(is_told, 20, "the log has a line on it")
+    wait_until(is_logged, 20, "the log has a line on it")
 
 
 def test_mntr_sums_up_quotas_by_the_first_name_of_their_paths(strict: RawClient, enforcing: ZooKeeperServer) -> None:
-    """Hard limits go before soft ones, and one that is not set counts as -1."""
+    """Hard limits take precedence over soft ones, and an unset limit counts as -1."""
     client = strict
     client.create("/mntr", b"123")
     client.create("/mntr/in")
@@ -316,10 +315,10 @@ def test_mntr_sums_up_quotas_by_the_first_name_of_their_paths(strict: RawClient,
 # Without enforceQuota
 
 
-def test_a_server_that_does_not_enforce_counts_all_the_same(client: RawClient) -> None:
+def test_a_server_that_does_not_enforce_quotas_still_tracks_usage(client: RawClient) -> None:
     client.create("/lax")
     set_quota(client, "/lax", "countHardLimit=1;byteHardLimit=1")
     client.create("/lax/a", b"12345")
-    assert figures(client, "/lax") == "count=2,bytes=5"
+    assert usage(client, "/lax") == "count=2,bytes=5"
     for path in ("/lax/a", "/lax", f"{QUOTA}/lax/zookeeper_limits", f"{QUOTA}/lax/zookeeper_stats", f"{QUOTA}/lax"):
         client.delete(path)

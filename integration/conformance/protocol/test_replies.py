@@ -1,5 +1,4 @@
-"""Traps of replies: their xid, their zxid, what ends a request and what ends a connection, on the
-bridge and on ZooKeeper."""
+"""Checks on zkbridge and on ZooKeeper the xid and zxid of replies, and which errors close the connection."""
 
 from __future__ import annotations
 
@@ -49,7 +48,7 @@ def test_a_pong_has_xid_minus_two_whatever_the_ping_had(client: RawClient, xid: 
     assert client.reply().xid == wire.XID_PING
 
 
-def test_xids_may_repeat_and_fall(client: RawClient) -> None:
+def test_xids_may_repeat_and_decrease(client: RawClient) -> None:
     for xid in (9, 9, 3, -7, 9):
         client.send(wire.EXISTS, path_watch("/"), xid)
     assert [client.reply().xid for _ in range(5)] == [9, 9, 3, -7, 9]
@@ -78,7 +77,7 @@ def test_a_refusal_is_16_bytes_with_the_last_applied_zxid(client: RawClient, roo
     assert int.from_bytes(body[4:12], "big") >= written > 0
 
 
-def test_every_reply_of_the_last_stage_carries_the_last_applied_zxid(client: RawClient, root: str) -> None:
+def test_every_ordinary_reply_carries_the_last_applied_zxid(client: RawClient, root: str) -> None:
     for opcode, body in [
         (wire.SET_DATA, set_data_body(root, b"1")),
         (wire.PING, b""),
@@ -103,12 +102,12 @@ def test_a_writes_reply_is_at_or_past_the_zxid_of_its_stat(client: RawClient, ro
     assert reply.zxid >= read_stat(reply.cursor).mzxid > 0
 
 
-def test_zxids_never_fall_on_a_connection_nor_between_connections(connect: Connect, root: str) -> None:
+def test_zxids_never_decrease_on_a_connection_or_between_connections(connect: Connect, root: str) -> None:
     writer, reader = connect(), connect()
     for number in range(20):
         writer.set_data(root, b"%d" % number)
         assert reader.call(wire.EXISTS, path_watch(root)).zxid >= writer.last_zxid
-    # `read` has failed already if one connection saw a zxid fall.
+    # `RawClient.read` checks that zxids do not decrease on one connection.
 
 
 # Bodies
@@ -145,12 +144,12 @@ def test_zxids_never_fall_on_a_connection_nor_between_connections(connect: Conne
 def test_a_body_that_ends_early_is_minus_five_and_the_connection_lives(
     client: RawClient, opcode: int, body: bytes
 ) -> None:
-    for cut in sorted({0, 2, len(body) // 2, len(body) - 1}):
-        assert client.error(opcode, body[:cut]) == -5, f"{cut} of {len(body)} bytes"
+    for size in sorted({0, 2, len(body) // 2, len(body) - 1}):
+        assert client.error(opcode, body[:size]) == -5, f"{size} of {len(body)} bytes"
     assert client.call(wire.PING).error == 0
 
 
-def test_bytes_behind_a_record_are_ignored(client: RawClient, root: str) -> None:
+def test_bytes_after_a_record_are_ignored(client: RawClient, root: str) -> None:
     assert client.error(wire.EXISTS, path_watch(root) + b"trailing") == 0
     assert client.error(wire.CREATE, create_body(f"{root}/x") + b"trailing") == 0
     assert client.error(wire.PING, b"trailing") == 0
@@ -191,7 +190,7 @@ def test_an_unknown_opcode_is_minus_six_with_zxid_minus_one_and_closes(client: R
 def test_a_write_before_an_unknown_opcode_is_done_though_its_answer_may_be_lost(
     target: ZooKeeperServer, connect: Connect, client: RawClient, root: str
 ) -> None:
-    """ZooKeeper answers the unknown opcode out of its turn, and then closes: the write's reply may not get out."""
+    """ZooKeeper answers the unknown opcode out of order and then closes, so the write's reply may be lost."""
     client.send(wire.SET_DATA, set_data_body(root, b"x"), 1)
     client.send(12345, b"", 2)
     replies = []
@@ -212,10 +211,10 @@ def test_the_session_of_a_refused_opcode_lives_on(connect: Connect, client: RawC
     assert connect(session_id=client.session_id, password=client.password).exists(f"{root}/e")
 
 
-def test_delete_container_is_taken_from_a_client_by_zookeeper_and_refused_as_unknown_by_the_bridge(
+def test_only_zookeeper_accepts_delete_container_from_a_client(
     target: ZooKeeperServer, client: RawClient, root: str
 ) -> None:
-    """Differs on purpose: a delete that asks for no permission is ZooKeeper's bug, and no client sends it."""
+    """The difference is deliberate. This delete skips the ACL check, which is a bug, and no client sends it."""
     client.create(f"{root}/x", acl=((0, b"world", b"anyone"),))
     reply = client.call(DELETE_CONTAINER, text(f"{root}/x"))
     if isinstance(target, RealZooKeeper):
@@ -249,7 +248,9 @@ def test_sync_echoes_any_path(client: RawClient, path: str | None) -> None:
     assert client.ok(wire.SYNC, text(path)).rest() == text(path)
 
 
-def test_ephemerals_are_the_callers_own_by_plain_prefix(connect: Connect, client: RawClient, root: str) -> None:
+def test_get_ephemerals_returns_the_sessions_own_znodes_by_string_prefix(
+    connect: Connect, client: RawClient, root: str
+) -> None:
     for name in ("ab", "abc", "b"):
         client.create(f"{root}/{name}", flags=EPHEMERAL)
     other = connect()

@@ -1,4 +1,4 @@
-"""Traps of sessions and of order (docs/zookeeper-protocol.md), on the bridge and on ZooKeeper."""
+"""Checks sessions and the order of requests on zkbridge and on ZooKeeper (docs/zookeeper-protocol.md)."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ from integration.conformance.conftest import TICK_MS, Connect, Sockets
 
 SHORTEST_MS = 2 * TICK_MS
 LATE_S = 2 * TICK_MS / 1000 + 60.0
-"""How much later than its timeout a session may end: two ticks, and what a busy machine takes."""
+"""How long after its timeout a session may expire: two ticks, plus a margin for a busy machine."""
 STEADY_MS = 6 * TICK_MS
-"""For sessions that their clients keep: a pause of this machine does not end them."""
+"""The timeout of sessions that must stay alive. It is long enough to survive a pause of the machine."""
 
 
 # closeSession
@@ -54,7 +54,7 @@ def test_a_close_deletes_all_ephemerals_in_one_transaction(connect: Connect, cli
         owner.create(path, flags=EPHEMERAL)
         client.exists(path, watch=True)
     zxid = owner.close_session().zxid
-    events = client.taken_events()
+    events = client.take_events()
     assert sorted(event.path for event in events) == paths
     assert {(event.kind, event.zxid) for event in events} == {(DELETED, events[0].zxid)}
     assert events[0].zxid <= zxid
@@ -62,7 +62,7 @@ def test_a_close_deletes_all_ephemerals_in_one_transaction(connect: Connect, cli
     assert (client.stat(f"{root}/a").cversion, client.stat(f"{root}/a").child_count) == (6, 0)
 
 
-def test_a_close_behind_pipelined_creates_deletes_what_they_made(
+def test_a_close_after_pipelined_creates_deletes_their_ephemerals(
     connect: Connect, client: RawClient, root: str
 ) -> None:
     owner = connect()
@@ -75,7 +75,9 @@ def test_a_close_behind_pipelined_creates_deletes_what_they_made(
     assert client.children(root) == []
 
 
-def test_an_ephemeral_that_another_client_deleted_is_no_trouble(connect: Connect, client: RawClient, root: str) -> None:
+def test_a_close_spares_a_znode_that_replaced_the_sessions_ephemeral(
+    connect: Connect, client: RawClient, root: str
+) -> None:
     owner = connect()
     owner.create(f"{root}/e", flags=EPHEMERAL)
     client.delete(f"{root}/e")
@@ -91,7 +93,7 @@ def test_persistent_znodes_outlive_their_session(connect: Connect, client: RawCl
     assert client.exists(f"{root}/p")
 
 
-# Connections come and go
+# Reconnecting
 
 
 def test_a_dropped_connection_keeps_its_ephemerals(connect: Connect, client: RawClient, root: str) -> None:
@@ -105,7 +107,7 @@ def test_a_dropped_connection_keeps_its_ephemerals(connect: Connect, client: Raw
     assert read_texts(again.ok(wire.GET_EPHEMERALS, text("/"))) == [f"{root}/e"]
 
 
-def test_the_same_session_writes_on_through_its_next_connection(connect: Connect, client: RawClient, root: str) -> None:
+def test_a_resumed_session_can_write_and_close(connect: Connect, client: RawClient, root: str) -> None:
     owner = connect()
     again = connect(session_id=owner.session_id, password=owner.password)
     again.create(f"{root}/e", flags=EPHEMERAL)
@@ -129,7 +131,7 @@ def test_a_silent_session_ends_after_its_timeout_and_not_before(connect: Connect
     events = client.events
     assert [event.what for event in events] == [(DELETED, f"{root}/e"), (CHILDREN, root)]
     assert events[0].zxid == events[1].zxid
-    owner.expect_closed()  # with no packet before it
+    owner.expect_closed()  # No packet precedes the close.
 
 
 def test_an_expired_session_learns_of_it_at_its_next_handshake(
@@ -140,8 +142,8 @@ def test_an_expired_session_learns_of_it_at_its_next_handshake(
     owner.drop()
     wait_gone(client, f"{root}/e")
     again = sockets()
-    shaken = again.connect(session_id=owner.session_id, password=owner.password)
-    assert (shaken.timeout_ms, shaken.session_id, shaken.password) == (0, 0, bytes(16))
+    handshake = again.connect(session_id=owner.session_id, password=owner.password)
+    assert (handshake.timeout_ms, handshake.session_id, handshake.password) == (0, 0, bytes(16))
     again.expect_closed()
 
 
@@ -186,7 +188,7 @@ def test_a_renewed_sessions_new_timeout_counts(connect: Connect, client: RawClie
     assert SHORTEST_MS / 1000 <= time.monotonic() - silent_since <= SHORTEST_MS / 1000 + LATE_S
 
 
-def test_renewing_starts_the_timeout_anew(connect: Connect, client: RawClient, root: str) -> None:
+def test_resuming_a_session_restarts_its_timeout(connect: Connect, client: RawClient, root: str) -> None:
     owner = connect(timeout_ms=STEADY_MS)
     owner.create(f"{root}/e", flags=EPHEMERAL)
     owner.drop()
@@ -220,7 +222,7 @@ def test_answers_come_in_the_order_of_the_requests(client: RawClient, root: str)
     assert [reply.error for reply in replies] == [0, 0, 0, 0, 0, -101, 0, 0, -101, 0] * 5
 
 
-def test_a_pong_keeps_its_place(client: RawClient, root: str) -> None:
+def test_ping_replies_keep_their_order_among_other_replies(client: RawClient, root: str) -> None:
     client.send(wire.SET_DATA, set_data_body(root, b""), 1)
     client.send(wire.PING, xid=wire.XID_PING)
     client.send(wire.SET_DATA, set_data_body(root, b""), 3)
@@ -228,7 +230,7 @@ def test_a_pong_keeps_its_place(client: RawClient, root: str) -> None:
     assert [client.reply().xid for _ in range(4)] == [1, wire.XID_PING, 3, wire.XID_PING]
 
 
-def test_a_read_sees_the_writes_before_it_and_none_behind_it(client: RawClient, root: str) -> None:
+def test_a_read_sees_the_writes_before_it_and_none_after_it(client: RawClient, root: str) -> None:
     for _ in range(30):
         client.send(wire.SET_DATA, set_data_body(root, b"x"))
         client.send(wire.EXISTS, path_watch(root))
@@ -237,7 +239,7 @@ def test_a_read_sees_the_writes_before_it_and_none_behind_it(client: RawClient, 
     assert stats[0::2] == stats[1::2]
 
 
-def test_a_watch_is_set_at_its_place_between_writes(client: RawClient, root: str) -> None:
+def test_a_pipelined_watch_fires_only_for_later_writes(client: RawClient, root: str) -> None:
     client.send(wire.SET_DATA, set_data_body(root, b"1"), 1)
     client.send(wire.GET_DATA, path_watch(root, True), 2)
     client.send(wire.SET_DATA, set_data_body(root, b"2"), 3)
@@ -245,7 +247,7 @@ def test_a_watch_is_set_at_its_place_between_writes(client: RawClient, root: str
     assert [got.xid if isinstance(got, Reply) else "event" for got in seen] == [1, 2, "event", 3]
 
 
-def test_sync_then_read_sees_what_another_client_was_told_is_written(
+def test_a_read_after_sync_sees_another_clients_acknowledged_write(
     connect: Connect, client: RawClient, root: str
 ) -> None:
     other = connect()
@@ -270,7 +272,7 @@ def test_writes_of_many_clients_have_one_order(connect: Connect, client: RawClie
     assert [version for _, version in sorted(versions)] == list(range(1, 101))
 
 
-def test_a_request_that_fails_does_not_hold_up_those_behind_it(client: RawClient, root: str) -> None:
+def test_a_failed_request_does_not_block_later_ones(client: RawClient, root: str) -> None:
     client.send(wire.CREATE, create_body(f"{root}/x"), 1)
     client.send(wire.CREATE, create_body(f"{root}/x"), 2)
     client.send(wire.CREATE, b"", 3)
@@ -279,7 +281,7 @@ def test_a_request_that_fails_does_not_hold_up_those_behind_it(client: RawClient
     assert [(reply.xid, reply.error) for reply in replies] == [(1, 0), (2, -110), (3, -5), (4, 0)]
 
 
-def test_what_is_behind_a_close_is_not_done(connect: Connect, client: RawClient, root: str) -> None:
+def test_a_request_after_a_close_is_not_executed(connect: Connect, client: RawClient, root: str) -> None:
     owner = connect()
     owner.send(wire.CLOSE_SESSION, xid=1)
     owner.send(wire.CREATE, create_body(f"{root}/late"), 2)

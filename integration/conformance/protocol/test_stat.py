@@ -1,4 +1,4 @@
-"""Traps of the Stat (docs/zookeeper-protocol.md#stat), on the bridge and on ZooKeeper."""
+"""Checks the fields of the Stat on zkbridge and on ZooKeeper (docs/zookeeper-protocol.md#stat)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from integration.conformance.client.raw_client import (
 )
 from integration.conformance.conftest import Connect, FreshServer
 
-# What a new server shows.
+# The Stats of a new server's system znodes.
 FRESH = {
     "/": Stat(0, 0, 0, 0, 0, -1, 0, 0, 0, 1, 0),
     "/zookeeper": Stat(0, 0, 0, 0, 0, -2, 0, 0, 0, 2, 0),
@@ -44,7 +44,7 @@ def test_a_fresh_servers_znodes_are_open_but_the_config_is_read_only(fresh: Fres
     assert fresh.acls == {**everybody, "/zookeeper/config": [(1, b"world", b"anyone")]}
 
 
-def test_a_new_znodes_stat(client: RawClient, root: str) -> None:
+def test_a_new_znode_has_equal_zxids_equal_times_and_zero_versions(client: RawClient, root: str) -> None:
     before_ms = int(time.time() * 1000)
     client.create(f"{root}/x", b"12345")
     after_ms = int(time.time() * 1000)
@@ -72,7 +72,7 @@ def test_set_acl_moves_the_aversion_only(client: RawClient, root: str) -> None:
     assert client.stat(f"{root}/x") == before._replace(aversion=1)
 
 
-def test_set_data_after_set_acl_in_the_pipeline_gets_both_right(client: RawClient, root: str) -> None:
+def test_pipelined_set_data_and_set_acl_each_report_the_right_versions(client: RawClient, root: str) -> None:
     acl = wire.acl_vector(list(OPEN_ACL))
     for _ in range(5):
         client.send(wire.SET_DATA, set_data_body(root, b"x"))
@@ -107,7 +107,9 @@ def test_a_childs_data_and_grandchildren_leave_the_stat_alone(client: RawClient,
     assert client.stat(root) == before
 
 
-def test_an_ephemerals_end_moves_its_parents_pzxid(connect: Connect, client: RawClient, root: str) -> None:
+def test_closing_a_session_advances_the_pzxid_of_its_ephemerals_parent(
+    connect: Connect, client: RawClient, root: str
+) -> None:
     owner = connect()
     owner.create(f"{root}/e", flags=EPHEMERAL)
     before = client.stat(root)
@@ -117,7 +119,7 @@ def test_an_ephemerals_end_moves_its_parents_pzxid(connect: Connect, client: Raw
     assert (after.cversion, after.child_count) == (2, 0)
 
 
-def test_a_znode_born_again_starts_anew(client: RawClient, root: str) -> None:
+def test_a_recreated_znode_has_a_fresh_stat(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", b"1")
     client.create(f"{root}/x/y")
     client.delete(f"{root}/x/y")
@@ -135,7 +137,7 @@ def test_data_length_is_bytes(client: RawClient, root: str) -> None:
     assert client.set_data(root, None).data_length == 0
 
 
-def test_a_version_is_expected_as_it_is_and_minus_one_is_any(client: RawClient, root: str) -> None:
+def test_the_expected_version_must_match_unless_it_is_minus_one(client: RawClient, root: str) -> None:
     assert client.set_data(root, b"a", 0).version == 1
     assert client.error(wire.SET_DATA, set_data_body(root, b"b", 0)) == -103
     assert client.set_data(root, b"b", -1).version == 2
@@ -184,7 +186,7 @@ def test_the_super_user_may_write_the_config(client: RawClient) -> None:
     assert client.error(wire.SET_DATA, set_data_body("/zookeeper/config", b"")) == 0
 
 
-def test_prefixes_are_not_parents(client: RawClient, root: str) -> None:
+def test_a_name_prefix_does_not_make_a_znode_a_parent(client: RawClient, root: str) -> None:
     for name in ("a", "ab", "a0", "a!", "a.b"):
         client.create(f"{root}/{name}")
         client.create(f"{root}/{name}/x")

@@ -1,4 +1,7 @@
-"""Traps of setWatches, checkWatches and removeWatches, on both. Source: docs/zookeeper-protocol.md#resuming-watches."""
+"""Checks setWatches, checkWatches and removeWatches on zkbridge and on ZooKeeper.
+
+Source: docs/zookeeper-protocol.md#resuming-watches.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ FUTURE = 2**62
 
 
 def resume(client: RawClient, zxid: int, *lists: list[str]) -> list[tuple[int, str]]:
-    """What setWatches fires at once; every event has zxid -1 and comes before the reply."""
+    """Sends setWatches and returns the events that it fires. Each must have zxid -1 and precede the reply."""
     opcode = wire.SET_WATCHES if len(lists) <= 3 else wire.SET_WATCHES2
     client.send(opcode, watch_lists(zxid, *lists, *[[] for _ in range((3 if len(lists) <= 3 else 5) - len(lists))]))
     events: list[Event] = []
@@ -67,14 +70,14 @@ def test_a_data_watch_on_an_unchanged_znode_is_set(client: RawClient, root: str)
     assert client.fired() == [(CHANGED, root)]
 
 
-def test_a_data_watch_does_not_look_at_children_or_the_acl(client: RawClient, root: str) -> None:
+def test_a_data_watch_ignores_changes_of_children_and_acl(client: RawClient, root: str) -> None:
     zxid = client.stat(root).mzxid
     client.create(f"{root}/x")
     client.set_acl(root, ((31, b"world", b"anyone"), (1, b"ip", b"10.0.0.1")))
     assert resume(client, zxid, [root]) == []
 
 
-def test_a_znode_born_again_shows_as_changed(client: RawClient, root: str) -> None:
+def test_a_recreated_znode_shows_as_changed(client: RawClient, root: str) -> None:
     client.create(f"{root}/x")
     zxid = client.stat(f"{root}/x").mzxid
     client.delete(f"{root}/x")
@@ -164,28 +167,28 @@ def test_a_path_in_two_lists_gets_two_events(client: RawClient, root: str) -> No
     ]
 
 
-def test_set_watches_asks_for_no_permission(client: RawClient, root: str) -> None:
+def test_set_watches_needs_no_permission(client: RawClient, root: str) -> None:
     client.create(f"{root}/x", acl=((30, b"world", b"anyone"),))
     assert resume(client, 0, [f"{root}/x"]) == [(CHANGED, f"{root}/x")]
 
 
 def test_null_lists_are_minus_five(client: RawClient) -> None:
-    for place in range(3):
+    for index in range(3):
         lists: list[list[str] | None] = [[], [], []]
-        lists[place] = None
+        lists[index] = None
         assert client.error(wire.SET_WATCHES, watch_lists(0, *lists)) == -5
-    for place in range(5):
+    for index in range(5):
         lists = [[], [], [], [], []]
-        lists[place] = None
+        lists[index] = None
         assert client.error(wire.SET_WATCHES2, watch_lists(0, *lists)) == -5
 
 
 def test_null_paths_are_minus_five_where_they_are_looked_up(client: RawClient, root: str) -> None:
-    for place in range(5):
+    for index in range(5):
         vectors = [wire.vector([]) for _ in range(5)]
-        vectors[place] = wire.vector([text(None), text(root)])
+        vectors[index] = wire.vector([text(None), text(root)])
         code = client.error(wire.SET_WATCHES2, wire.i64(FUTURE) + b"".join(vectors))
-        assert code == (-5 if place < 3 else 0)
+        assert code == (-5 if index < 3 else 0)
     assert has_watch(client, root, PERSISTENT_TYPE) and has_watch(client, root, RECURSIVE_TYPE)
     assert not has_watch(client, root, DATA_TYPE)
 

@@ -1,4 +1,4 @@
-"""Traps of notifications and watch tables (docs/zookeeper-protocol.md#watches), on the bridge and on ZooKeeper."""
+"""Checks watches and their notifications on zkbridge and on ZooKeeper (docs/zookeeper-protocol.md#watches)."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ from integration.conformance.conftest import Connect
 UNREADABLE = ((30, b"world", b"anyone"),)
 
 
-# What a notification looks like, and when it comes
+# Format and order of notifications
 
 
-def test_the_bytes_of_a_notification(client: RawClient, root: str) -> None:
+def test_a_notification_has_zookeepers_exact_bytes(client: RawClient, root: str) -> None:
     client.get_data(root, watch=True)
     client.send(wire.SET_DATA, set_data_body(root, b"x"))
     body = client.read_frame()
@@ -82,7 +82,7 @@ def test_every_watcher_gets_the_zxid_of_the_change(connect: Connect, client: Raw
         watcher.get_data(root, watch=True)
     zxid = client.set_data(root).mzxid
     for watcher in watchers:
-        assert watcher.taken_events() == [Event(CHANGED, root, zxid)]
+        assert watcher.take_events() == [Event(CHANGED, root, zxid)]
 
 
 # One-shot watches
@@ -111,7 +111,7 @@ def test_other_reads_of_a_missing_znode_set_no_watch(client: RawClient, root: st
     assert client.fired() == []
 
 
-def test_exists_on_a_znode_watches_its_data_and_its_end(client: RawClient, root: str) -> None:
+def test_exists_on_a_znode_watches_for_changes_and_deletion(client: RawClient, root: str) -> None:
     client.create(f"{root}/x")
     client.exists(f"{root}/x", watch=True)
     client.set_data(f"{root}/x")
@@ -149,7 +149,7 @@ def test_a_data_watch_does_not_see_children(client: RawClient, root: str) -> Non
     assert client.fired() == []
 
 
-def test_a_child_watch_on_a_znode_that_goes_fires_deleted_and_is_gone(client: RawClient, root: str) -> None:
+def test_a_child_watch_on_a_deleted_znode_fires_deleted_and_is_removed(client: RawClient, root: str) -> None:
     client.create(f"{root}/x")
     client.children(f"{root}/x", watch=True)
     client.delete(f"{root}/x")
@@ -170,7 +170,7 @@ def test_a_delete_under_both_watches_is_one_packet_and_uses_both_up(client: RawC
     assert client.fired() == [(DELETED, f"{root}/x")]
 
 
-def test_a_delete_tells_the_znodes_watchers_before_its_parents(client: RawClient, root: str) -> None:
+def test_a_delete_notifies_the_znodes_watchers_before_its_parents(client: RawClient, root: str) -> None:
     client.create(f"{root}/x")
     client.children(root, watch=True)
     client.get_data(f"{root}/x", watch=True)
@@ -178,7 +178,7 @@ def test_a_delete_tells_the_znodes_watchers_before_its_parents(client: RawClient
     assert client.fired() == [(DELETED, f"{root}/x"), (CHILDREN, root)]
 
 
-def test_a_watch_on_a_missing_znodes_children_list_is_no_watch_after_recreation(client: RawClient, root: str) -> None:
+def test_a_create_notifies_the_znodes_watchers_before_its_parents(client: RawClient, root: str) -> None:
     client.exists(f"{root}/x", watch=True)
     client.children(root, watch=True)
     client.create(f"{root}/x")
@@ -214,7 +214,7 @@ def test_watches_end_with_their_connection(connect: Connect, client: RawClient, 
 # Persistent and recursive watches
 
 
-def test_a_persistent_watch_sees_its_znode_and_its_list_again_and_again(client: RawClient, root: str) -> None:
+def test_a_persistent_watch_fires_repeatedly_for_its_znode_and_its_children_list(client: RawClient, root: str) -> None:
     path = f"{root}/p"
     client.add_watch(path)
     client.create(path)
@@ -230,7 +230,7 @@ def test_a_persistent_watch_sees_its_znode_and_its_list_again_and_again(client: 
     assert client.fired() == expected
 
 
-def test_a_recursive_watch_sees_the_whole_tree_and_no_lists(client: RawClient, root: str) -> None:
+def test_a_recursive_watch_fires_for_the_subtree_but_not_for_children_lists(client: RawClient, root: str) -> None:
     path = f"{root}/p"
     client.add_watch(path, recursive=True)
     client.create(path)
@@ -264,7 +264,7 @@ def test_a_recursive_watch_on_the_root_sees_everything(client: RawClient, root: 
     ]
 
 
-def test_many_watches_of_one_connection_are_one_packet_for_each_fire(client: RawClient, root: str) -> None:
+def test_overlapping_watches_of_one_connection_send_one_notification(client: RawClient, root: str) -> None:
     client.create(f"{root}/x")
     client.get_data(f"{root}/x", watch=True)
     client.add_watch(f"{root}/x")
@@ -282,7 +282,7 @@ def test_persistent_and_recursive_on_the_parent_are_two_packets_for_a_create(cli
     assert client.fired() == [(CREATED, f"{root}/x"), (CHILDREN, root)]
 
 
-def test_a_delete_under_all_kinds_of_watches(client: RawClient, root: str) -> None:
+def test_a_delete_under_all_kinds_of_watches_sends_each_event_once(client: RawClient, root: str) -> None:
     path = f"{root}/x"
     client.create(path)
     client.get_data(path, watch=True)
@@ -314,7 +314,7 @@ def test_adding_a_watch_twice_is_one_watch(client: RawClient, root: str) -> None
 # The ACL filter
 
 
-def test_who_may_not_read_is_not_told_but_the_watch_is_used_up(connect: Connect, root: str) -> None:
+def test_a_watcher_without_read_permission_is_not_notified_and_loses_its_watch(connect: Connect, root: str) -> None:
     owner, watcher = connect(), connect()
     owner.add_auth("digest", b"owner:secret")
     owner.create(f"{root}/x")
@@ -328,7 +328,7 @@ def test_who_may_not_read_is_not_told_but_the_watch_is_used_up(connect: Connect,
     assert watcher.fired() == []
 
 
-def test_a_znode_that_is_born_unreadable_is_not_announced(client: RawClient, root: str) -> None:
+def test_creating_an_unreadable_znode_sends_no_notification(client: RawClient, root: str) -> None:
     client.exists(f"{root}/x", watch=True)
     client.add_watch(root, recursive=True)
     client.create(f"{root}/x", acl=UNREADABLE)
@@ -357,7 +357,7 @@ def test_for_a_change_of_children_the_parents_acl_decides(client: RawClient, roo
     assert client.fired() == []
 
 
-def test_a_persistent_watch_outlives_what_it_may_not_see(client: RawClient, root: str) -> None:
+def test_a_persistent_watch_survives_an_event_that_the_acl_hides(client: RawClient, root: str) -> None:
     client.create(f"{root}/x")
     client.add_watch(f"{root}/x")
     client.set_acl(f"{root}/x", UNREADABLE)
@@ -382,7 +382,7 @@ def test_the_end_of_a_session_fires_for_each_ephemeral_with_one_zxid(
     persistent = connect()
     persistent.add_watch(root)
     assert owner.close_session().error == 0
-    events = client.taken_events()
+    events = client.take_events()
     assert sorted(event.what for event in events) == sorted([(DELETED, name) for name in names] + [(CHILDREN, root)])
     assert len({event.zxid for event in events}) == 1
     assert persistent.fired() == [(CHILDREN, root)] * 5

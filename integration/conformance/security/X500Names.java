@@ -6,7 +6,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.HexFormat;
 import javax.security.auth.x500.X500Principal;
 
-/** For each line `nHEX` the name of those bytes of DER, in hexadecimal; for `tHEX` whether that text is a name. */
+/** For a line `nHEX`, prints that DER subject's name in hex. For `tHEX`, prints whether that text is a valid name. */
 public class X500Names {
     public static void main(String[] arguments) throws IOException {
         var lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.US_ASCII));

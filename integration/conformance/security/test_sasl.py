@@ -1,4 +1,4 @@
-"""Who gets in by SASL, as whom, and what becomes of the others, on the bridge and on ZooKeeper with one JAAS file."""
+"""Compares SASL authentication on zkbridge and on ZooKeeper, with the same JAAS file."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def _started(kind: str, folder: Path, settings: dict[str, str]) -> ZooKeeperServ
     scope="module", params=[pytest.param(kind, marks=pytest.mark.xdist_group(f"sasl-{kind}")) for kind in KINDS]
 )
 def server(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ZooKeeperServer]:
-    """It lets everybody in, and those with a password are somebody."""
+    """A server on which SASL is optional."""
     with _started(request.param, tmp_path_factory.mktemp("sasl"), SETTINGS) as found:
         yield found
 
@@ -71,7 +71,7 @@ def challenge(client: RawClient) -> bytes:
 
 
 def log_in(client: RawClient, user: str, password: str, changes: dict[str, str | None] | None = None) -> Reply:
-    """The answer to the second token."""
+    """Runs the DIGEST-MD5 exchange and returns the reply to the client's second token."""
     return send_token(client, answer(challenge(client), user, password, changes))
 
 
@@ -82,7 +82,7 @@ def logged_in(server: ZooKeeperServer, user: str, password: str) -> RawClient:
 
 
 def ids(client: RawClient) -> set[tuple[str, str]]:
-    """whoAmI's, but for the address."""
+    """Returns the connection's identities from whoAmI, without its IP address."""
     cursor = client.ok(wire.WHO_AM_I)
     found = {((cursor.buffer() or b"").decode(), (cursor.buffer() or b"").decode()) for _ in range(cursor.i32())}
     return found - {("ip", "127.0.0.1")}
@@ -90,8 +90,8 @@ def ids(client: RawClient) -> set[tuple[str, str]]:
 
 def test_the_server_proves_that_it_knows_the_password_too(server: ZooKeeperServer) -> None:
     client = connected(server)
-    told = challenge(client)
-    directives = read_directives(told)
+    server_challenge = challenge(client)
+    directives = read_directives(server_challenge)
     assert {**directives, "nonce": ""} == {
         "realm": "zk-sasl-md5",
         "nonce": "",
@@ -100,7 +100,7 @@ def test_the_server_proves_that_it_knows_the_password_too(server: ZooKeeperServe
     }
     assert read_directives(challenge(connected(server)))["nonce"] != directives["nonce"]
     wanted = proofs(*BOB, directives["nonce"], "zookeeper/zk-sasl-md5", directives["realm"])[1]
-    assert send_token(client, answer(told, *BOB)).body == wire.buffer(f"rspauth={wanted}".encode())
+    assert send_token(client, answer(server_challenge, *BOB)).body == wire.buffer(f"rspauth={wanted}".encode())
     assert ids(client) == {("sasl", "bob")}
 
 
@@ -115,14 +115,14 @@ def test_the_server_proves_that_it_knows_the_password_too(server: ZooKeeperServe
         ("Ω", "ωω", {("sasl", "Ω")}),
     ],
 )
-def test_a_user_of_the_file_has_his_name_for_an_id(
+def test_a_user_of_the_jaas_file_gets_a_sasl_id_with_the_user_name(
     server: ZooKeeperServer, user: str, password: str, expected: set[tuple[str, str]]
 ) -> None:
     assert ids(logged_in(server, user, password)) == expected
 
 
-WELCOME: Final[dict[str, dict[str, str | None]]] = {
-    "in somebody else's name": {"authzid": "super"},
+ACCEPTED: Final[dict[str, dict[str, str | None]]] = {
+    "another authorization id": {"authzid": "super"},
     "service in capitals": {"digest-uri": "ZooKeeper/zk-sasl-md5"},
     "no more than needed": {"qop": None, "charset": None, "nc": None, "maxbuf": None},
     "more than known": {"colour": "red"},
@@ -139,8 +139,8 @@ REFUSED: Final[dict[str, dict[str, str | None]]] = {
 }
 
 
-def test_an_answer_may_have_less_or_more_in_it(server: ZooKeeperServer) -> None:
-    for what, changes in WELCOME.items():
+def test_a_digest_response_may_omit_optional_directives_and_add_unknown_ones(server: ZooKeeperServer) -> None:
+    for what, changes in ACCEPTED.items():
         client = connected(server)
         assert log_in(client, *BOB, changes).error == 0, what
         assert ids(client) == {("sasl", "bob")}, what
@@ -152,7 +152,7 @@ def expect_refused(client: RawClient, reply: Reply, what: str, code: int = AUTH_
         client.reply()
 
 
-def test_a_wrong_answer_ends_the_connection(server: ZooKeeperServer) -> None:
+def test_a_wrong_digest_response_closes_the_connection(server: ZooKeeperServer) -> None:
     for what, changes in REFUSED.items():
         client = connected(server)
         expect_refused(client, log_in(client, *BOB, changes), what)
@@ -161,7 +161,7 @@ def test_a_wrong_answer_ends_the_connection(server: ZooKeeperServer) -> None:
         expect_refused(client, log_in(client, user, password), user)
 
 
-def test_tokens_that_make_no_sense_end_the_connection(server: ZooKeeperServer) -> None:
+def test_a_malformed_token_closes_the_connection(server: ZooKeeperServer) -> None:
     garbage = (b"", b"garbage", b"=x", b"a=", b'a="x', b'username="a"b', b"username=a,username=b", b",,,", b"\xff\0")
     for token in (*garbage, b"x" * 5000):
         client = connected(server)
@@ -175,19 +175,19 @@ def test_tokens_that_make_no_sense_end_the_connection(server: ZooKeeperServer) -
         client.reply()
 
 
-def test_who_is_in_can_t_authenticate_again_on_the_same_connection(server: ZooKeeperServer) -> None:
+def test_a_connection_cannot_authenticate_twice(server: ZooKeeperServer) -> None:
     client = logged_in(server, *BOB)
     expect_refused(client, send_token(client, b""), "again")
 
 
-def test_an_answer_is_good_for_its_own_connection_alone(server: ZooKeeperServer) -> None:
+def test_a_digest_response_cannot_be_replayed_on_another_connection(server: ZooKeeperServer) -> None:
     token = answer(challenge(connected(server)), *BOB)
     client = connected(server)
     challenge(client)
     expect_refused(client, send_token(client, token), "replayed")
 
 
-def test_acls_name_users(server: ZooKeeperServer) -> None:
+def test_sasl_acls_grant_access_by_user_name(server: ZooKeeperServer) -> None:
     bob, ann = logged_in(server, *BOB), logged_in(server, "ann@EXAMPLE", "annsecret")
     path = bob.create(f"/bobs{bob.session_id}", acl=((31, b"sasl", b"bob"),))
     assert bob.get_data(path)[0] == b""
@@ -205,7 +205,7 @@ def test_acls_name_users(server: ZooKeeperServer) -> None:
     assert ann.get_acl(own)[0] == [(31, b"sasl", b"ann@EXAMPLE")]
 
 
-def test_an_id_in_an_acl_is_a_name_as_kerberos_has_them(server: ZooKeeperServer) -> None:
+def test_a_sasl_id_in_an_acl_must_be_a_valid_kerberos_name(server: ZooKeeperServer) -> None:
     client = connected(server)
     for id, code in {
         b"bob": 0,
@@ -220,7 +220,7 @@ def test_an_id_in_an_acl_is_a_name_as_kerberos_has_them(server: ZooKeeperServer)
         assert client.error(wire.CREATE, create_body(path, b"", [(31, b"sasl", id)])) == code, id
 
 
-def test_a_session_on_another_connection_is_nobody_s_until_he_authenticates(server: ZooKeeperServer) -> None:
+def test_a_resumed_session_must_authenticate_again(server: ZooKeeperServer) -> None:
     first = logged_in(server, *BOB)
     path = first.create(f"/kept{first.session_id}", acl=((31, b"auth", b""),))
     second = RawClient(server.port)
@@ -231,14 +231,14 @@ def test_a_session_on_another_connection_is_nobody_s_until_he_authenticates(serv
     assert second.get_data(path)[0] == b""
 
 
-def test_an_auth_packet_is_no_way_in(server: ZooKeeperServer) -> None:
+def test_an_auth_packet_with_the_sasl_scheme_fails(server: ZooKeeperServer) -> None:
     client = connected(server)
     assert client.call(wire.AUTH, auth_body("sasl", b"bob"), wire.XID_AUTH).error == AUTH_FAILED
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_where_sasl_is_demanded_nothing_else_is_answered_before(kind: str, tmp_path: Path) -> None:
-    """That those who fail may stay does not count then."""
+def test_required_sasl_refuses_requests_before_authentication(kind: str, tmp_path: Path) -> None:
+    """allowSaslFailedClients has no effect when SASL is required."""
     demands = {"sessionRequireClientSASLAuth": "true", "allowSaslFailedClients": "true"}
     with _started(kind, tmp_path, {**SETTINGS, **demands}) as server:
         client = connected(server)
@@ -248,14 +248,14 @@ def test_where_sasl_is_demanded_nothing_else_is_answered_before(kind: str, tmp_p
         expect_refused(client, log_in(client, "bob", "wrong"), "wrong password", REQUIRE_AUTH)
         client = connected(server)
         token = answer(challenge(client), *BOB)
-        # What comes right behind the last token has the id already.
+        # A request that is pipelined after the last token is already authenticated.
         client.send(wire.SASL, wire.buffer(token))
         client.send(wire.EXISTS, path_watch("/"))
         assert [client.reply().error, client.reply().error] == [0, 0]
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_who_fails_may_stay_as_nobody_if_the_file_says_so(kind: str, tmp_path: Path) -> None:
+def test_allow_sasl_failed_clients_keeps_a_failed_client_connected_without_an_id(kind: str, tmp_path: Path) -> None:
     with _started(kind, tmp_path, {**SETTINGS, "allowSaslFailedClients": "true"}) as server:
         client = connected(server)
         reply = log_in(client, "bob", "wrong")

@@ -1,4 +1,4 @@
-"""Who comes in by TLS and who he is then, on the bridge and on ZooKeeper with the same zoo.cfg and stores."""
+"""Compares TLS client authentication on zkbridge and on ZooKeeper, with the same zoo.cfg and key stores."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ INVALID_ACL, NO_AUTH, AUTH_FAILED = -114, -102, -115
 
 
 class SecureServer:
-    """A server with a port for TLS alone, and one for both kinds."""
+    """A server with a TLS-only port and a port that accepts both TLS and plaintext."""
 
     def __init__(self, kind: str, folder: Path) -> None:
         self.stores: Final = Stores(folder / "certificates")
@@ -50,7 +50,7 @@ class SecureServer:
         self.server: Final[ZooKeeperServer] = KINDS[kind](folder / "server", settings)
 
     def client(self, pair: Pair | None, port: int | None = None) -> RawClient:
-        """With a session. Raises Closed for who is refused."""
+        """Connects over TLS and opens a session. Raises Closed if the server refuses the certificate."""
         client = RawClient(port or self.port, tls=self.stores.context(pair))
         client.connect()
         return client
@@ -58,20 +58,20 @@ class SecureServer:
 
 @pytest.fixture(scope="module", params=list(KINDS))
 def secure(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureServer]:
-    """Started, and warm: the first handshake takes a cold JVM seconds."""
+    """A started server that has completed one handshake, since a JVM needs seconds for its first."""
     found = SecureServer(request.param, tmp_path_factory.mktemp("tls"))
     with found.server:
         found.client(found.stores.client).close_session()
         yield found
 
 
-def infos(client: RawClient) -> set[tuple[str, str]]:
-    """whoAmI's."""
+def identities(client: RawClient) -> set[tuple[str, str]]:
+    """Returns the connection's identities from whoAmI."""
     cursor = client.ok(wire.WHO_AM_I)
     return {((cursor.buffer() or b"").decode(), (cursor.buffer() or b"").decode()) for _ in range(cursor.i32())}
 
 
-WELCOME: Final[dict[str, Callable[[SecureServer], Pair]]] = {
+ACCEPTED: Final[dict[str, Callable[[SecureServer], Pair]]] = {
     "of the authority": lambda secure: secure.stores.client,
     "for clients": lambda secure: secure.stores.authority.issue("c", "c", usage=ExtendedKeyUsageOID.CLIENT_AUTH),
     "trusted itself": lambda secure: secure.pinned,
@@ -87,19 +87,19 @@ REFUSED: Final[dict[str, Callable[[SecureServer], Pair | None]]] = {
 }
 
 
-@pytest.mark.parametrize("which", WELCOME)
-def test_a_good_certificate_lets_its_client_in(secure: SecureServer, which: str) -> None:
-    assert secure.client(WELCOME[which](secure)).exists("/")
+@pytest.mark.parametrize("which", ACCEPTED)
+def test_a_valid_certificate_is_accepted(secure: SecureServer, which: str) -> None:
+    assert secure.client(ACCEPTED[which](secure)).exists("/")
 
 
 @pytest.mark.parametrize("which", REFUSED)
-def test_another_one_does_not(secure: SecureServer, which: str) -> None:
+def test_a_missing_or_invalid_certificate_is_refused(secure: SecureServer, which: str) -> None:
     with pytest.raises(Closed):
         secure.client(REFUSED[which](secure))
 
 
-def test_an_expired_certificate_that_is_trusted_itself_is_the_difference(secure: SecureServer) -> None:
-    """DECISIONS.md 140."""
+def test_only_zookeeper_accepts_an_expired_certificate_that_is_in_the_trust_store(secure: SecureServer) -> None:
+    """This difference is deliberate (docs/differences.md)."""
     if not secure.is_ours:
         assert secure.client(secure.pinned_old).exists("/")
     else:
@@ -107,11 +107,11 @@ def test_an_expired_certificate_that_is_trusted_itself_is_the_difference(secure:
             secure.client(secure.pinned_old)
 
 
-def test_a_client_is_known_by_its_subject_from_the_beginning(secure: SecureServer) -> None:
+def test_a_client_has_its_certificate_subject_as_an_id_without_an_auth_packet(secure: SecureServer) -> None:
     joe = secure.client(secure.stores.authority.issue("joe", "joe, the <first>", organization="zoo"))
-    assert infos(joe) == {("ip", "127.0.0.1"), ("x509", "CN=joe\\, the \\<first\\>,O=zoo")}
+    assert identities(joe) == {("ip", "127.0.0.1"), ("x509", "CN=joe\\, the \\<first\\>,O=zoo")}
     joe.add_auth("x509", b"")
-    assert len(infos(joe)) == 2
+    assert len(identities(joe)) == 2
     path = joe.create(f"/of-joe{joe.session_id}", acl=((31, b"auth", b""),))
     assert joe.get_acl(path)[0] == [(31, b"x509", b"CN=joe\\, the \\<first\\>,O=zoo")]
     other = secure.client(secure.stores.client)
@@ -121,7 +121,7 @@ def test_a_client_is_known_by_its_subject_from_the_beginning(secure: SecureServe
     assert plain.error(wire.GET_DATA, path_watch(path)) == NO_AUTH
 
 
-def test_an_acl_may_name_a_subject_and_nothing_else(secure: SecureServer) -> None:
+def test_an_x509_acl_must_name_a_valid_subject(secure: SecureServer) -> None:
     client = secure.client(secure.stores.client)
     for ident, error in ((b"CN=client", 0), (b"OU=a+CN=b;C=DE", 0), (b"", 0), (b"joe", INVALID_ACL)):
         path = f"/named{client.session_id}-{ident.hex()}"
@@ -129,26 +129,25 @@ def test_an_acl_may_name_a_subject_and_nothing_else(secure: SecureServer) -> Non
     assert client.get_data(f"/named{client.session_id}-{b'CN=client'.hex()}")[0] == b""
 
 
-def test_one_certificate_is_the_super_users(secure: SecureServer) -> None:
+def test_the_configured_subject_is_the_super_user(secure: SecureServer) -> None:
     admin = secure.client(secure.stores.authority.issue("admin", "admin", organization="zoo, inc"))
-    assert infos(admin) == {("ip", "127.0.0.1"), ("super", ""), ("x509", ADMIN)}
+    assert identities(admin) == {("ip", "127.0.0.1"), ("super", ""), ("x509", ADMIN)}
     path = secure.client(secure.stores.client).create(f"/closed{admin.session_id}", acl=((31, b"auth", b""),))
     assert admin.get_data(path)[0] == b""
 
 
-def test_a_port_may_take_both_kinds(secure: SecureServer) -> None:
-    """Four-letter words as well, by either way."""
+def test_a_unified_port_accepts_tls_and_plaintext(secure: SecureServer) -> None:
     client = secure.client(secure.stores.client, secure.server.port)
-    assert ("x509", "CN=client") in infos(client)
+    assert ("x509", "CN=client") in identities(client)
     plain = RawClient(secure.server.port)
     plain.connect()
-    assert infos(plain) == {("ip", "127.0.0.1")}
+    assert identities(plain) == {("ip", "127.0.0.1")}
     reply = plain.call(wire.AUTH, auth_body("x509", b""), wire.XID_AUTH)
     assert reply.error == AUTH_FAILED
 
 
-def asked_by_tls(secure: SecureServer, word: str) -> str:
-    """A four-letter word's answer on the port for TLS."""
+def ask_over_tls(secure: SecureServer, word: str) -> str:
+    """Sends a four-letter word to the TLS port and returns the response."""
     client = FrameSocket(secure.port, tls=secure.stores.context(secure.stores.client))
     client.send_bytes(word.encode())
     while True:
@@ -163,31 +162,31 @@ def test_cons_lists_the_connections_of_the_port_that_is_asked(secure: SecureServ
     plain = RawClient(secure.server.port)
     plain.connect()
     ids = f"sid=0x{client.session_id:x}", f"sid=0x{plain.session_id:x}"
-    by_tls, by_plain = asked_by_tls(secure, "cons"), ask_four_letters(secure.server.port, "cons")
+    by_tls, by_plain = ask_over_tls(secure, "cons"), ask_four_letters(secure.server.port, "cons")
     assert [one in by_tls for one in ids] == [True, False]
     assert [one in by_plain for one in ids] == [False, True]
 
 
-def test_conf_and_mntr_speak_of_tls(secure: SecureServer) -> None:
+def test_conf_and_mntr_report_tls(secure: SecureServer) -> None:
     assert f"secureClientPort={secure.port}\n" in ask_four_letters(secure.server.port, "conf")
 
-    def figures() -> dict[str, int]:
+    def counters() -> dict[str, int]:
         lines = (line.split("\t") for line in ask_four_letters(secure.server.port, "mntr").splitlines())
         wanted = ("zk_auth_failed_count", "zk_unsuccessful_handshake", "zk_outstanding_tls_handshake")
         return {key: int(value) for key, value in lines if key in wanted}
 
-    before = figures()
+    before = counters()
     with pytest.raises(Closed):
         secure.client(None)
-    assert figures() == {
+    assert counters() == {
         "zk_auth_failed_count": before["zk_auth_failed_count"] + 1,
         "zk_unsuccessful_handshake": before["zk_unsuccessful_handshake"] + 1,
         "zk_outstanding_tls_handshake": 0,
     }
 
 
-def test_tls_1_2_is_spoken_here_beside_1_3(secure: SecureServer) -> None:
-    """ZooKeeper's guide says so as well; its port refuses it unless ssl.enabledProtocols names it. DECISIONS.md 140."""
+def test_only_zkbridge_accepts_tls_1_2_by_default(secure: SecureServer) -> None:
+    """ZooKeeper's guide lists TLS 1.2 as a default, but its port refuses it unless ssl.enabledProtocols names it."""
     context = secure.stores.context(secure.stores.client)
     context.maximum_version = ssl.TLSVersion.TLSv1_2
     if not secure.is_ours:

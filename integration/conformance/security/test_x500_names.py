@@ -1,4 +1,4 @@
-"""Subjects are printed as Java prints them, and ACLs may name what Java takes for a name: thousands of random ones."""
+"""Compares how zkbridge and a real JVM format and validate X.500 names, on thousands of random ones."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ _TYPES = (
     *("0.9.2342.19200300.100.1.25", "0.9.2342.19200300.100.1.1", "1.2.840.113549.1.9.1", "1.3.6.1.4.1.99999.1"),
 )
 _ASCII = ("2.5.4.6", "2.5.4.5", "0.9.2342.19200300.100.1.25", "1.2.840.113549.1.9.1")
-"""Country, serial number, domain component and address have no other letters."""
+"""The attribute types that allow only ASCII: country, serial number, domain component and email address."""
 _LETTERS = 'ab ,=+<>#;"\\\r\n\t\0é中😀*/'
 _PIECES = ("CN", "o", "1.2.3", "OID.1.2", "foo", *'==,+;" aé', "a#", "#0c0161", "\\,", "\\41")
-"""Without a lone backslash, which Java reads in ways of its own before a separator, and bytes that are DER."""
+"""Fragments of names. They omit invalid DER and a lone backslash, which Java treats specially before a separator."""
 
 
 def _verdicts(lines: Sequence[str]) -> list[str]:
@@ -47,7 +47,7 @@ def _subject(source: random.Random) -> bytes:
     return x509.Name(groups).public_bytes()
 
 
-def test_names_are_printed_and_read_as_java_does_it() -> None:
+def test_names_are_formatted_and_validated_as_in_java() -> None:
     source = random.Random(7)
     names = [_subject(source) for _ in range(NAMES)]
     texts = ["".join(source.choice(_PIECES) for _ in range(source.randrange(9))) for _ in range(TEXTS)]

@@ -10,8 +10,8 @@ import org.apache.zookeeper.server.ServerCnxnFactory;
 import org.apache.zookeeper.server.ZooKeeperServer;
 
 /**
- * What ZooKeeper's own tests listen with, by the system property `zookeeper.serverCnxnFactory`: the ZooKeeperServer that
- * they make stays idle, and its port is served by another process.
+ * A connection factory for ZooKeeper's own tests, selected by the system property `zookeeper.serverCnxnFactory`. The
+ * test's ZooKeeperServer stays idle, and a separate server process listens on its port.
  */
 public final class ProcessFactory extends ServerCnxnFactory {
     private InetSocketAddress address;
@@ -30,7 +30,7 @@ public final class ProcessFactory extends ServerCnxnFactory {
         setZooKeeperServer(idle);
         Properties properties = new Properties();
         properties.put("clientPort", Integer.toString(getLocalPort()));
-        // A folder of its own: zkbridge refuses one in which the idle server has its files.
+        // The process gets its own folder, because zkbridge refuses one that holds the idle server's files.
         properties.put("dataDir", idle.getTxnLogFactory().getSnapDir().getParent() + "/served");
         properties.put("tickTime", Integer.toString(idle.getTickTime()));
         properties.put("maxClientCnxns", Integer.toString(perHost));

@@ -24,8 +24,8 @@ import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
 
 /**
- * Runs the JUnit classes that a file names, one a line; `-Class.method` leaves one out, `+Class.method` takes it alone of
- * its class. To stdout: `pass|fail|skip MILLISECONDS NAME`, after a failure its stack, indented.
+ * Runs the JUnit classes listed in a file, one per line. `-Class.method` excludes a test, and `+Class.method` runs only
+ * that test of its class. Prints `pass|fail|skip MILLISECONDS NAME` for each test, and a failure's indented stack.
  */
 public final class RunTests implements TestExecutionListener {
     private final PrintStream out;
@@ -37,7 +37,7 @@ public final class RunTests implements TestExecutionListener {
 
     public static void main(String[] arguments) throws Exception {
         PrintStream out = System.out;
-        // What the tests themselves print goes where the log goes.
+        // The tests' own output goes to the log.
         System.setOut(System.err);
         Set<String> left = new HashSet<>();
         Set<String> alone = new HashSet<>();
@@ -77,7 +77,7 @@ public final class RunTests implements TestExecutionListener {
             MethodSource source = (MethodSource) test.getSource().get();
             String type = source.getClassName().substring(source.getClassName().lastIndexOf('.') + 1);
             String method = source.getMethodName();
-            // One of several with parameters says so by its number.
+            // A parameterized test is identified by its invocation number.
             return type + "." + method + (test.getDisplayName().startsWith("[") ? test.getDisplayName() : "");
         }
         return test.getDisplayName();
@@ -96,7 +96,7 @@ public final class RunTests implements TestExecutionListener {
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
         if (!ProcessFactory.class.getName().equals(System.getProperty(ServerProcess.FACTORY))) {
-            // All later tests would meet the ZooKeeper in this process, and say nothing about the server under test.
+            // Later tests would use the in-process ZooKeeper and prove nothing about the server under test.
             System.setProperty(ServerProcess.FACTORY, ProcessFactory.class.getName());
             result = TestExecutionResult.failed(new AssertionError("the test has changed " + ServerProcess.FACTORY));
         }

@@ -15,14 +15,14 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
-/** One run of the script that stands in for ZooKeeper's zkServer.sh, which the system property `suites.script` names. */
+/** A server process, started by the replacement for zkServer.sh that the system property `suites.script` names. */
 public final class ServerProcess implements Closeable {
     static final String FACTORY = "zookeeper.serverCnxnFactory";
     private static final long TIMEOUT_MS = 180_000;
     private final Process process;
     private final int port;
 
-    /** The properties are those of a zoo.cfg; the file is written into its dataDir. */
+    /** Writes the properties as a zoo.cfg into their dataDir, and starts the server on it. */
     public ServerProcess(Properties properties) throws IOException {
         port = Integer.parseInt(properties.getProperty("clientPort"));
         Path folder = Files.createDirectories(Path.of(properties.getProperty("dataDir")));
@@ -41,7 +41,7 @@ public final class ServerProcess implements Closeable {
                 .start();
     }
 
-    /** The properties that a test has set for a server in this process. */
+    /** Returns the system properties that a test has set for an in-process server. */
     private static String serverFlags() {
         Properties set = System.getProperties();
         return set.stringPropertyNames().stream()
@@ -50,7 +50,7 @@ public final class ServerProcess implements Closeable {
                 .collect(Collectors.joining(" "));
     }
 
-    /** Not one of those that the system gives to outgoing connections. */
+    /** Returns a free port outside the system's ephemeral port range. */
     public static int freePort() {
         while (true) {
             int port = ThreadLocalRandom.current().nextInt(12_000, 30_000);
@@ -62,7 +62,7 @@ public final class ServerProcess implements Closeable {
         }
     }
 
-    /** Returns when the server says which mode it is in. */
+    /** Waits until the server reports its mode. */
     public void awaitServing() throws IOException {
         long end = System.currentTimeMillis() + TIMEOUT_MS;
         while (!isServing()) {
@@ -94,20 +94,20 @@ public final class ServerProcess implements Closeable {
         }
     }
 
-    /** kill -9. */
+    /** Sends SIGKILL and waits for the exit. */
     public void kill() {
         process.destroyForcibly();
         awaitEnd();
     }
 
-    /** SIGTERM. */
+    /** Sends SIGTERM and waits for the exit. */
     @Override
     public void close() {
         process.destroy();
         awaitEnd();
     }
 
-    /** Until nobody listens any more: who has asked the stage for a port gives it back a moment after its end. */
+    /** Waits until the process has exited and its port is closed. The Stage's relay releases a port a moment later. */
     private void awaitEnd() {
         boolean wasInterrupted = Thread.interrupted();
         try {

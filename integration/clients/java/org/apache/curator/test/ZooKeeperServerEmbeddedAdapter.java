@@ -4,7 +4,7 @@ import java.util.Properties;
 import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
 import zkbridge.suites.ServerProcess;
 
-/** What Curator's TestingServer and TestingCluster start, in the place of the class that runs ZooKeeper in this process. */
+/** Replaces Curator's in-process ZooKeeper, so that TestingServer and TestingCluster start a server process. */
 public class ZooKeeperServerEmbeddedAdapter implements ZooKeeperMainFace {
     private volatile ServerProcess server;
     private volatile int port;
@@ -15,7 +15,7 @@ public class ZooKeeperServerEmbeddedAdapter implements ZooKeeperMainFace {
             Properties properties = configBuilder.buildProperties();
             properties.put("admin.enableServer", "false");
             properties.put("4lw.commands.whitelist", "*");
-            // A test sets it for servers of this process.
+            // A test sets this property for an in-process server.
             properties.put("reconfigEnabled", Boolean.toString(QuorumPeerConfig.isReconfigEnabled()));
             if (properties.getProperty("clientPort").equals("0")) {
                 properties.put("clientPort", Integer.toString(ServerProcess.freePort()));

@@ -4,8 +4,8 @@ import java.util.Set;
 import javax.management.ObjectName;
 
 /**
- * The tests of ZooKeeper's client look for JMX beans of a server in their own process. Theirs is in another one, so
- * this finds whatever it is asked for. Tests that are about beans are not run.
+ * Replaces the JMX helper of ZooKeeper's tests, which expects an in-process server. The server runs in another process
+ * here, so this stub reports every bean as present. The tests of the beans themselves are not run.
  */
 public class JMXEnv {
     public static void setUp() {}
