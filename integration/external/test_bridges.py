@@ -1,4 +1,4 @@
-"""Two bridges on one real etcd: what clients see of each other, and of what ends."""
+"""Two servers on one real etcd: what their clients see of each other, and of crashes and restarts."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def bridges(tmp_path: Path, etcd: EtcdServer) -> Iterator[list[ExternalBridge]]:
 
 
 def connect(*bridges: ExternalBridge, timeout_s: float = 10.0) -> KazooClient:
-    """In the order given, so that the first is taken as long as it answers. `retry` never gives up."""
+    """Returns a client that tries the servers in the given order. Its `retry` never gives up."""
     hosts = ",".join(bridge.address for bridge in bridges)
     retry = KazooRetry(max_tries=-1, max_delay=1.0)
     client = KazooClient(hosts, timeout=timeout_s, randomize_hosts=False, command_retry=retry)
@@ -54,7 +54,7 @@ def test_a_client_of_a_killed_bridge_goes_on_with_its_session_and_the_others_ses
     witness.sync("/")
     session_id = moving.client_id[0]
     first.kill()
-    # The client may not have noticed yet that its bridge is gone; nobody has made the node there.
+    # The client may not have noticed the crash yet. A retry is safe, since the dead server created nothing.
     moving.retry(moving.create, "/moving2", ephemeral=True)
     assert moving.client_id[0] == session_id
     wait_until(lambda: witness.exists("/staying") is None, LIMIT_S, "the session that nobody took up has ended")
@@ -69,7 +69,7 @@ def test_etcd_restarts_under_a_client_and_nothing_is_lost(etcd: EtcdServer, brid
     client.create("/a", b"before")
     etcd.kill()
     etcd.child.spawn()
-    client.retry(client.set, "/a", b"meanwhile")  # It is not there yet.
+    client.retry(client.set, "/a", b"meanwhile")  # etcd is still starting.
     assert client.get("/a")[0] == b"meanwhile"
     other = connect(bridges[1])
     other.sync("/a")
@@ -81,8 +81,8 @@ def test_etcd_restarts_under_a_client_and_nothing_is_lost(etcd: EtcdServer, brid
 def test_a_bridge_whose_history_was_compacted_reads_the_tree_anew(
     etcd: EtcdServer, bridges: list[ExternalBridge]
 ) -> None:
-    """It stands still while its connection breaks, the other one writes, and the history goes."""
-    # kazoo gives up its watches with a connection, and a connection after a third of the timeout.
+    """One server is frozen while its connection breaks, the other server writes, and etcd is compacted."""
+    # kazoo drops its watches when it disconnects, and disconnects after a third of the timeout.
     writer, reader = connect(bridges[0]), connect(bridges[1], timeout_s=40.0)
     for name in ("kept", "changed", "deleted"):
         writer.create(f"/{name}", b"old")
@@ -91,7 +91,7 @@ def test_a_bridge_whose_history_was_compacted_reads_the_tree_anew(
     reader.get("/changed", watch=lambda event: told.append(event.type))
     reader.exists("/deleted", watch=lambda event: told.append(event.type))
     bridges[1].child.process.send_signal(signal.SIGSTOP)  # type: ignore[union-attr]  # it runs
-    etcd.restart()  # Before the writes, so that none of them waits in the socket of the one that stands still.
+    etcd.restart()  # Restart before the writes, so that no event waits in the frozen server's socket.
     writer.set("/changed", b"new")
     writer.delete("/deleted")
     writer.create("/created", b"new")
@@ -147,7 +147,7 @@ def test_a_bridge_starts_while_etcd_is_away_and_is_alive_but_not_ready(tmp_path:
 
 
 def test_a_restored_cluster_is_refused(tmp_path: Path, etcd: EtcdServer) -> None:
-    """Its revisions went back, so what clients have seen may be no more."""
+    """Its revision has decreased, so changes that clients have seen may no longer exist."""
     snapshot = tmp_path / "snapshot.db"
     with ExternalBridge(tmp_path / "bridge", etcd=[etcd]) as bridge:
         client = connect(bridge)

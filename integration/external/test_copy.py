@@ -36,7 +36,7 @@ def fill(server: ZooKeeperServer) -> None:
 
 
 def image(server: ZooKeeperServer) -> dict[str, object]:
-    """What a client sees, but for zxids."""
+    """Returns the tree as a client sees it, except for zxids."""
     client = KazooClient(server.address, auth_data=[("digest", "user:secret")])
     client.start(LIMIT_S)
     seen: dict[str, object] = {}

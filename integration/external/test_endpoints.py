@@ -1,4 +1,4 @@
-"""Bad endpoints of a real etcd, alone and beside a good one: what the bridge and the commands do, and what they say."""
+"""How the server and the commands handle and report unusable etcd endpoints, with and without a usable one."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OldEtcd]:
 
 @pytest.fixture(scope="module")
 def bad(tmp_path_factory: pytest.TempPathFactory, etcd: RealEtcd, old: OldEtcd) -> Iterator[dict[str, str]]:
-    """Endpoints, each with what must be said of it."""
+    """Yields unusable endpoints, each with the cause that must be reported for it."""
     folder = tmp_path_factory.mktemp("bad")
     authority = Authority(folder / "certificates")
     pair = authority.issue("server")

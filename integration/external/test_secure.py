@@ -1,4 +1,4 @@
-"""An etcd that lets in those alone who have a certificate and a password, and a bridge whose own run out."""
+"""A server on an etcd that requires a certificate and a password, including the expiry of both."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def pair(authority: Authority) -> Pair:
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory, authority: Authority, pair: Pair) -> Iterator[RealEtcd]:
-    """With a user for bridges, made by our own command."""
+    """Yields an etcd with authentication, and a user that `zkbridge etcd-setup` created."""
     server = authority.issue("server")
     names = (authority.ca_file, server.cert_file, server.key_file, pair.cert_file, pair.key_file)
     files = Certificates(*map(Path, names))
@@ -63,7 +63,7 @@ def test_a_bridge_has_all_that_it_needs_and_keeps_a_session_longer_than_its_toke
         client.create("/a", b"secure")
         client.create("/a/e", ephemeral=True)
         assert client.get("/a")[0] == b"secure"
-        # etcd forgets the tokens of a user whose password is set, be it to the same.
+        # Setting a password, even the same one, invalidates the user's tokens.
         Etcdctl.of(etcd, "--user=root:root")("user", "passwd", "zkbridge", "--interactive=false", stdin=PASSWORD)
         client.set("/a", b"with a new token")
         authority.issue("bridge", "a bridge", days=(-2, -1))

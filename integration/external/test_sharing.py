@@ -1,4 +1,4 @@
-"""Several bridges on one etcd at rest: what they share, and what they don't. No test ends a server."""
+"""What several servers on one healthy etcd share, and what they keep apart. No test here stops a server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.waiting import wait_until
 CLIENTS_EACH = 50
 NODES_EACH = 3
 EPHEMERALS = 300
-"""etcd takes 128 operations in a transaction."""
+"""More than the 128 operations that etcd allows in one transaction."""
 TOGETHER = 50
 
 

@@ -1,4 +1,4 @@
-"""The suites of clients, in a short form, on a bridge whose store is etcd or, in its place, our own core.
+"""Short runs of the client suites against a server in the external mode, on etcd and on etcdcore.
 
 Each runs in a pytest process of its own. `make test-external` runs them at full size.
 """
@@ -50,7 +50,7 @@ pytestmark = [
 
 @pytest.fixture(autouse=True)
 def on_the_store(store: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What `target_class` and `suite_servers` start from now on, here and in processes of ours."""
+    """Makes `target_class` and `suite_servers` start external-mode servers, here and in child processes."""
     monkeypatch.setenv("ZKBRIDGE_TEST_TARGET", "external")
     monkeypatch.setenv("ZKBRIDGE_TEST_ETCD", store)
 

@@ -1,7 +1,9 @@
-"""The bridge's one view of a store, and the stores behind it.
+"""The interfaces through which a server uses its store, and their two implementations.
 
-`interface` is pure: the `Backend` ABC, its values and the `RevisionSink` it feeds; every other room of the bridge sees
-only that. `embedded` is a shell: an `etcdcore` member in the same process and event loop, and the only importer of
-`etcdcore` (only of the names that `etcdcore/__init__.py` exports).
-Invariants: one write is one transaction, hence one revision; revisions reach the sink in order, each once.
+Start with `interface`, which defines `Backend` and the `RevisionSink` that receives its revisions. `ensemble_interface`
+adds membership and messages between servers. `embedded` runs an etcdcore member in this process, and `external` is a
+client of an etcd cluster.
+
+The interface modules do no I/O. Only `embedded` and `external` may import etcdcore's store and client. Of the rest of
+zkbridge, this package imports only the basic modules, such as `types` and `summary`.
 """

@@ -1,4 +1,4 @@
-"""A barrier that a task waits for (shell)."""
+"""Lets a task await a barrier, which is a linearizable read of the store's revision."""
 
 import asyncio
 from typing import Final, final
@@ -7,8 +7,10 @@ from zkbridge.backend.interface import Backend, BarrierToken
 
 
 async def reach_barrier(backend: Backend) -> bool:
-    """Whether the sink has heard of all that was committed when this was called. False: it may be asked again, since
-    the leader has changed, say."""
+    """Waits until the sink has received every revision that was committed at the time of the call.
+
+    Returns False if the store dropped the barrier, for example because the leader changed. The caller may then retry.
+    """
     barrier = _Barrier()
     backend.request_barrier(barrier)
     return await barrier.is_reached

@@ -1,11 +1,14 @@
-"""What a process knows of its ensemble at its start."""
+"""The settings with which a server starts its member of an ensemble."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class EnsembleSettings:
-    """As etcd's flags say it: URLs with commas between them, `name=url,...` for the cluster."""
+    """A member's name, peers, timing and peer TLS. Fields without a docstring match etcd's flags of the same name.
+
+    `initial_cluster` has the form `name=url,...`.
+    """
 
     name: str
     initial_cluster: str
@@ -16,13 +19,14 @@ class EnsembleSettings:
     heartbeat_interval_ms: int
     election_timeout_ms: int
     learners: frozenset[str] = frozenset()
-    """Names of founders that have no vote."""
+    """The names of the initial members that do not vote."""
     client_url: str = ""
-    """Where clients of ZooKeeper find this server. The others know by it that it has served before."""
+    """This server's address for ZooKeeper clients. Once it is published, the others know that the member has started.
+    """
     has_roster: bool = False
-    """The members come from `server.N` lines: they are known by name, and nobody says whether the cluster is new."""
+    """True if the members come from `server.N` lines, which name them but do not state whether the cluster is new."""
     is_own_url_guessed: bool = False
-    """This server's own line has a wildcard for its host."""
+    """True if this server's own `server.N` line has a wildcard address, so its peer URL is a guess."""
     peer_cert_file: str = ""
     peer_key_file: str = ""
     peer_trusted_ca_file: str = ""
@@ -32,5 +36,5 @@ class EnsembleSettings:
     peer_crl_file: str = ""
     peer_auto_tls: bool = False
     force_new_cluster: bool = False
-    """This member goes on alone, with all that it has."""
+    """Makes this member the only one of its cluster. It keeps all its data."""
     corrupt_check_time_s: int = 0

@@ -1,10 +1,10 @@
-"""What the bridge asks of a store and what it is told: values and ABCs only, no store behind them.
+"""The abstract store that a server writes to, the listeners that the store notifies, and the values that they pass.
 
 Invariants:
-1. The sink hears of every revision above the one that `subscribe` returned, in order, each exactly once, foreign keys
-   included (with an empty list of events, so that the zxid advances).
-2. Each token ends in exactly one of: `writes_applied` with it, `write_refused`, `write_dropped`.
-3. All calls come from, and go to, one event loop; nothing here is thread-safe.
+1. The sink receives every revision above the one that `subscribe` returned, in order and exactly once. A revision that
+   changes only keys outside the prefix arrives without events, so that the zxid advances.
+2. Each write's token is passed to exactly one of `writes_applied`, `write_refused` and `write_dropped`.
+3. All calls in both directions run on one event loop. Nothing here is thread-safe.
 """
 
 from abc import ABC, abstractmethod
@@ -17,13 +17,17 @@ from etcdcore.prometheus import Family
 from zkbridge.summary import Summary
 
 REFUSED_NO_SPACE: Final = "no space is left on the disk of the data directory"
-"""Nothing was written, as the store takes no writes until there is room."""
+"""The reason that the store gives while it refuses writes because its disk is full."""
 REFUSED_FENCE: Final = "fence"
-"""Another put moved the fence key: nothing was written. Either this writer was deposed, or a refusal for
-`REFUSED_SESSION` ahead of this write took it along."""
+"""A write was refused because the fence key has changed. Either this writer was deposed, or an earlier write was
+refused with `REFUSED_SESSION`.
+"""
 REFUSED_SESSION: Final = "session"
-"""The session's key is gone. The fence key was put in the same transaction, so every write behind it that carries the
-old fence is refused with `REFUSED_FENCE`; the revision given with the refusal is the new fence."""
+"""A write was refused because its session's key no longer exists.
+
+The same transaction put the fence key, so all later writes under the old fence are refused with `REFUSED_FENCE`. The
+revision that comes with the refusal is the new fence.
+"""
 
 
 class BackendError(Exception):
@@ -31,15 +35,15 @@ class BackendError(Exception):
 
 
 class RevisionGone(BackendError):
-    """The revision was compacted while the tree was read at it. A later one can be read."""
+    """The revision was compacted while the tree was being loaded from it. The caller can retry at a later revision."""
 
 
 @final
 @mypyc_attr(acyclic=True)
 class StoreEvent:
-    """One key after one revision: its record if `is_put`; a deletion has no value, create_revision or lease.
+    """A put or a deletion of one key. A deletion has no value, create_revision or lease.
 
-    `version` counts the key's puts since it was created. Only an external store has to fill it in.
+    `version` counts the puts of the key since its creation. Only an external store has to set it.
     """
 
     __slots__ = ("create_revision", "is_put", "key", "lease", "mod_revision", "value", "version")
@@ -69,11 +73,11 @@ class StoreEvent:
 
 @final
 class StoreStatistics:
-    """What a store in this process counts and times, for `mntr` and Prometheus.
+    """The counters and timings of an embedded store, for `mntr` and Prometheus.
 
-    `checkpoint_revision` is that of the last checkpoint, `checkpoint_age_s` seconds ago; -1 if there was none yet.
-    `slow_sync_count`: syncs of the log that took more than a second.
-    `families` are the store's metrics, under etcd's names.
+    `checkpoint_revision` is the revision of the last checkpoint, or -1 if there is none. `open_ms` is the time that the
+    store took to open, or -1 while it is not open. `slow_sync_count` counts the syncs of the log that took more than a
+    second. `families` holds the store's metrics under etcd's names.
     """
 
     __slots__ = (
@@ -111,8 +115,10 @@ class StoreStatistics:
 
 @final
 class Fence:
-    """The fence key, the mod_revision with which this writer took over, and the value that names the writer. Keep one
-    object as long as it holds: the backend caches what it builds from it by identity."""
+    """A writer's claim on the tree: the fence key, its expected mod_revision, and the value that names the writer.
+
+    Reuse one object for as long as the fence is valid, because the backend caches its compares by object identity.
+    """
 
     __slots__ = ("key", "revision", "value")
 
@@ -127,24 +133,24 @@ class Fence:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriteToken:
-    """Base of whatever stands for a write in flight (`plan.Plan`): handed in with it, handed back with its fate."""
+    """Identifies a write in flight. The caller submits it with the write, and the store returns it with the outcome."""
 
     __slots__ = ()
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class BarrierToken(ABC):
-    """Base of whatever waits for a linearizable barrier (`sync`)."""
+    """Receives the outcome of a barrier, which is the linearizable read behind ZooKeeper's `sync`."""
 
     __slots__ = ()
 
     @abstractmethod
     def barrier_reached(self, revision: int) -> None:
-        """The sink has been given every revision that was committed when the barrier was asked for."""
+        """Called when the sink has received every revision that was committed when the barrier was requested."""
 
     @abstractmethod
     def barrier_dropped(self, reason: str) -> None:
-        """No answer can be given: not the leader, stopping."""
+        """Called if the store cannot complete the barrier, for example because the leader changed or it is stopping."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -158,35 +164,46 @@ class RevisionSink(ABC):
 
     @abstractmethod
     def writes_applied(self, revision: int, tokens: list[WriteToken]) -> None:
-        """One whole revision that writes of ours have made, in their order: their plans know the changes. A revision
-        decides several where the store was sent several at once."""
+        """Reports a revision that this server's own writes made. It has no events, since the plans hold the changes.
+
+        `tokens` is in submission order, and has several entries if the writes shared one transaction.
+        """
 
     @abstractmethod
     def revision_applied(self, revision: int, events: list[StoreEvent]) -> None:
-        """One whole revision that somebody else has made."""
+        """Reports all events of a revision that another server, an etcd client or the store itself made."""
 
     @abstractmethod
     def state_read(self, pairs: list[StoreEvent]) -> None:
-        """A page of the store's state, which is read anew since its history is gone. `state_replaced` ends it."""
+        """Delivers one page of keys during a reload, which replaces missed revisions. `state_replaced` follows the
+        last.
+        """
 
     @abstractmethod
     def state_replaced(self, revision: int) -> None:
-        """All pages were handed over, and are the state as of this revision, the next that the sink knows."""
+        """Ends a reload. The pages passed to `state_read` are the complete state at `revision`."""
 
     @abstractmethod
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
-        """The transaction went to its else branch. `reason` is `REFUSED_FENCE` or `REFUSED_SESSION`; for the latter
-        `revision` is the new fence (the sink got that revision just before, as an event of the fence key without a
-        token), else 0. Any other reason is the store's own error text: nothing was written, nothing moved the fence,
-        so writes planned on top of this one may have gone through."""
+        """Reports that the store rejected a write, which therefore had no effect.
+
+        A fenced store gives one of these reasons (see `external.interface` for those of an external store):
+        - `REFUSED_FENCE`, with `revision` 0.
+        - `REFUSED_SESSION`, with the new fence as `revision`. The sink has just received that revision as an event of
+          the fence key.
+        - The store's own error text. The fence is unchanged, so writes planned on top of this one may have been
+          applied.
+        """
 
     @abstractmethod
     def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
-        """The write never reached the log (`is_decided`: it has surely no effect), or its fate is unknown."""
+        """Reports that the store gave up on a write. With `is_decided` it had no effect, otherwise its outcome is
+        unknown.
+        """
 
     @abstractmethod
     def batch_applied(self) -> None:
-        """Nothing more comes for now: time to write to the sockets."""
+        """Marks the end of a batch of notifications, after which the server can flush its sockets."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -197,31 +214,36 @@ class FencedStoreListener(ABC):
 
     @abstractmethod
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Another server made this revision as the writer, and `note` describes it. The sink does not receive it.
+        """Reports a revision that another server made as the writer, with the `note` that describes its changes.
 
-        Without events the transaction changed nothing, and `revision` repeats the last one.
+        The sink does not receive this revision. Without events the transaction changed nothing, and `revision` repeats
+        the previous one.
         """
 
     @abstractmethod
     def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
-        """The store will apply an etcd client's write after the writes submitted so far, and before later ones.
+        """Announces an etcd client's write, which the store will apply after the writes submitted so far.
 
-        The write may change the keys in `intervals`, which are pairs of key and range end as in etcd's requests.
+        Writes submitted later are applied after it. It may change the keys in `intervals`, which are pairs of key and
+        range end as in etcd's requests.
         """
 
     @abstractmethod
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """Leases whose time is over. Returns those the sink takes care of (it closes their sessions, then revokes the
-        lease); the store revokes the others. Reported again every few seconds until the lease is gone, so that one
-        whose closing got lost is not forgotten."""
+        """Reports expired leases, and returns those that the listener will revoke after it has closed their sessions.
+
+        The store revokes the others. It reports a lease again every few seconds until it is revoked, in case the close
+        was lost.
+        """
 
     @abstractmethod
     def write_state_changed(self, reason: str | None) -> None:
-        """Writes are dropped for this reason until further notice (disk full, no leader); None: they go through."""
+        """Reports why the store drops writes from now on, such as a full disk. None means that it accepts them again.
+        """
 
     @abstractmethod
     def backend_failed(self, error: BaseException) -> None:
-        """The store has stopped for good; `serve` raises the same error."""
+        """Reports that the store has stopped because of a fatal error. `serve` raises the same error."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -232,74 +254,75 @@ class LeadershipListener(ABC):
 
     @abstractmethod
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """`leader_id` is 0 if none is known. With `is_writer` this server may put the fence, until the next call."""
+        """Reports the new leader, or 0 if none is known. With `is_writer` this server may put the fence key."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Backend(ABC):
-    """A store with etcd's model: revisions, leases, linearizable barriers. How it is written to is the subclasses'.
+    """A store with etcd's data model: revisions, leases and linearizable reads. Subclasses define how to write to it.
 
-    Life: `serve` runs in a task of the caller's group; `wait_writable` returns once writes go through; the caller calls
-    the subclass's `subscribe`, then `load` at the revision that it returned; `stop` ends `serve`.
+    The caller runs `serve` in a task, awaits `wait_writable`, and calls the subclass's `subscribe`. It then calls
+    `load` with the revision that `subscribe` returned. `stop` ends `serve`.
     """
 
     __slots__ = ()
 
     @abstractmethod
     async def serve(self) -> None:
-        """Long-lived; returns after `stop`, raises when the store fails."""
+        """Runs the store until `stop` is called. Raises if the store fails."""
 
     @abstractmethod
     async def wait_writable(self) -> None: ...
 
     def unavailable_reason(self) -> str:
-        """Why the store can't be reached, as far as anybody knows. One that needs nobody else always can: empty."""
+        """Returns why the store is unreachable, or an empty string if no cause is known."""
         return ""
 
     def is_catching_up(self) -> bool:
-        """Whether the store is being sent a snapshot. One that has no other members never is."""
+        """Returns True while this server's member is receiving a snapshot. A store without a local member never is."""
         return False
 
     def is_out_of_space(self) -> bool:
-        """Whether writes are held up because one has found no room. A store without a disk always has room."""
+        """Returns True while a full local disk blocks writes. This never applies to a store without a local disk."""
         return False
 
     @abstractmethod
     async def stop(self) -> None:
-        """Finish what is in flight, make it durable, close. Later writes are dropped."""
+        """Finishes the writes in flight, makes them durable and closes the store. Later writes are dropped."""
 
     @abstractmethod
     def load(self, prefix: bytes, revision: int, page: int) -> AsyncIterator[list[StoreEvent]]:
-        """All keys under the prefix as of the revision, in key order, in lists of at most `page` keys.
+        """Yields all keys under the prefix as of the revision, in key order, in lists of at most `page` keys.
 
-        Raises RevisionGone if the store has forgotten the revision meanwhile."""
+        Raises RevisionGone if the revision is compacted meanwhile.
+        """
 
     @abstractmethod
     def revision(self) -> int:
-        """The last revision applied here."""
+        """Returns the last revision that was applied on this server."""
 
     @abstractmethod
     def grant_lease(self, lease_id: int, ttl_s: int) -> None:
-        """Decided before any write submitted after it. A lease that exists already stays as it is."""
+        """Creates a lease before any later write can use it. An existing lease is left unchanged."""
 
     @abstractmethod
     def revoke_lease(self, lease_id: int) -> None:
-        """Deletes the keys still attached to it. An unknown lease is no error."""
+        """Revokes a lease, which deletes the keys attached to it. An unknown lease is ignored."""
 
     @abstractmethod
     def renew_leases(self, lease_ids: Sequence[int]) -> None:
-        """Each lease's time starts anew. Unknown ones are ignored."""
+        """Restarts the TTL of each lease. Unknown leases are ignored."""
 
     def expiry_delay_ms(self) -> int:
-        """How much of the recent time must not count as a client's silence, because the store's members were paused."""
+        """Returns how long session expiry must be postponed because the store's members were recently paused."""
         return 0
 
     def statistics(self) -> StoreStatistics | None:
-        """What the store counts; None when it is somebody else's."""
+        """Returns the store's counters and timings, or None for an external store, which publishes its own."""
         return None
 
-    def reset_statistics(self) -> None:  # noqa: B027  # nothing to do for a store without facts
-        """The summaries of `facts` begin anew."""
+    def reset_statistics(self) -> None:  # an external store has no statistics
+        """Resets the summaries in `statistics`, for ZooKeeper's `srst`."""
 
     @abstractmethod
     def request_barrier(self, token: BarrierToken) -> None: ...
@@ -307,7 +330,7 @@ class Backend(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class FencedBackend(Backend):
-    """A store that one writer at a time writes to. Its writes are decided in the order in which they were submitted."""
+    """A store with one writer at a time, which decides writes in the order in which they were submitted."""
 
     __slots__ = ()
 
@@ -318,7 +341,8 @@ class FencedBackend(Backend):
 
     @abstractmethod
     def has_other_members(self) -> bool:
-        """Whether the cluster has another member. Without one, no server reads notes and no other writer can exist."""
+        """Returns True if the cluster has another member. If not, notes have no reader and no other writer can exist.
+        """
 
     @abstractmethod
     def subscribe(self, sink: RevisionSink, listener: FencedStoreListener, prefix: bytes) -> int:
@@ -330,7 +354,7 @@ class FencedBackend(Backend):
 
     @abstractmethod
     def take_over(self, fence_key: bytes, value: bytes, token: WriteToken) -> None:
-        """Put the fence key. The revision that the sink gets with the token is the fence."""
+        """Puts the fence key to make this server the writer. The revision reported with `token` is the new fence."""
 
     @abstractmethod
     def submit(
@@ -342,14 +366,17 @@ class FencedBackend(Backend):
         token: WriteToken,
         note: bytes = b"",
     ) -> None:
-        """One transaction: if the fence holds and the session's key (when given) exists, then delete and put
-        (key, value, lease); else, if the fence holds, put the fence key. No key may occur twice. Other bridges hear the
-        note with the revision."""
+        """Submits one transaction with the `deletes` and the `puts`, which are triples of key, value and lease.
+
+        It takes effect if the fence is unchanged and `session_key`, if given, exists. If only the session's key is
+        missing, it puts the fence key instead. No key may occur twice. The other servers receive `note` with the
+        revision.
+        """
 
 
 @final
 class EnsembleMember:
-    """One member, as the store's table has it. `name` is empty until it has started once."""
+    """An entry of the store's membership table. `name` is empty until the member has started once."""
 
     __slots__ = ("is_learner", "member_id", "name", "peer_urls")
 
@@ -362,8 +389,11 @@ class EnsembleMember:
 
 @final
 class Follower:
-    """Another member, as the leader sees it. `is_synced`: it has what the leader has, but for what is on its way.
-    `is_recently_active`: it has answered within the last election timeout."""
+    """The leader's view of another member.
+
+    With `is_synced` the member has the leader's log, except for entries in flight. With `is_recently_active` it has
+    responded within the last election timeout.
+    """
 
     __slots__ = ("is_learner", "is_recently_active", "is_synced", "member_id")
 
@@ -375,9 +405,9 @@ class Follower:
 
 
 class MembershipRefused(Exception):
-    """A membership change failed. `is_retryable`: for want of members that are there and keep up.
+    """A membership change failed. With `is_retryable` it may succeed later, once enough members run and have caught up.
 
-    The members stay as they are, unless `is_undecided`: then the change may have been applied, or may still be.
+    The membership is unchanged, unless `is_undecided` is set. Then the change may have been applied, or may still be.
     """
 
     def __init__(self, reason: str, *, is_retryable: bool, is_undecided: bool = False) -> None:
@@ -394,16 +424,19 @@ class EnsembleListener(ABC):
 
     @abstractmethod
     def data_received(self, member_id: int, data: bytes) -> None:
-        """From the bridge beside that member, in order and once between two calls of `connection_lost`."""
+        """Delivers data from that member's server. Between two `connection_lost` calls, data arrives in order and once.
+        """
 
     @abstractmethod
     def connection_lost(self, member_id: int) -> None:
-        """What was on its way in either direction may be lost. Both sides hear it before any later data."""
+        """Reports that data in flight in either direction may be lost. Both servers get this call before any later
+        data.
+        """
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Ensemble(ABC):
-    """The other members, as far as a bridge has to do with them."""
+    """A server's access to its ensemble: the Raft status, membership changes, and messages to the other servers."""
 
     __slots__ = ()
 
@@ -415,63 +448,69 @@ class Ensemble(ABC):
     @property
     @abstractmethod
     def leader_id(self) -> int:
-        """0: none is known."""
+        """The member id of the current leader, or 0 if none is known."""
 
     @abstractmethod
     def cut_off_ms(self) -> int:
-        """For how long this member has heard neither a leader nor a majority. Its own pauses do not count."""
+        """Returns how long this member has had no contact with a leader or a majority, not counting its own pauses."""
 
     @abstractmethod
     def is_stranded(self) -> bool:
-        """Whether waiting for writes in flight is futile: all that is committed is applied, and no quorum is left."""
+        """Returns True if writes in flight cannot complete: all committed entries are applied and no quorum is left."""
 
     @abstractmethod
     def relies_on_survivors(self) -> bool:
-        """Whether a voter's connection has ended, and those that stand still make a majority."""
+        """Returns True if this member has lost its connection to a voter, but the connected voters are still a
+        majority.
+        """
 
     @abstractmethod
     def is_connected(self, member_id: int) -> bool:
-        """Whether this member has a connection to that one now, or is that one."""
+        """Returns True if `member_id` is this member, or one that it is connected to now."""
 
     @abstractmethod
     def log_positions(self) -> tuple[int, int]:
-        """Up to where the log is applied here, and up to where it is known to be committed, by whatever leader."""
+        """Returns this member's applied index, and the highest commit index that any leader has reported to it."""
 
     @abstractmethod
     def read_state(self, prefix: bytes, revision: int) -> Iterator[list[StoreEvent]]:
-        """As `Backend.load`, but in one turn of the loop: in the next, a leader may be there and replace it."""
+        """Yields the same pages as `Backend.load`, but synchronously.
+
+        The caller must read them in one event-loop iteration, since a leader's snapshot may replace the store in the
+        next.
+        """
 
     @abstractmethod
     def members(self) -> list[EnsembleMember]:
-        """All, this one included, in the order of their ids."""
+        """Returns all members, including this one, ordered by id."""
 
     @abstractmethod
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool) -> None:
-        """It may come from now on. Raises MembershipRefused, as do the next four."""
+        """Adds a member, which may then join the cluster. Raises MembershipRefused."""
 
     @abstractmethod
     def check_removal(self, member_id: int) -> None:
-        """Whether the others could do without it now. It changes nothing."""
+        """Raises MembershipRefused if the cluster could not work without this member now. It changes nothing."""
 
     @abstractmethod
     async def remove_member(self, member_id: int) -> None:
-        """It is none any more, and can't come back."""
+        """Removes a member permanently. Raises MembershipRefused."""
 
     @abstractmethod
     async def update_member(self, member_id: int, peer_urls: Sequence[str]) -> None:
-        """The others find it there from now on."""
+        """Changes the URLs at which the other members reach a member. Raises MembershipRefused."""
 
     @abstractmethod
     async def promote_member(self, member_id: int) -> None:
-        """A learner that keeps up gets a vote."""
+        """Makes a learner that has caught up a voter. Raises MembershipRefused."""
 
     @abstractmethod
     def followers(self) -> list[Follower]:
-        """The others, on the leader; nobody knows elsewhere, and the list is empty."""
+        """Returns the status of the other members if this member is the leader, and an empty list otherwise."""
 
     @abstractmethod
     def proposal_bytes(self) -> tuple[int, int, int]:
-        """The last write to the log, the shortest and the longest; -1 before there was one."""
+        """Returns the sizes of the last, the smallest and the largest write to the log. All are -1 before the first."""
 
     @abstractmethod
     def join(self, listener: EnsembleListener) -> None:
@@ -479,4 +518,5 @@ class Ensemble(ABC):
 
     @abstractmethod
     def send(self, member_id: int, data: bytes) -> bool:
-        """To the bridge beside that member. False: there is no connection or too much waits, and nothing was sent."""
+        """Sends data to that member's server. Returns False, and sends nothing, without a connection or buffer space.
+        """

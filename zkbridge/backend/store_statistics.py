@@ -1,7 +1,8 @@
 """Converts a store's histograms to the summaries that `mntr` reports, counted since the last `srst`.
 
-Worked example, bounds (0.001, 0.002), counts [3, 1, 0]: of four times three were below a millisecond and one between
-one and two; spread over 4 values in milliseconds they are 0, 0, 0 and 1, of which a percentile can be taken.
+Percentiles need single values, so each bucket is replaced by evenly spaced ones. For example, the bounds (0.001, 0.002)
+with the counts [3, 1, 0] mean three durations below 1 ms and one between 1 and 2 ms. As four values in whole
+milliseconds, they are 0, 0, 0 and 1.
 """
 
 from collections.abc import Sequence
@@ -10,13 +11,15 @@ from typing import Final, final
 from zkbridge.summary import Summary
 
 SPREAD_VALUES: Final = 400
-"""How many values stand for a histogram when its percentiles are taken: enough for one in a hundred."""
+"""The number of sample values that represent a histogram. It is enough for the 99th percentile."""
 
 
 @final
 class TimesSinceReset:
-    """One histogram of seconds as a summary of milliseconds. The histogram goes on; what was before a reset is taken
-    off its counts."""
+    """Presents a histogram of seconds as a summary of milliseconds that can be reset.
+
+    The histogram itself is never reset. Its counts at the last reset are subtracted instead.
+    """
 
     __slots__ = ("_counts_before", "_summary")
 
@@ -27,7 +30,7 @@ class TimesSinceReset:
     def summary_ms(
         self, bounds_s: Sequence[float], counts: list[int], sum_s: float, lowest_s: float, highest_s: float
     ) -> Summary:
-        """As of now; the same object each time."""
+        """Updates the summary from the histogram's current state and returns it. Every call returns the same object."""
         summary = self._summary
         before = self._counts_before
         since = [count - before[place] if before else count for place, count in enumerate(counts)]
@@ -41,7 +44,7 @@ class TimesSinceReset:
 
 
 def spread_ms(bounds_s: Sequence[float], counts: list[int], highest_s: float) -> list[int]:
-    """Values that lie in the classes as the observations do, evenly within each."""
+    """Returns sample values in milliseconds, evenly spaced within each bucket and in proportion to its count."""
     total = sum(counts)
     values: list[int] = []
     if not total:
@@ -50,7 +53,7 @@ def spread_ms(bounds_s: Sequence[float], counts: list[int], highest_s: float) ->
     for place, count in enumerate(counts):
         upper = bounds_s[place] if place < len(bounds_s) else highest_s
         upper = max(min(upper, highest_s), lower)
-        share = -(-count * SPREAD_VALUES // total)  # rounded up, so that the one slow time in a thousand is there
+        share = -(-count * SPREAD_VALUES // total)  # Rounding up keeps a single slow outlier.
         for step in range(share):
             values.append(int((lower + (upper - lower) * (step + 0.5) / share) * 1000))
         lower = upper

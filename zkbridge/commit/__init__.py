@@ -1,9 +1,10 @@
-"""Plans into transactions: order, fences, and what becomes of plans whose ground was pulled away.
+"""Submits plans to the store as transactions, and has a request planned again if its plan is rejected.
 
-May import plan, tree, keyspace and `backend.interface`; does no IO itself.
+Start with `committer`, the interface. `ordered` implements it for the embedded store, which has one writer, and
+`external` for an external etcd, which has many. `decisions` and `bridge_messages` encode what the servers of an
+ensemble exchange. The package does no I/O. It may import `plan`, `tree`, `keyspace` and the backend's interfaces.
 
 Invariants:
-1. Plans are decided in the order in which they were submitted.
-2. The overlay shows exactly the replica under the plans in flight.
-3. A plan made on a plan that failed never takes effect; its request is planned again.
+1. The plans of one session take effect in submission order. With the ordered committer, all plans do.
+2. A plan that depends on a failed plan never takes effect. Its request is planned again.
 """

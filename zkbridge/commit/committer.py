@@ -1,10 +1,11 @@
-"""What decides planned writes, whichever store is under it: the interface that planners, sessions and the feed see.
+"""The interface through which request handlers submit plans and the feed reports their outcomes, for any store.
 
-A plan is made on the overlay, which shows the replica under all plans in flight. Whoever was answered on such a view
-without a plan of its own (an error, a check) asks `confirm`: the answer may leave once the view is known to be true.
+A request is planned on a view of the tree that may turn out to be wrong or stale. Some requests produce a reply but no
+plan, such as an error or a multi of checks. Their handler calls `confirm`, and sends the reply only once the view is
+known to be valid.
 
 Invariants:
-1. Each write that was submitted, or follows, hears one of applied, refused, dropped.
+1. Each submitted or waiting `PendingWrite` gets exactly one of the calls `applied`, `refused` and `dropped`.
 2. The writes of one session take effect in the order in which they were submitted.
 """
 
@@ -17,7 +18,10 @@ from zkbridge.plan.plan import PendingWrite, Plan
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Committer(ABC):
-    """`last_sequence` counts the plans submitted, `decided_sequence` how far they are decided."""
+    """Submits plans to the store and notifies their requests of the outcomes.
+
+    `last_sequence` counts the submitted plans, and `decided_sequence` the decided ones.
+    """
 
     __slots__ = ("decided_sequence", "last_sequence")
 
@@ -25,54 +29,66 @@ class Committer(ABC):
         self.last_sequence = 0
         self.decided_sequence = 0
 
-    # For whoever plans
+    # Called by the code that plans requests
 
     @property
     @abstractmethod
     def in_flight_count(self) -> int:
-        """Plans that the store has not decided."""
+        """The number of submitted plans that the store has not decided yet."""
 
     def is_decided(self, sequence: int) -> bool:
-        """Whether all plans up to this one are decided. Without an order that is known only when none is in flight."""
+        """Returns True if all plans up to `sequence` are decided. If plans are unordered, none may be in flight."""
         return self.in_flight_count == 0
 
     @property
     @abstractmethod
     def can_submit(self) -> bool:
-        """Whether anything may be planned and submitted now."""
+        """True if requests may be planned and submitted now."""
 
     @abstractmethod
     def submit(self, plan: Plan, write: PendingWrite) -> None:
-        """Sends a plan on its way, whose fate `write` will be told. The planner has recorded it on the overlay."""
+        """Submits a plan that was just made on the overlay. `write` is notified of the outcome."""
 
     @abstractmethod
     def confirm(self, write: PendingWrite) -> bool:
-        """Whether an answer about the view as it is now may leave at once. If not, `write` hears: applied if the view
-        was true, refused if it never was."""
+        """Returns True if a reply computed from the current view of the tree may be sent at once.
+
+        Otherwise `write` later gets `applied` if the view was valid, or `refused` if the reply must be computed again.
+        """
 
     @abstractmethod
     def follow_session(self, session_id: int, write: PendingWrite) -> bool:
-        """Whether nothing that the session has asked for is in flight. If something is, `write` hears `applied`,
-        `plan_again` or `dropped` when all of it is decided."""
+        """Returns True if the session has no write in flight.
+
+        Otherwise `write` gets `applied`, `plan_again` or `dropped` once all those writes are decided.
+        """
 
     def forget_view(self) -> None:
-        """Whoever has planned something and neither submits it nor asks to confirm it says so."""
+        """Discards the reads recorded by a planning step that ends in neither `submit` nor `confirm`.
+
+        By default there is nothing to discard, since only the external committer records reads.
+        """
         return
 
-    # For the feed, which hears the store
+    # Called by the feed, which receives the store's notifications
 
     @abstractmethod
     def plan_applied(self, plan: Plan) -> None:
-        """The store has applied it and the replica too. `notify_applied` follows when events and sessions are done."""
+        """Records that the store and the replica have applied the plan.
+
+        The feed calls `notify_applied` afterwards, once it has fired watches and updated sessions.
+        """
 
     @abstractmethod
     def notify_applied(self, plan: Plan) -> None:
-        """The answers that waited for it may leave."""
+        """Notifies the requests that wait for an applied plan, so that their replies can be sent."""
 
     @abstractmethod
     def plan_refused(self, plan: Plan, reason: str, revision: int) -> None:
-        """The store refused it: it took no effect."""
+        """Handles a plan that the store rejected without effect. Its request is planned again."""
 
     @abstractmethod
     def plan_dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        """The store will not say what became of it; `is_decided`: it has surely no effect."""
+        """Handles a plan that the store gave up on. With `is_decided` it had no effect, otherwise its outcome is
+        unknown.
+        """

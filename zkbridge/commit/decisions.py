@@ -1,20 +1,24 @@
-"""What the writer has decided, as every bridge of an ensemble reads it in the log: a transaction's note.
+"""Encodes the note that accompanies each of the writer's transactions in an ensemble's Raft log.
 
-The store has the keys; the note says whose request it was and which steps led there, so that all replicas take the same
-steps in the same order, and the bridge that the client is connected to can answer it. A request that changes nothing
-(an error, a multi of checks) has a note without a transaction.
+The transaction holds the resulting keys. The note adds which request caused it and its steps, so that all replicas
+apply the same steps in the same order. The client's server builds its reply from the note, even if the writer has died
+by then. A request that changes nothing (an error, a multi of checks) has a note on an empty transaction.
 
-note: version u8 | member u64 | nonce u64 | number u64 | kind u8 | rest. `member`, `nonce` and `number` name the
-request; a number of 0 is nobody's, the writer's own clients' and its duties'.
-rest of ANSWER: code i32 | reply body
-rest of PLAN: opcode i32 | session u64 | count u32, step ... | count u32 (+1; 0: no multi), result ...
-step: kind u8 | flags u8 | path | record; result: type i32 | index of its step u32 (+1; 0: none); texts and records:
-length u32 | bytes
+Snapshots do not contain notes, because storing them would cost each forwarded write a record and its removal. So a
+server whose member skips log entries disconnects the clients whose writes were undecided.
 
-A step's record is the value that the store would have for the znode, and is left out (FROM_STORE) where the
-transaction puts just that.
+    note:         version u8 | member u64 | nonce u64 | number u64 | kind u8 | ANSWER or PLAN
+    ANSWER:       code i32 | reply body
+    PLAN:         opcode i32 | session u64 | count u32, step ... | count u32 (+1; 0: no multi), result ...
+    step:         kind u8 | flags u8 | path | record
+    result:       type i32 | index of its step u32 (+1; 0: none)
+    path, record: length u32 | bytes
 
-Invariant: applying the decoded steps leaves a replica as applying the writer's own does (property test).
+`member`, `nonce` and `number` identify a forwarded request. The number is 0 for the writer's own clients and tasks. A
+step's record is the znode's value as the store would hold it. It is omitted (FROM_STORE) if the transaction puts that
+very value.
+
+Invariant: the decoded steps change a replica exactly as the writer's own steps do. A property test checks this.
 """
 
 from collections.abc import Sequence
@@ -81,12 +85,12 @@ _FROM_STORE: Final = 2
 
 
 class DecisionFormatError(Exception):
-    """A note that no version of this program has written, or a later one."""
+    """A note is malformed, or a later version of this program wrote it."""
 
 
 @final
 class Origin:
-    """Names a request: the bridge's member, the nonce of its process's start, and a running number."""
+    """Identifies a forwarded request by its server's member id, that server's startup nonce and a sequence number."""
 
     __slots__ = ("member_id", "nonce", "number")
 
@@ -100,12 +104,12 @@ class Origin:
 
 
 NO_ORIGIN: Final = Origin(0, 0, 0)
-"""Stands for whatever the writer's own clients and its duties cause."""
+"""The origin of a write that was not forwarded, because the writer's own clients or tasks caused it."""
 
 
 @final
 class Answer:
-    """A request that changed nothing: its error code, or 0 and the reply's body."""
+    """The outcome of a request that changed nothing: an error code, or 0 and the body of the reply."""
 
     __slots__ = ("body", "code")
 
@@ -116,7 +120,7 @@ class Answer:
 
 @final
 class Decision:
-    """`outcome` is a plan as far as applying and answering need it (no keys, no overlay), or an answer."""
+    """A decoded note. `outcome` is an `Answer`, or a plan that holds only what is needed to apply it and to reply."""
 
     __slots__ = ("origin", "outcome")
 
@@ -129,13 +133,13 @@ class Decision:
 
 
 def encode_answer_note(origin: Origin, answer: Answer) -> bytes:
-    """For a transaction without operations."""
+    """Returns the note for a request that changed nothing. It is sent on an empty transaction."""
     head = _HEAD.pack(VERSION, origin.member_id, origin.nonce, origin.number, ANSWER)
     return head + _ANSWER.pack(answer.code) + answer.body
 
 
 def encode_plan_note(origin: Origin, plan: Plan) -> bytes:
-    """For the plan's transaction."""
+    """Returns the note that describes a plan's steps and results. It is sent on the plan's transaction."""
     results = plan.results
     parts: list[bytes] = [
         _PLAN_HEAD.pack(
@@ -150,7 +154,7 @@ def encode_plan_note(origin: Origin, plan: Plan) -> bytes:
         )
     ]
     for change in plan.changes:
-        # Several steps of one multi may concern one znode, of which the store has the last.
+        # A multi needs its own records: several steps may change one znode, and the store keeps only the last value.
         _encode_step(parts, change, results is None)
     if results is None:
         parts.append(_NONE)
@@ -223,14 +227,15 @@ def _encode_step(parts: list[bytes], change: Change, is_single: bool) -> None:
 
 
 def note_prefix_of(member_id: int) -> bytes:
-    """So begins the note of whatever the bridge beside that member has asked for."""
+    """Returns the first bytes of every note whose request was forwarded by this member's server."""
     return _ASKER.pack(VERSION, member_id)
 
 
 def decode_decision(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspace, own_head: bytes) -> Decision:
-    """`events` are those of the transaction that had the note. Raises DecisionFormatError.
+    """Decodes a note, given the `events` of its transaction. Raises DecisionFormatError.
 
-    Who asked is told only if the note begins with `own_head`: nobody else needs it, nor the Stats of the answer.
+    The origin is decoded only if the note begins with `own_head`. Other servers do not reply, so they need neither the
+    origin nor any Stat.
     """
     try:
         version, kind = note[0], note[_HEAD_BYTES - 1]
@@ -273,7 +278,9 @@ def _decode_plan(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspace, 
 
 
 def _stored_value(events: Sequence[StoreEvent], key: bytes) -> bytes:
-    """Few plans have more than two events, and each reads one value here."""
+    """Returns the value that the transaction put for `key`. A linear search is enough, as few plans have over two
+    events.
+    """
     for event in events:
         if event.is_put and event.key == key:
             return event.value

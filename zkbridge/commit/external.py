@@ -1,27 +1,31 @@
 """The external mode's committer, which uses optimistic concurrency: any number of servers write to one store.
 
-A request is planned on the replica alone, never on plans in flight. Its transaction takes effect only if each key that
-the plan reads or writes has exactly the mod_revision that the replica holds for it (`keyspace.revisions`). So a lost
-race concerns one plan, which is made again on the replica that has caught up, and no other plan was built on it.
+A request is planned on the replica alone, never on plans in flight. Its transaction is applied only if each key that
+the plan reads or writes still has the mod_revision that the replica holds for it (`keyspace.revisions`). These compares
+are its guards. A lost race therefore affects one plan, since no other was built on it. Its request is planned again
+once the replica has caught up.
 
-    replica at 41, c/a written by plan 1 in flight
-    plan 2 reads n/a, n/a/b, writes c/a     waits for plan 1, since it would read what plan 1 is about to change
-    plan 3 reads and writes n/d             goes at once; the store may put it into one transaction with plan 1
+    the replica is at revision 41, and plan 1, which writes c/a, is in flight
+    plan 2 reads n/a and n/a/b, writes c/a    waits, because plan 1 is about to change a key that it depends on
+    plan 3 reads and writes n/d               is sent at once, possibly in one transaction with plan 1
 
-Why no plan is made on another one in flight (the next `version` of its keys can be foretold, their mod_revision not):
-1. What can't be foretold is whether plan 1 wins. If it loses, all behind it lose, and two bridges that create under one
-   parent would throw away each other's whole pipelines. Here a race costs one plan.
-2. gRPC keeps no order between calls, so a dependent transaction may overtake and fail though nobody else writes.
-3. What it would buy is one round trip for writes that follow each other on one key. All others already travel together.
+A plan could be built on one in flight by comparing each key's `version`, which is predictable, unlike its mod_revision.
+That is not done, for three reasons:
+1. If the first plan loses a race, all plans built on it lose too. Two servers that create children of one parent would
+   keep discarding each other's whole pipelines.
+2. gRPC calls are unordered, so a dependent transaction may overtake the first and fail even without another writer. In
+   a trial with 16 parents, most transactions failed that way.
+3. It would save only one round trip for consecutive writes to one key. All other writes already share transactions.
 
-A replica that has missed an event loses in the same way. The two cases differ once the replica has reached the revision
-of the failed transaction: after a race one of the guarded keys has changed in it. If none has, the tree is reloaded.
+A plan also fails its guards if the replica has missed an event. The two cases can be distinguished once the replica has
+reached the revision of the failed transaction. After a real race, one of the guarded keys has changed in the replica.
+If none has, the tree is reloaded.
 
 Invariants:
-1. Between two plannings the overlay is empty: it shows the replica and records what is read of it.
-2. No plan reads or writes a key that an undecided plan writes. (It may write what an older one reads: that one may lose
-   a race, which costs it a round trip.)
-3. A session's close waits until its other writes are decided, so that it sees all ephemerals.
+1. The overlay is empty between two planning steps. It only shows the replica and records which znodes are read.
+2. No plan reads or writes a key that an undecided plan writes. It may write a key that an older plan reads. The older
+   plan may then lose a race, which costs it a round trip.
+3. A session's close waits until its other writes are decided, so that it sees all its ephemerals.
 """
 
 from collections import deque
@@ -43,19 +47,24 @@ from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.znode import is_session_owner
 
 CLOSE_OPERATIONS_MAX: Final = 100
-"""A session with more keys is closed in steps, and one with more than a write may touch."""
+"""The most keys that a session's close changes in one transaction, unless the store's limit is lower. A larger session
+is closed by revoking its lease.
+"""
 QUESTION_BYTES_MAX: Final = 64 << 10
-"""An answer whose guards take more bytes, or more compares than a transaction has, waits for a barrier instead."""
+"""The size limit of the guards that confirm a reply. A reply with larger or too many guards waits for a barrier."""
 _CHILDREN_SCANNED_MAX: Final = 100
 _SEQUENCE_DIGITS: Final = 10
 _UNEXPLAINED_LOSS: Final = "a transaction's compares failed, though the watch reported no change of their keys"
 CREATES: Final = frozenset({opcodes.CREATE, opcodes.CREATE2, opcodes.CREATE_CONTAINER, opcodes.CREATE_TTL})
-"""Their requests begin with the path, and their plans put the new znode first."""
+"""The opcodes that create a znode. Their requests begin with the path, and their plans put the new znode first."""
 
 
 @final
 class Obstacle:
-    """Why a plan can't be sent yet: `plan` in flight writes `key`; an empty key stands for anything of its session."""
+    """A conflict that delays a new plan: `plan` is in flight and writes `key`.
+
+    An empty key means that the new plan waits for all writes of `plan`'s session.
+    """
 
     __slots__ = ("key", "plan")
 
@@ -66,7 +75,7 @@ class Obstacle:
 
 @final
 class _Waiter:
-    """A request whose plan has to be made again."""
+    """A request that will be planned again when a conflicting plan is decided."""
 
     __slots__ = ("plan", "write")
 
@@ -77,10 +86,10 @@ class _Waiter:
 
 @final
 class _Question(ViewToken):
-    """An answer about the view that waits for confirmation.
+    """A reply without a plan that waits while etcd checks the keys from which it was computed.
 
-    With `is_outdated` the answer has already lost a race, and `guards` are the keys that the race did not change. Once
-    they hold, the answer is computed again and not confirmed: on a busy key that would never end.
+    With `is_outdated` an earlier check has failed, and `guards` holds only the keys that had not changed. Once these
+    hold, the reply is recomputed and sent without another check, since the checks might never end on a busy key.
     """
 
     __slots__ = ("_committer", "_guards", "_is_outdated", "_view", "_write")
@@ -114,7 +123,8 @@ class _Question(ViewToken):
 
 @final
 class _Barrier(BarrierToken):
-    """An answer that depends on more than a question can hold; it is made again on a view that is known to be fresh."""
+    """Recomputes a reply once a barrier shows that the replica is current. It is used where guards cannot confirm it.
+    """
 
     __slots__ = ("_committer", "_write")
 
@@ -131,7 +141,10 @@ class _Barrier(BarrierToken):
 
 @final
 class ExternalCommitter(Committer):
-    """Owner of the plans in flight. Its overlay records reads."""
+    """Submits plans as guarded writes, and delays those that conflict with a plan in flight.
+
+    Its overlay must record reads, because the guards are derived from them.
+    """
 
     __slots__ = (
         "_backend",
@@ -161,7 +174,7 @@ class ExternalCommitter(Committer):
         self._is_open = False
         self._is_fresh = False
 
-    # For whoever plans
+    # Called by the code that plans requests
 
     @property
     def in_flight_count(self) -> int:
@@ -172,21 +185,22 @@ class ExternalCommitter(Committer):
         return self._is_open
 
     def open(self) -> None:
-        """The replica is loaded and the store within reach."""
+        """Allows submissions, once the replica is loaded and etcd is reachable."""
         self._is_open = True
 
     def close(self) -> None:
-        """The store can't be reached: nothing new is sent."""
+        """Stops new submissions while etcd is unreachable."""
         self._is_open = False
 
     def submit(self, plan: Plan, write: PendingWrite) -> None:
-        """If it can't be sent yet, `write` hears refused and `plan_again` as soon as it may be planned anew."""
+        """Submits a plan. If it conflicts with one in flight, `write` gets `refused` and `plan_again` after that one.
+        """
         obstacle = self.submit_if_free(plan, write)
         if obstacle is not None:
             self.wait_behind(obstacle, plan, write)
 
     def submit_if_free(self, plan: Plan, write: PendingWrite) -> Obstacle | None:
-        """Sends the plan, or says what stands against it; then nothing has happened."""
+        """Submits the plan and returns None. If a plan in flight conflicts with it, returns that conflict instead."""
         guards = self._guards_of(plan)
         self._overlay.clear()  # I1
         obstacle = self._obstacle_to(plan, guards)
@@ -212,8 +226,12 @@ class ExternalCommitter(Committer):
         return None
 
     def _close_in_steps(self, plan: Plan) -> GuardedWrite:
-        """A session with more ephemerals than a transaction can delete: its key loses the password, so that nobody goes
-        on with it, then its lease ends and takes everything along in one revision, which tells what it was."""
+        """Returns the write that closes a session with more ephemerals than one transaction can delete.
+
+        The write clears the session's password, so that no client can resume it. Revoking the lease then deletes all
+        its keys in one revision, and the replica is updated from that revision's events. The parents' pzxid is repaired
+        afterwards, and stays stale if every server dies first.
+        """
         session_key = plan.session_key
         assert session_key is not None
         plan.changes = []
@@ -224,12 +242,12 @@ class ExternalCommitter(Committer):
         return GuardedWrite(plan.guards, puts, [], plan.session_id, plan, plan.session_id)
 
     def obstacle_at(self, key: bytes) -> Obstacle | None:
-        """The plan in flight that writes the key, if there is one."""
+        """Returns the conflict with the plan in flight that writes `key`, or None if there is no such plan."""
         holder = self._writers.get(key)
         return None if holder is None else Obstacle(holder, key)
 
     def wait_behind(self, obstacle: Obstacle, plan: Plan, write: PendingWrite) -> None:
-        """`write` hears that its plan is refused, and `plan_again`, once the obstacle is gone."""
+        """Queues `write`, which gets `refused` and then `plan_again` once the conflicting plan is decided."""
         by_key = self._waiters.get(obstacle.plan.seq)
         if by_key is None:
             by_key = self._waiters[obstacle.plan.seq] = {}
@@ -242,7 +260,7 @@ class ExternalCommitter(Committer):
         return self.confirm_codes(write, ())
 
     def confirm_codes(self, write: PendingWrite, codes: Sequence[int]) -> bool:
-        """`confirm` of an answer with these error codes, on which it depends whether counts of children matter."""
+        """Like `confirm`, for a reply with these error codes. They decide whether the children keys need guards too."""
         replica = self._overlay.replica
         paths = self._overlay.take_reads()
         self._overlay.clear()  # I1
@@ -252,7 +270,7 @@ class ExternalCommitter(Committer):
         counts_matter = NOT_EMPTY in codes
         if NODE_EXISTS in codes:
             for path in paths:
-                # The name may have been made of the count.
+                # A sequential name depends on the parent's count of created children.
                 counts_matter = counts_matter or path[-_SEQUENCE_DIGITS:].isdigit()
         guards: list[tuple[bytes, int]] = []
         for path in paths:
@@ -278,7 +296,7 @@ class ExternalCommitter(Committer):
             self._backend.submit(question)
 
     def question_lost(self, write: PendingWrite, guards: list[tuple[bytes, int]], view: int) -> None:
-        """The guards of an answer did not all hold, and the replica has reached the revision at which they failed."""
+        """Handles a failed check of a reply's guards, once the replica has reached the revision at which it failed."""
         unchanged = self._unchanged(guards, view)
         if not unchanged:
             self.answer_fresh(write)
@@ -296,18 +314,19 @@ class ExternalCommitter(Committer):
         return False
 
     def answer_fresh(self, write: PendingWrite) -> None:
-        """The replica has all that the store had after `write` asked: the next answer about the view is true."""
+        """Recomputes a reply and lets it pass without a check. The replica must be at least as recent as the request.
+        """
         write.refused(_NO_PLAN)
         self._is_fresh = True
         write.plan_again()
         self._is_fresh = False
 
     def forget_view(self) -> None:
-        """What was planned last comes to nothing."""
+        """Discards the changes and the recorded reads of the last planning step."""
         self._overlay.take_reads()
         self._overlay.clear()  # I1
 
-    # For the feed, which hears the store
+    # Called by the feed, which receives the store's notifications
 
     def key_revisions(self) -> KeyRevisions:
         """Returns the table from which transactions take their compares. The feed keeps it current."""
@@ -340,10 +359,10 @@ class ExternalCommitter(Committer):
         plan.write.dropped(plan, reason, is_decided)
         self._wake(plan)
 
-    # What stands in the way of what
+    # Guards and conflicts
 
     def _guards_of(self, plan: Plan) -> dict[bytes, int]:
-        """What the plan takes for granted: all that was read for it, and the keys that it writes."""
+        """Returns the expected mod_revision of each key that the plan has read or will write."""
         keyspace = self._keyspace
         revisions = self._revisions
         guards: dict[bytes, int] = {}
@@ -356,7 +375,7 @@ class ExternalCommitter(Committer):
             guards[key] = revisions.revision_of(key)
         reads = self._overlay.take_reads()
         if plan.opcode == opcodes.CLOSE_SESSION:
-            # Its ephemerals have no children, and as long as one is there, so is its parent.
+            # No further guards are needed: an ephemeral has no children, and its parent exists as long as it does.
             return guards
         for path in reads:
             key = keyspace.znode_key(path)
@@ -366,7 +385,7 @@ class ExternalCommitter(Committer):
             if isinstance(change, ZnodeDeleted):
                 znode = self._overlay.replica.znodes.get(change.path)
                 if znode is not None and not is_session_owner(znode.owner):
-                    # It must not have got a child meanwhile, which an ephemeral cannot.
+                    # The znode must not have gained a child meanwhile. An ephemeral cannot have one.
                     key = keyspace.children_key(change.path)
                     guards[key] = revisions.revision_of(key)
         return guards
@@ -375,7 +394,7 @@ class ExternalCommitter(Committer):
         return key, self._revisions.revision_of(key)
 
     def _unchanged(self, guards: list[tuple[bytes, int]], view: int) -> list[tuple[bytes, int]]:
-        """The guards whose keys the replica has surely received no change of since its zxid was `view`."""
+        """Returns the guards whose keys have certainly not changed in the replica since its zxid was `view`."""
         return [
             (key, revision) for key, revision in guards if not self._revisions.may_have_changed(key, revision, view)
         ]
@@ -404,8 +423,10 @@ class ExternalCommitter(Committer):
             del self._newest[plan.session_id]
 
     def _wake(self, plan: Plan) -> None:
-        """Those who waited for a key are planned anew, in their order, until one takes it again: then the others
-        wait behind that one, before those who came later."""
+        """Plans again, in order, the requests that waited for a decided plan.
+
+        As soon as one of them writes the contested key, the rest wait for that one, ahead of any later requests.
+        """
         by_key = self._waiters.pop(plan.seq, None)
         if by_key is None:
             return
@@ -423,4 +444,4 @@ class ExternalCommitter(Committer):
 
 
 _NO_PLAN: Final = Plan(opcodes.ERROR, 0, None, [], [], [], [])
-"""What an answer about the view is told for the plan that it has not."""
+"""The empty plan that is passed to the callbacks of a request without a plan of its own."""

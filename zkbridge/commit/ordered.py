@@ -1,30 +1,36 @@
-"""The ordered committer: one writer, any number of plans in flight, no conflict, no retry in the common case.
+"""The embedded store's committer: one writer has any number of plans in flight, and the store applies them in order.
 
-Every transaction carries the writer's fence and, for a session's own writes, the session's key. When that key is gone,
-the store puts the fence key in the same transaction; so all plans behind it fail on the fence, in order, and their
-requests are planned again from the replica (docs/design.md#writes-in-flight).
+Each plan is made on the overlay, which shows the replica plus all plans in flight. With a single writer, plans do not
+conflict, and clients that contend for one parent need no retries.
 
-    in flight: p4 p5 p6     p4 applied
-                            p5 refused (session) -> new fence at its revision; p6 refused (fence)
-                            queue empty -> overlay.clear(), the writes of p5 and p6 hear `refused`, then `plan_again`
+Every transaction compares the writer's fence and, for a session's write, checks that the session's key exists. If that
+key is gone, the transaction puts the fence key instead. All later plans, which may depend on the refused one, then fail
+on the fence. Their requests are planned again from the replica (docs/design.md#writes-in-flight).
 
-Whoever was answered on the view without a plan of its own (an error, a check) follows the newest plan of that view, and
-hears what that one's write hears: a view of which a plan was refused never was.
+    in flight: p4 p5 p6     p4 is applied
+                            p5 is refused (session), and its revision is the new fence
+                            p6 is refused (fence), and nothing is left in flight
+                            the overlay is cleared; the writes of p5 and p6 get `refused`, then `plan_again`
 
-Where other bridges follow the log, every transaction has a note that tells them what was decided, and an answer about
-a view without plans in flight waits for an empty transaction: a writer that is cut off from the majority answers
-nothing.
+A reply without a plan of its own (an error, a check) follows the newest plan in flight and shares its outcome. If that
+plan is refused, the reply was computed from a state that never existed, and is computed again.
+
+In an ensemble, every transaction has a note that describes it to the other servers (`decisions`). There, a reply
+without a plan waits for an empty transaction if none is in flight. A partitioned writer cannot know that it has been
+replaced, and this keeps it from replying from stale state.
 
 The overlay does not show unplanned changes: an etcd client's write to the tree's keys, or the revocation of an open
-session's lease. So an empty transaction follows such a change, and nothing is planned until that transaction is
-decided: by then the replica shows the change. If the store drops the transaction, the committer gives up the fence, and
-the next take-over follows the change instead.
+session's lease. A plan applied after such a change could, for example, set a znode that no longer exists. So an empty
+transaction follows the change, and nothing is planned until it is decided, when the replica shows the change. If the
+store drops that transaction, the committer gives up the fence, and the next take-over follows the change instead. The
+alternatives cost more: comparing each key read would slow every write, and moving the fence would restart every
+session's timeout.
 
 Invariants:
-1. `in_flight` holds the submitted, undecided plans, oldest first; sequences in it rise by one.
-2. While the overlay may show refused or dropped plans, or lack an unplanned change, nothing is planned:
-   `can_submit` is false.
-3. A fence is replaced only by a revision that this writer's own transaction made.
+1. `_in_flight` holds the submitted, undecided plans, oldest first, with consecutive sequence numbers.
+2. While the overlay may show refused or dropped plans, or lack an unplanned change, nothing is planned: `can_submit` is
+   false.
+3. The fence is replaced only by a revision that this writer's own transaction made.
 """
 
 from collections import deque
@@ -39,15 +45,17 @@ from zkbridge.tree.overlay import Overlay
 
 @final
 class TakeOver(WriteToken):
-    """Stands for the fence put with which a writer begins."""
+    """The token of the transaction that puts the fence key and so makes this server the writer."""
 
     __slots__ = ()
 
 
 @final
 class OrderedCommitter(Committer):
-    """Owner of the order of writes. `is_deposed`: the fence was moved or given up; nothing can be submitted until it
-    is taken over again."""
+    """Submits plans in order under the writer's fence, and has them planned again after a refusal.
+
+    `is_deposed` means that the fence was lost or given up. Nothing can be submitted until the next take-over.
+    """
 
     __slots__ = (
         "_backend",
@@ -76,7 +84,7 @@ class OrderedCommitter(Committer):
         self._refused: list[Plan] = []
         self._is_tainted = False
         self._is_unplanned_last = False
-        """Whether an unplanned change is in flight that no transaction of this writer follows yet."""
+        """True if an unplanned change is in flight that no transaction of this writer follows yet."""
         self._behind_unplanned: Plan | None = None
         """The empty plan that follows unplanned changes. There is one at a time, and it is the newest in flight."""
         self.is_deposed = False
@@ -84,13 +92,14 @@ class OrderedCommitter(Committer):
     # Becoming the writer
 
     def take_over(self, fence_value: bytes) -> None:
-        """Puts the fence key; `fence_taken` follows when the store has applied it. The value names this take-over."""
+        """Puts the fence key with a value that is unique to this take-over. `fence_taken` follows once it is applied.
+        """
         self.fence_value = fence_value
         self._is_unplanned_last = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
 
     def fence_taken(self, token: WriteToken, revision: int) -> bool:
-        """True if the token was the take-over, which makes this committer the writer."""
+        """Makes this committer the writer and returns True, if `token` is that of its take-over."""
         if token is not self.take_over_token:
             return False
         self._fence = Fence(self.fence_key, revision, self.fence_value)
@@ -99,7 +108,7 @@ class OrderedCommitter(Committer):
         return True
 
     def lose_fence(self) -> None:
-        """Somebody else will write: nothing is submitted any more. What is in flight is still decided."""
+        """Stops submitting, because another server will be the writer. The plans in flight are still decided."""
         self._fence = None
 
     # Plans
@@ -189,14 +198,14 @@ class OrderedCommitter(Committer):
             _plan_again(self._forget_failed())
 
     def notify_applied(self, plan: Plan) -> None:
-        # Followers first: who was answered goes on at once, perhaps with the znode that one of them waits for.
+        # Followers go first: once `plan.write` is answered, its client may take a znode that a follower waits for.
         if plan.followers is not None:
             for follower in plan.followers:
                 follower.applied(plan)
         plan.write.applied(plan)
 
     def plan_refused(self, plan: Plan, reason: str, revision: int) -> None:
-        """None behind it that was submitted under this fence will take effect either."""
+        """Handles a refused plan. All later plans under the same fence will be refused too."""
         oldest = self._in_flight.popleft()
         assert oldest is plan  # I1
         self.decided_sequence = plan.seq
@@ -205,7 +214,7 @@ class OrderedCommitter(Committer):
         elif reason not in (REFUSED_FENCE, REFUSED_SESSION):
             raise AssertionError(f"the store refused a transaction that the planner holds valid: {reason}")
         elif not self._refused:
-            # Nobody ahead of it moved the fence, so somebody else did.
+            # No earlier refusal of this writer moved the fence, so another writer did.
             self._fence = None
             self.is_deposed = True
         self._refused.append(plan)
@@ -225,8 +234,10 @@ class OrderedCommitter(Committer):
         _plan_again(refused)
 
     def _forget_failed(self) -> list[Plan]:
-        """The overlay still shows what was refused or dropped; with nothing in flight the replica alone is the truth
-        (I2). Returns the refused ones, which have heard of it and are to be planned again."""
+        """Clears the overlay of failed plans once nothing is in flight, which leaves only the replica's state (I2).
+
+        Notifies the refused plans' requests, and returns those plans so that the caller can have them planned again.
+        """
         self._overlay.clear()
         self._is_tainted = False
         self.decided_sequence = self.last_sequence

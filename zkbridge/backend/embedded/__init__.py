@@ -1,6 +1,8 @@
-"""The store in the same process: a `FencedBackend` over an `etcdcore` member.
+"""The embedded store: a `FencedBackend` on an etcdcore member in the same process and event loop.
 
-`store` is the backend (read it first), `opening` founds, joins or opens what it stands on. `writes` makes transactions
-of the bridge's writes and tells what became of them; `listener` hands on what else the member tells; `pages` reads a
-whole state; `ensemble` speaks of the members beside this one; `facts` is what operators see.
+Start with `store`. `opening` opens the member, and `bootstrap` covers the time in which a new server has none yet.
+`writes` builds transactions and reports their outcomes, `listener` forwards the member's other notifications, and
+`pages` reads all keys. `ensemble` gives access to the other members, and `statistics` to logs and metrics.
+
+This package imports the backend's interfaces and etcdcore's public API.
 """

@@ -29,7 +29,7 @@ AWAITING_MEMBERS: Final = "no leader is known: this server has no data yet, and 
 
 @final
 class BootstrappingEnsemble(EmbeddedEnsemble):
-    """Shows the configured members until this server's member is open. This server has the id 0 in `configured`."""
+    """Reports the configured members until this server's member is open. This server has the id 0 in `configured`."""
 
     __slots__ = ("_configured",)
 
@@ -62,7 +62,10 @@ class BootstrappingEnsemble(EmbeddedEnsemble):
 
 @final
 class BootstrappingBackend(EmbeddedBackend):
-    """Waits for `opening` to return the member. It overrides what a server calls before its store is writable."""
+    """An embedded store whose member the task `opening` is still opening.
+
+    It overrides the methods that a server calls before its store is writable.
+    """
 
     __slots__ = ("_opened", "_opening", "_subscription")
 

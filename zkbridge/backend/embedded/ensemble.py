@@ -1,4 +1,4 @@
-"""The members beside this one: who they are, how they change, and the bridges' way to each other."""
+"""Implements `Ensemble` on the member in this process."""
 
 import time
 from collections.abc import Awaitable, Iterator, Sequence
@@ -18,9 +18,9 @@ from zkbridge.backend.interface import (
 )
 
 _FOREVER: Final[tuple[type[CoreError], ...]] = (MemberNotFound, PeerUrlsExist)
-"""Refusals of changes that will never be right."""
+"""Errors of a membership change that a retry cannot fix."""
 _KEEPS_UP: Final = "replicate"
-"""Raft's word for a follower that is sent each entry as it comes."""
+"""Raft's progress state of a follower that receives each new entry at once."""
 
 
 @final
@@ -95,7 +95,7 @@ class EmbeddedEnsemble(Ensemble):
         ]
 
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool) -> None:
-        # Whoever asks has not found it among the members yet. It may have come by another server, and is found soon.
+        # The caller has not seen this member yet. If another server has just added it, a retry will find it.
         await _changed(self.member.admin.add_server(peer_urls, is_learner, int(time.time())), forever=())
 
     def check_removal(self, member_id: int) -> None:
@@ -108,7 +108,7 @@ class EmbeddedEnsemble(Ensemble):
         await _changed(self._remove(member_id))
 
     async def _remove(self, member_id: int) -> None:
-        with suppress(MemberNotFound):  # another server has been asked for the same
+        with suppress(MemberNotFound):  # Another server has already removed it.
             await self.member.admin.remove_member(member_id)
 
     async def update_member(self, member_id: int, peer_urls: Sequence[str]) -> None:
@@ -136,7 +136,7 @@ class EmbeddedEnsemble(Ensemble):
         self.listener = listener
 
     def watch_leadership(self, listener: LeadershipListener) -> None:
-        """See `FencedBackend.watch_leadership`."""
+        """Implements `FencedBackend.watch_leadership`, and lets the member become the leader from now on."""
         self.leadership_listener = listener
         self.member.set_reluctant(is_reluctant=False)
         listener.leadership_changed(self.member.leader_id, self.member.is_writer)
@@ -146,7 +146,7 @@ class EmbeddedEnsemble(Ensemble):
 
 
 async def _changed(change: Awaitable[object], forever: tuple[type[CoreError], ...] = _FOREVER) -> None:
-    """Raises MembershipRefused."""
+    """Awaits a membership change. Raises MembershipRefused, which is retryable unless the error is in `permanent`."""
     try:
         await change
     except CoreError as error:

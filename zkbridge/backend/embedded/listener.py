@@ -1,4 +1,4 @@
-"""What the member tells by itself, in the bridge's values."""
+"""Translates the notifications of an etcdcore member into calls of the backend's listeners."""
 
 from typing import Final, final
 
@@ -25,7 +25,7 @@ _EVENT_PUT: Final = 0
 
 @final
 class StoreListener(RevisionListener):
-    """Hands on what the member tells, in the bridge's values."""
+    """Forwards the member's revisions, lease expiries, peer messages and state changes to the server."""
 
     __slots__ = ("_ensemble", "_is_refusing", "_listener", "_prefix", "_sink")
 
@@ -39,13 +39,13 @@ class StoreListener(RevisionListener):
         self._is_refusing = False
 
     def wants_known_changes(self) -> bool:
-        return False  # Our own writes' plans know what changes.
+        return False  # The plans of this server's writes already hold their changes.
 
     def revision_applied(
         self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
     ) -> None:
         if type(proposal) is Write:
-            return  # `Write.applied`, called next, hands the revision over with the token.
+            return  # `Write.applied` is called next, and reports the revision with its token.
         told = []
         for event in events:
             kv = event.kv
@@ -62,7 +62,10 @@ class StoreListener(RevisionListener):
             self._listener.decision_applied(revision, [], note)
 
     def state_replaced(self, revision: int) -> None:
-        """A snapshot took the place of the store. It is read in one go, since the next revision may follow at once."""
+        """Reloads the sink after a snapshot has replaced the store.
+
+        It does not yield to the event loop, because the next revision may follow at once.
+        """
         for page in state_pages(self._ensemble.member, self._prefix, revision):
             self._sink.state_read(page)
         self._sink.state_replaced(revision)
@@ -98,7 +101,7 @@ class StoreListener(RevisionListener):
 
 @final
 class ForeignWrites(OrderListener):
-    """Tells the listener what etcd's clients are about to change."""
+    """Notifies the listener of the key ranges that an etcd client's write is about to change."""
 
     __slots__ = ("_listener", "_member")
 

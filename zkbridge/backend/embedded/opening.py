@@ -19,10 +19,12 @@ if TYPE_CHECKING:
 _log = structlog.get_logger()
 
 LEARNERS_MAX: Final = 1024
-"""Observers are many where clients are far away. etcd allows one learner, which is to become a voter soon."""
+"""The limit on learners, which are ZooKeeper's observers. etcd's limit of one is too low: it expects a learner to be
+promoted soon, while an ensemble may keep many observers near distant clients.
+"""
 
 BOOTSTRAP_WAIT_S: Final = 1.0
-"""A server that waits longer than this for the others opens its ports without a member (see `bootstrap`)."""
+"""How long a new server waits for the other servers before it opens its ports without a member (see `bootstrap`)."""
 
 
 @final
@@ -46,9 +48,9 @@ class StoreSettings:
 
 
 def open_standalone_store(settings: StoreSettings) -> EmbeddedBackend:
-    """Locks the data directory and replays its log, blocking meanwhile.
+    """Locks the data directory, replays its log and returns the store. It blocks the event loop meanwhile.
 
-    Raises BackendError with the cause: another process has the directory, its log is corrupt, or it is not ours.
+    Raises BackendError if another process uses the directory, its log is corrupt, or another program wrote it.
     """
     started = time.monotonic()
     try:
@@ -61,10 +63,10 @@ def open_standalone_store(settings: StoreSettings) -> EmbeddedBackend:
 async def open_ensemble_store(
     settings: StoreSettings, ensemble: EnsembleSettings, group: asyncio.TaskGroup
 ) -> EmbeddedBackend:
-    """Opens the store as `open_standalone_store` does. A server without data first asks the other members about itself.
+    """Opens the store of an ensemble's member. A server without data first bootstraps or joins the cluster.
 
-    If a server with a roster has to wait for them, this returns a store whose member a task in `group` opens later.
-    Raises BackendError, here or from that task.
+    If a server with `server.N` lines has to wait for the others, this returns a store whose member a task in `group`
+    opens later. Raises BackendError, here or from that task.
     """
     # Imported late, so that a standalone server starts faster.
     from etcdcore import roster_of
@@ -143,7 +145,10 @@ def _ms_since(started: float) -> int:
 
 
 async def _check_roster(member: Member, roster: "Roster") -> None:
-    """Warns of lines that differ from the stored members. Raises ConfigError if they would make two ensembles."""
+    """Logs a warning for each `server.N` line that differs from the stored membership.
+
+    Raises ConfigError if the data is a standalone server's, since the other servers would form a second ensemble.
+    """
     from etcdcore import roster_differences
 
     if member.recovery_report.was_always_alone and roster.voter_names != [roster.own_name]:
@@ -161,7 +166,7 @@ async def _check_roster(member: Member, roster: "Roster") -> None:
 
 
 def _server_config(data_dir: Path, ensemble: EnsembleSettings) -> ServerConfig:
-    """Raises ConfigError."""
+    """Converts the ensemble's settings to etcdcore's. Raises ConfigError."""
     tls = TlsConfig(
         cert_file=ensemble.peer_cert_file,
         key_file=ensemble.peer_key_file,

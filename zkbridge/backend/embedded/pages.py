@@ -1,4 +1,4 @@
-"""The whole state under a prefix, read page by page: at the start, and when a snapshot took the store's place."""
+"""Reads all keys under a prefix page by page, at startup and after a snapshot has replaced the store."""
 
 import asyncio
 from collections.abc import Iterator
@@ -8,11 +8,11 @@ from etcdcore import CoreError, Member, RevisionCompacted, prefix_end
 from zkbridge.backend.interface import BackendError, RevisionGone, StoreEvent
 
 STATE_PAGE: Final = 10_000
-"""Keys that are read at a time when the whole state is another one."""
+"""The number of keys in each page of `state_pages`."""
 
 
 def state_pages(member: Member, prefix: bytes, revision: int) -> Iterator[list[StoreEvent]]:
-    """All keys under a prefix as of a revision, in key order; the last page is shorter than the others."""
+    """Yields all keys under a prefix as of a revision, in key order. The last page is shorter than the others."""
     key, end = prefix, prefix_end(prefix)
     while True:
         page = _read_page(member, key, end, revision, STATE_PAGE)
@@ -24,7 +24,7 @@ def state_pages(member: Member, prefix: bytes, revision: int) -> Iterator[list[S
 
 @final
 class Pages:
-    """All keys under a prefix as of a revision, a page a step; others run between two pages."""
+    """Iterates over the keys under a prefix as of a revision, and yields to the event loop before each page."""
 
     __slots__ = ("_end", "_key", "_member", "_page", "_revision")
 

@@ -1,4 +1,4 @@
-"""What operators see of the store: what opening it found, its times, and its metrics."""
+"""Reports the embedded store to operators: the results of its recovery, its timings and its metrics."""
 
 import asyncio
 from typing import Final, final
@@ -10,12 +10,12 @@ from zkbridge.backend.store_statistics import TimesSinceReset
 from zkbridge.summary import Summary
 
 SLOW_SYNC_S: Final = 1.0
-"""As ZooKeeper's `fsync.warningthresholdms`; the class that counts begins at 1.024 s."""
+"""The default of ZooKeeper's `fsync.warningthresholdms`. The first histogram bucket above it begins at 1.024 s."""
 
 
 @final
 class OpeningFact:
-    """One line for the log; `level` is debug, info, warning or error."""
+    """A log event about the store's recovery. `level` is debug, info, warning or error."""
 
     __slots__ = ("event", "fields", "level")
 
@@ -27,7 +27,7 @@ class OpeningFact:
 
 @final
 class MemberStatus:
-    """What one member's counts say; `open_ms` is how long it took to open."""
+    """Builds log events and statistics from a member's counters. `open_ms` is the time that the member took to open."""
 
     __slots__ = ("_checkpoint_times", "_member", "_open_ms", "_sync_times")
 
@@ -38,12 +38,12 @@ class MemberStatus:
         self._checkpoint_times: Final = TimesSinceReset()
 
     def of_opening(self) -> list[OpeningFact]:
-        """What opening the store found, for the log."""
+        """Returns the log events that describe the member's recovery."""
         report = self._member.recovery_report
         facts: list[OpeningFact] = []
         tail = report.torn_tail
         if tail is not None:
-            # A write that had not finished when the process or the machine went down: nobody was told that it had.
+            # A crash interrupted this write, so it was never acknowledged.
             fields: dict[str, object] = {"path": str(tail.path), "offset": tail.offset}
             fields["size_bytes"] = tail.dropped_bytes
             facts.append(OpeningFact("warning", "wal_tail_cut", fields))
@@ -112,7 +112,7 @@ def _has_leader_family(value: int) -> Family:
 
 
 def _families(member: Member) -> list[Family]:
-    """The store's own metrics under etcd's names, so that what is made for etcd reads them. The etcd port has all."""
+    """Returns the store's main metrics under etcd's names, so that etcd's dashboards work. The etcd port serves all."""
     counts, store, log = member.counts, member.store, member.log_writer
     allocated, used = store.engine.size()
     sync, commit, done = log.write_s, counts.commit_s, member.store_counts

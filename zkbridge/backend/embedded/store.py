@@ -1,4 +1,4 @@
-"""The backend over a member in this process."""
+"""Implements `FencedBackend` on an etcdcore member in this process."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 _log = structlog.get_logger()
 
 BARRIER_PAUSE_S: Final = 0.05
-"""Until a barrier that was dropped, since the leader changed, is asked for again."""
+"""The delay before a barrier is requested again after a change of leader has dropped it."""
 
 
 @final
@@ -64,9 +64,9 @@ class _Barrier(Proposal):
 
 @final
 class OpenedMember:
-    """A member that is open but not served yet.
+    """A member that is open but not running yet.
 
-    `etcd_urls` are the addresses of `serve_etcd`, and `peers` is the port for the other members of an ensemble.
+    `etcd_urls` are the addresses for etcd clients, and `peers` is the port for the other members of an ensemble.
     """
 
     __slots__ = ("etcd_urls", "member", "open_ms", "peers")
@@ -81,7 +81,8 @@ class OpenedMember:
 
 
 class EmbeddedBackend(FencedBackend):
-    """The store over a member in this process. The caller runs `serve` in its task group. It has one sink at most."""
+    """The store on an etcdcore member in this process. The caller runs `serve` in a task and subscribes at most once.
+    """
 
     __slots__ = ("_ensemble", "_etcd_urls", "_facts", "_peers", "_writes", "member")
 
@@ -92,7 +93,7 @@ class EmbeddedBackend(FencedBackend):
             self.attach(OpenedMember(member))
 
     def attach(self, opened: OpenedMember) -> None:
-        """Makes this member the store."""
+        """Connects this backend to its member, once that is open."""
         self.member = opened.member
         self._peers = opened.peers
         self._etcd_urls = opened.etcd_urls
@@ -116,11 +117,11 @@ class EmbeddedBackend(FencedBackend):
     async def serve_etcd(
         self, stop: asyncio.Event, serving: Callable[[list[str]], None], response_bytes_max: int
     ) -> None:
-        """Long-lived: the same store as etcd's API on `etcd_urls`, once it is writable and until `stop`.
+        """Serves etcd's API for this store on `etcd_urls`, from the time it is writable until `stop` is set.
 
-        `serving` is told the addresses. Raises BackendError, say if the port is taken.
+        Calls `serving` with the bound addresses. Raises BackendError, for example if the port is in use.
         """
-        # Late: a bridge without the port does not wait for the imports.
+        # Imported late, so that a server without this port starts faster.
         from etcdcore import EtcdServer, StartError
 
         try:
@@ -135,11 +136,14 @@ class EmbeddedBackend(FencedBackend):
             raise BackendError(str(error)) from error
 
     async def wait_writable(self) -> None:
-        """In an ensemble also until this member has caught up: what it had before may be far behind, and replaced."""
+        """Waits until the store accepts writes and, in an ensemble, until this member has caught up.
+
+        Its earlier state may be far behind, and a snapshot may replace it.
+        """
         try:
             await self.member.wait_writable()
         except ServerStopped:
-            # Never, and `serve` has the reason. It ends the group of whoever waits here, who would end it without one.
+            # `serve` raises the cause, which cancels this task. An error raised here would hide that cause.
             await asyncio.Event().wait()
         while self.has_other_members():
             if await reach_barrier(self):

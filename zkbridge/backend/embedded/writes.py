@@ -1,9 +1,9 @@
-"""The bridge's writes as transactions, and what became of each.
+"""Submits a server's writes to its member as fenced transactions, and reports their outcomes to the sink.
 
 Invariants:
-1. Per write two objects and its operations are built, nothing more: what repeats (the compares, the else branch) is
-   built once a fence and once a session key.
-2. A revision caused by a write of ours reaches the sink with its token and no events, any other with its events.
+1. A write allocates only its operations, a `Txn` and a `Write`. The compares and the else branch are built once for
+   each fence and session key.
+2. The sink receives a revision of this server's own write with its token and no events, and any other with its events.
 """
 
 from collections.abc import Sequence
@@ -25,12 +25,12 @@ _RESULT_EQUAL: Final = 0
 _RESULT_GREATER: Final = 1
 
 SESSIONS_CACHED_MAX: Final = 16_384
-"""Compares kept, one pair a session key; the cache starts anew when it is full (a pair costs a microsecond)."""
+"""The number of sessions whose compares are cached. A full cache is cleared, since an entry is cheap to rebuild."""
 
 
 @final
 class Write(Proposal):
-    """One write on its way; it tells the sink what became of it."""
+    """A write in flight, which reports its outcome to the sink."""
 
     __slots__ = ("fence_key", "token", "writes")
 
@@ -50,7 +50,7 @@ class Write(Proposal):
 
     def dropped(self, error: CoreError, is_decided: bool) -> None:
         if is_decided and isinstance(error, NotLeader):
-            # Another member leads: it is as if its bridge had taken the fence already.
+            # Another member leads, so treat this as if its server had already taken the fence.
             self.writes.sink.write_refused(self.token, REFUSED_FENCE, 0)
         else:
             self.writes.sink.write_dropped(self.token, error.text, is_decided)
@@ -58,7 +58,7 @@ class Write(Proposal):
 
 @final
 class FencedWrites:
-    """The writes of one bridge; `sink` hears of them."""
+    """Builds the transactions for one server's writes, and reports their outcomes to `sink`."""
 
     __slots__ = (
         "_else_branch",
@@ -109,7 +109,11 @@ class FencedWrites:
         self._member.submit(command, Write(self, fence.key, token), leader_only=True)
 
     def failed(self, write: Write, result: object) -> None:
-        """The else branch, or an error of the store. A cold path, so the fence's own event is read back."""
+        """Reports a write whose compares failed or that the store rejected with an error.
+
+        If the else branch put the fence key, that key is read back to make its event. This is rare, so the read is
+        affordable.
+        """
         if isinstance(result, CoreError):
             self.sink.write_refused(write.token, result.text, 0)
             return

@@ -1,6 +1,10 @@
-"""A store that others write to, too: any etcd v3 cluster, over gRPC.
+"""The external store: a client of an etcd v3 cluster that any number of servers write to.
 
-`store` is the `ExternalBackend` (read it first), `commits` and `leases` are its shells. `outbox`, `batches`, `messages`
-and `arrivals` are pure: what waits and what becomes of it, which writes share a transaction, its bytes, and how the
-watch and the answers become one story. The client is `etcdcore.client`, the second door between the packages.
+`interface` defines the contract. Then read `store`, which implements it with `revision_watch`, `commits`, `leases`,
+`names` and `endpoints`. The decisions are in pure modules: `outbox` tracks each write, `batches` groups writes into
+transactions, `messages` encodes those, and `arrivals` orders the revisions. `copying` and `permissions` implement the
+commands `copy` and `etcd-setup`.
+
+This package imports `etcdcore.client`, which already has authentication, retries, failover, resuming watches and TLS.
+It uses that client's own HTTP/2 transport, because grpcio took half of a busy server's processor time.
 """

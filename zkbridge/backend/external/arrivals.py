@@ -1,17 +1,18 @@
-"""Revisions from the watch and answers to our own transactions, joined into one ordered story. Pure.
+"""Merges the watch's events and the responses to this server's transactions into one sequence of revisions. Pure.
 
-The watch tells what changed, the answer to a transaction whose change it was. They come over different streams, in
-either order. A revision that touches a key of an undecided write waits for that write's answer:
+The watch reports what changed, and a transaction's response reports that the change was this server's. The two arrive
+on different streams, in either order. So a revision that changes a key of an undecided write waits for that write's
+response:
 
-    watch: 7 (n/a)      n/a is being written by us: held
-    watch: 8 (n/b)      behind 7
-    answer: our write made revision 7      told: 7 with our write, 8 with its events
-    answer: our write made revision 9      told: nothing can lie between, so nobody waits for the watch
+    watch: 7 (n/a)          held, because a write to n/a is undecided
+    watch: 8 (n/b)          held behind 7
+    response: revision 7    7 is delivered with the write's token, then 8 with its events
+    response: revision 9    delivered without waiting for the watch, since no revision lies between 8 and 9
 
 Invariants:
-1. The sink hears of revisions in order, of each once: with the writes of ours that made it, or with its events.
-2. A revision is held only as long as a write of ours that has one of its keys is undecided.
-3. Who waits for a revision hears when the sink has heard of it, whoever made it.
+1. The sink receives revisions in order and once each, either with the tokens of this server's writes or with events.
+2. A revision is held back only while a write of this server to one of its keys is undecided.
+3. A waiter is notified once the sink has received its revision, whichever client made that revision.
 4. Between `lose_history` and `replaced` the replica may be stale, so neither the sink nor a waiter is notified.
 """
 
@@ -28,33 +29,36 @@ from zkbridge.backend.interface import RevisionSink, StoreEvent, WriteToken
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class RevisionWaiter:
-    """Has something to say once the sink knows a revision."""
+    """A callback that runs once the sink has received a given revision."""
 
     __slots__ = ()
 
     @abstractmethod
     def revision_delivered(self, revision: int) -> None:
-        """The sink has heard of all up to this revision."""
+        """Called when the sink has received all revisions up to and including this one."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SeenEvents:
-    """What the watch has shown of one revision. Most are our own, of which nobody has to read more than a key."""
+    """The watch's events for one revision, converted on demand.
+
+    Most revisions are this server's own, and then only the keys are needed.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def touch(self, keys: set[bytes]) -> bool:
-        """Whether one of these keys has changed."""
+        """Returns True if the revision changed one of these keys."""
 
     @abstractmethod
     def read(self) -> list[StoreEvent]:
-        """All that has changed."""
+        """Returns all events of the revision."""
 
 
 @final
 class EventList(SeenEvents):
-    """Events that were read already."""
+    """The events of one revision, already converted to `StoreEvent`."""
 
     __slots__ = ("_events",)
 
@@ -70,7 +74,8 @@ class EventList(SeenEvents):
 
 @final
 class Arrivals:
-    """`told`: the last revision that the sink has heard of."""
+    """Queues revisions and delivers them to the sink in order. `delivered` is the last one that the sink has received.
+    """
 
     def __init__(self, sink: RevisionSink, revision: int) -> None:
         self._sink: Final = sink
@@ -83,51 +88,56 @@ class Arrivals:
         self._loaded_revision = revision
         self._has_history = True
 
-    # What comes in
+    # Input
 
     def sent(self, keys: Iterable[bytes]) -> None:
-        """Writes of ours that touch these are on their way."""
+        """Records that a transaction which writes these keys is in flight."""
         self._undecided.update(keys)
 
     def decided(self, keys: Iterable[bytes]) -> None:
-        """It is known what became of them; `made` was called for those that took effect."""
+        """Records that the writes to these keys are decided. Call `made` first for those that were applied."""
         self._undecided.difference_update(keys)
 
     def made(self, revision: int, tokens: list[WriteToken]) -> bool:
-        """These writes of ours made this revision. False if the sink is past it already: see `was_skipped`."""
+        """Records that these writes made this revision. Returns False if the sink is already past it (`was_skipped`).
+        """
         if revision <= self.delivered:
             return False
         self._own[revision] = tokens
         return True
 
     def was_skipped(self, revision: int) -> bool:
-        """For a revision that `made` rejected: whether the watch passed over it. If not, a reload has covered it."""
+        """For a revision that `made` rejected, returns True if the watch skipped it, and False if a reload covered it.
+        """
         return revision > self._loaded_revision
 
     def seen(self, revision: int, events: SeenEvents) -> None:
-        """The watch showed one whole revision, or without events that nothing up to it is missing."""
+        """Queues one complete revision from the watch. Without events, it is a progress notification."""
         if revision > self.shown:
             self._seen.append((revision, events))
 
     def lose_history(self) -> None:
-        """The watch can't go on. Until `replaced` the sink hears nothing, so that it is never ahead of what is read."""
+        """Suspends delivery until `replaced`, because the watch has missed revisions.
+
+        This keeps the sink from getting ahead of the state that is being reloaded.
+        """
         self._has_history = False
 
     @property
     def has_history(self) -> bool:
-        """False between `lose_history` and `replaced`."""
+        """False while a reload is pending, that is, between `lose_history` and `replaced`."""
         return self._has_history
 
-    # What goes out
+    # Output
 
     def wait(self, revision: int, waiter: RevisionWaiter) -> None:
-        """`tell` tells the waiter, at once if the revision is known already."""
+        """Registers a waiter. The first `deliver` at which the sink has this revision notifies it."""
         self._waiter_count += 1
         heappush(self._waiters, (revision, self._waiter_count, waiter))
 
     @property
     def missing(self) -> int:
-        """The oldest revision that somebody waits for and the watch has not shown; 0 if there is none."""
+        """The lowest revision that has a waiter, if the watch has not reported it yet. Otherwise 0."""
         if not self._waiters:
             return 0
         revision = self._waiters[0][0]
@@ -135,11 +145,11 @@ class Arrivals:
 
     @property
     def shown(self) -> int:
-        """How far the watch is."""
+        """The highest revision that is queued or delivered."""
         return self._seen[-1][0] if self._seen else self.delivered
 
     def deliver(self) -> None:
-        """Tells all that can be told."""
+        """Delivers all revisions that are ready to the sink, and notifies their waiters."""
         while True:
             while self._has_history and self._waiters and self._waiters[0][0] <= self.delivered:
                 _, _, waiter = heappop(self._waiters)
@@ -153,7 +163,7 @@ class Arrivals:
             return False
         tokens = self._own.pop(self.delivered + 1, None)
         if tokens is not None:
-            # The revision behind the last one is ours: the watch has nothing to add.
+            # This server made the very next revision, so there is no need to wait for the watch.
             self.delivered += 1
             if self._seen and self._seen[0][0] == self.delivered:
                 self._seen.popleft()
@@ -174,7 +184,9 @@ class Arrivals:
         return True
 
     def replaced(self, revision: int) -> list[WriteToken]:
-        """The sink was given the whole state as of this revision. Returns the writes that are in it and undelivered."""
+        """Resumes delivery after a reload at `revision`. Returns the undelivered writes that the reloaded state
+        contains.
+        """
         self._seen.clear()
         undelivered: list[WriteToken] = []
         for made in sorted(self._own):

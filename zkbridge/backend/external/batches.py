@@ -1,16 +1,20 @@
-"""Which of the waiting writes share the next transaction, and in which shape. Pure.
+"""Chooses the waiting writes that share the next transaction. Pure.
 
-Writes of one lane become a chain: a lost race takes along what its session wrote behind it, and nobody else. So each is
-nested in the branch of the one before it, at least once they have lost as a whole. etcd decides all compares of a
-transaction on the state before it.
+The writes of one lane (one session) form a chain, and each write is a link of it. Without chains, a client that
+pipelines would get one write for each round trip. The price is that writes can share a zxid, unless `--no-etcd-merge`
+is set.
+
+A write that loses a race must fail only the later writes of its own session. Nesting each link in the success branch of
+the previous one achieves that, but costs etcd more. So a chain is first sent flat, all or nothing, and is nested if
+that fails. etcd evaluates all compares on the state before the transaction.
 
     waiting: A1 B1 A2 C1        txn: [if A1 and A2 then A1, A2] [if B1 then B1] [if C1 then C1]
-    if that A has lost:              [if A1 then (A1, [if A2 then A2])]
+    if chain A fails:                [if A1 then (A1, [if A2 then A2])]
 
 Invariants:
-1. A write is taken only if all that wait before it in its lane are, and no transaction of its lane is in flight.
-2. A transaction stays within etcd's limits. It counts the operations along each path of nested transactions, as
-   `checkTxnRequest` in etcd's `api/v3rpc/key.go` does: the chains, then the longer of compares and operations a link.
+1. A write is taken only if all earlier waiting writes of its lane are, and its lane has no transaction in flight.
+2. A transaction stays within etcd's limits. As in `checkTxnRequest` (etcd's `api/v3rpc/key.go`), operations are counted
+   along each path of nested transactions: the number of chains, plus the larger of each link's compares and operations.
 """
 
 from collections.abc import Iterable
@@ -22,13 +26,13 @@ Chain = list[GuardedWrite]
 
 
 def operation_count(write: GuardedWrite) -> int:
-    """What one link costs; one more for the link that may follow."""
+    """Returns what a write counts against `--max-txn-ops`, including one operation for a link nested in it."""
     return max(len(write.guards), len(write.puts) + len(write.deletes) + 1)
 
 
 @final
 class Limits:
-    """etcd's `--max-txn-ops` and `--max-request-bytes`. `is_merging`: several writes may share a transaction."""
+    """etcd's `--max-txn-ops` and `--max-request-bytes`. With `is_merging`, several writes may share a transaction."""
 
     __slots__ = ("is_merging", "operations_max", "request_bytes_max")
 
@@ -38,7 +42,9 @@ class Limits:
         self.is_merging: Final = is_merging
 
     def refusal_of(self, write: GuardedWrite) -> str:
-        """Why no transaction can hold the write, with the etcd flag that would; empty if one can."""
+        """Returns why the write is too large for any transaction and which flag to raise, or an empty string if it
+        fits.
+        """
         operations = operation_count(write)
         if operations > self.operations_max:
             return (
@@ -55,14 +61,17 @@ class Limits:
 
 
 def take_batch(waiting: list[GuardedWrite], busy: Iterable[int], limits: Limits) -> tuple[list[Chain], Chain]:
-    """(the next transaction, what waits on), both in order. `busy`: lanes with a transaction in flight."""
+    """Splits the waiting writes into the chains of the next transaction and the rest, and keeps their order.
+
+    `busy` holds the lanes that cannot send now.
+    """
     chains: dict[int, Chain] = {}
     costs: dict[int, int] = {}
     passed = set(busy)
     rest: Chain = []
     size = longest = 0
     for write in waiting:
-        lane = write.lane or -write.order  # one without a lane has one of its own
+        lane = write.lane or -write.order  # A write without a lane forms its own chain.
         if lane in passed:
             rest.append(write)
             continue

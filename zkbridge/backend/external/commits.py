@@ -1,11 +1,11 @@
-"""Writes on their way to etcd: gathered for one turn of the loop, sent as few transactions.
+"""Sends the writes of one event-loop iteration to etcd in few transactions, and retries those that fail.
 
 Invariants:
-1. At most `TRANSACTIONS_MAX` transactions are in flight; what comes meanwhile shares the next one.
-2. A transaction without an answer is sent again: its guards see to it that it takes effect once.
-3. A write that etcd refuses for itself (no permission, no space) does not take those along that shared its request.
-4. A lost race takes along what its session wrote behind it, and nothing else: a chain that was sent flat and has lost
-   is sent again nested.
+1. At most `TRANSACTIONS_MAX` transactions are in flight. Writes that arrive meanwhile share the next one.
+2. A transaction without a response is sent again. Its guards ensure that it is applied at most once.
+3. If etcd rejects one write (no permission, no space), the other chains of the same request do not fail with it.
+4. A write that loses a race fails only the later writes of its session. For that, a flat chain that has failed is sent
+   again nested.
 5. A write counts as not applied only if etcd's error proves that, or its guards still hold after a final error.
 """
 
@@ -29,14 +29,14 @@ from zkbridge.types import hex_of
 _log = structlog.get_logger()
 
 TRANSACTIONS_MAX: Final = 4
-"""With more in flight each carries less, and etcd pays by the transaction."""
+"""The limit on transactions in flight. With more, each would hold fewer writes, and etcd's cost is per transaction."""
 TRANSACTIONS_UNMERGED_MAX: Final = 64
 NESTED_AFTER_LOSS: Final = 100
-"""Races come in swarms: so many transactions are nested from the start once a flat one has lost."""
+"""How many transactions are sent nested at once after a flat chain has failed, since races come in bursts."""
 PATIENCE_S: Final = 10.0
-"""How long a write is tried, as long as ZooKeeper's followers wait for a leader (syncLimit)."""
+"""How long a write is retried. ZooKeeper's followers wait equally long for their leader (syncLimit)."""
 ATTEMPT_TIMEOUT_S: Final = 6.0
-"""A little more than etcd's own for a request."""
+"""The timeout of one call. It is a little longer than etcd's own request timeout."""
 PAUSE_S: Final = 0.05
 LEASE_GONE: Final = "etcdserver: requested lease not found"
 
@@ -49,13 +49,19 @@ _PASSING: Final = frozenset(
         "etcdserver: revision of auth store is old",
     }
 )
-"""Refused without effect, and not for long. The client has renewed its token once, but somebody may change users and
-roles one after the other."""
+"""Temporary errors after which nothing was applied, so the write is retried.
+
+The client has already renewed its token once, but an administrator may make several changes to users and roles in a
+row.
+"""
 
 
 @final
 class Commits:
-    """`group` outlives every transaction. `look_behind` is called after answers, which may wait for a revision."""
+    """Sends the outbox's transactions, each in a task of `group`, and passes etcd's responses back to the outbox.
+
+    It calls `check_progress` after each response, because an outcome may wait for a revision from the watch.
+    """
 
     def __init__(
         self,
@@ -77,18 +83,18 @@ class Commits:
         self._idle: Final = asyncio.Event()
 
     def submit(self, write: GuardedWrite) -> None:
-        """Sent at the end of this turn of the loop, if there is room for a transaction."""
+        """Queues a write. It is sent after this event-loop iteration, unless too many transactions are in flight."""
         self._outbox.submit(write)
         self.schedule()
 
     def schedule(self) -> None:
-        """Something may go now that could not before."""
+        """Schedules an attempt to send the waiting writes in the next event-loop iteration."""
         if not self._is_scheduled:
             self._is_scheduled = True
             asyncio.get_running_loop().call_soon(self._send)
 
     async def stop(self) -> None:
-        """What waits is dropped, what was sent is answered first."""
+        """Drops the waiting writes, and waits for the outcomes of the transactions in flight."""
         self._is_stopped = True
         self._outbox.drop_all("the bridge stops")
         while self._transaction_count:
@@ -118,7 +124,7 @@ class Commits:
         self.schedule()
 
     async def _decide(self, chains: list[Chain], is_flat: bool) -> None:
-        """Every write of the chains hears its fate."""
+        """Sends one transaction, with retries, until the outbox has an outcome for each of its writes."""
         request = encode_batch(chains, is_flat)
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + PATIENCE_S
@@ -146,17 +152,21 @@ class Commits:
         await self._settle(chains, answer, is_flat)
 
     async def _settle_no_space(self, chains: list[Chain], is_flat: bool) -> None:
-        """etcd reports its quota both instead of applying a transaction and after applying it (I5)."""
+        """Resolves a quota error, which etcd returns both instead of applying a transaction and after applying it (I5).
+        """
         _log.error("transaction_failed", reason=NoSpace.text, writes=sum(map(len, chains)), hint=HINT_NO_SPACE)
         for chain, is_untouched in zip(chains, await self._are_untouched(chains), strict=True):
             if is_untouched and len(chains) > 1:
-                await self._decide([chain], is_flat)  # I3: etcd still takes questions and deletes.
+                await self._decide([chain], is_flat)  # I3: etcd still accepts reads and deletes.
             else:
                 self._outbox.failed(chain, NoSpace.text, is_untouched)
 
     async def _are_untouched(self, chains: list[Chain]) -> list[bool]:
-        """For each chain, whether it has surely not been applied. A write breaks its own guards, and no link of a chain
-        is applied without the first."""
+        """Returns for each chain whether it is certain that etcd did not apply it.
+
+        Checking the guards of the first link is enough: an applied write breaks its own guards, and no link is applied
+        without the first.
+        """
         heads = [chain[0] for chain in chains]
         questions = [[GuardedWrite(head.guards, [], [], 0, head.token)] for head in heads]
         try:
@@ -168,7 +178,7 @@ class Commits:
         return [count == 1 or not (head.puts or head.deletes) for head, count in zip(heads, counts, strict=True)]
 
     async def _settle(self, chains: list[Chain], answer: bytes, is_flat: bool) -> None:
-        """etcd has decided. What has lost as a whole is tried link by link."""
+        """Passes etcd's response to the outbox. Flat chains that failed are sent again nested."""
         revision, counts = read_results(chains, answer, is_flat)
         again: list[Chain] = []
         if is_flat and 0 in counts:
@@ -184,7 +194,7 @@ class Commits:
             await self._decide(again, is_flat=False)  # I4
 
     async def _end_lease(self, write: GuardedWrite) -> None:
-        """Until it is gone: its session's key says already that the session is over."""
+        """Revokes the lease of a session whose key already marks it as closed, and retries until the lease is gone."""
         is_told = False
         while not self._is_stopped:
             try:
@@ -194,7 +204,7 @@ class Commits:
                 return
             except EtcdError as error:
                 if error.text == LEASE_GONE:
-                    break  # by an attempt before, or by itself
+                    break  # An earlier attempt revoked it, or it expired.
                 if not is_told:
                     is_told = True
                     _log.warning("lease_not_ended", session_id=hex_of(write.ends_lease), reason=error.text)

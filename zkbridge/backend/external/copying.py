@@ -1,10 +1,10 @@
-"""A tree from one store to another, between a data directory and an etcd cluster in any combination.
+"""Copies a tree between two stores, each of which is a data directory or an etcd cluster.
 
 Invariants:
-1. The target's format key holds no version that a bridge knows until everything is there, so nobody serves half a tree.
+1. The target's format key holds no valid version until the copy is complete, so no server serves a partial tree.
 2. At the end both sides are read again, each at one revision, and compared.
 3. The source is checked before the target is opened, and a source directory before it is opened itself.
-4. An error says what state the target is in. Only a target that is marked as unfinished may be advised for deletion.
+4. Each error states the condition of the target. It suggests deleting the target only if that is marked as unfinished.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from zkbridge.backend.interface import BackendError
 
 PAGE_KEYS: Final = 500
 PUTS_MAX: Final = 100
-"""Operations of a transaction; etcd's default is 128."""
+"""The number of puts in one transaction. etcd's default limit is 128."""
 BYTES_MAX: Final = 1 << 20
 TIMEOUT_S: Final = 30.0
 _FORMAT: Final = b"format"
@@ -44,13 +44,13 @@ _UNFINISHED: Final = b""
 """The value of the target's format key during a copy."""
 
 Carry = Callable[[bytes, bytes, int], bytes | None]
-"""(key without prefix, value, lease): the value for the other store, None for what stays."""
+"""Maps a key without its prefix, its value and its lease to the value for the target, or to None to skip the key."""
 Tell = Callable[[str], None]
 
 
 @final
 class TreeLocation:
-    """One side: a data directory, or the endpoints of a cluster; and the tree's prefix there."""
+    """The source or target of a copy: a data directory or a cluster's endpoints, and the tree's key prefix."""
 
     def __init__(
         self,
@@ -70,7 +70,7 @@ class TreeLocation:
         return str(self._directory) if self._directory is not None else ",".join(self._endpoints)
 
     async def check_source(self) -> None:
-        """Raises BackendError unless a directory holds a store that can serve by itself."""
+        """Raises BackendError if this is a data directory that cannot be opened without other members."""
         if self._directory is None:
             return
         try:
@@ -88,14 +88,14 @@ class TreeLocation:
             )
 
     def hint_unfinished(self) -> str:
-        """What to do about an unfinished copy here."""
+        """Returns the advice for an operator who finds an unfinished copy at this location."""
         if self._directory is not None:
             return "copy to a new directory"
         return f"if no copy is running, delete it with `etcdctl del --prefix {self.prefix.decode()}` and copy again"
 
     @asynccontextmanager
     async def open(self) -> AsyncIterator[Client]:
-        """A directory is locked meanwhile, as by a server. Raises StartError."""
+        """Yields an etcd client for this location, and keeps a data directory locked meanwhile. Raises StartError."""
         if self._directory is not None:
             config = ServerConfig(data_dir=str(self._directory), listen_client_urls=(), quota_backend_bytes=-1)
             async with start_etcd(config) as etcd:
@@ -106,7 +106,7 @@ class TreeLocation:
 
 
 async def copy_tree(source: TreeLocation, target: TreeLocation, carry: Carry, final_format: bytes, tell: Tell) -> None:
-    """Copies everything, then compares. Raises BackendError (I4)."""
+    """Copies the tree and verifies the copy. Passes progress messages to `report`. Raises BackendError (I4)."""
     await source.check_source()  # I3
     try:
         async with source.open() as there:
@@ -123,7 +123,7 @@ async def copy_tree(source: TreeLocation, target: TreeLocation, carry: Carry, fi
 
 
 async def _check_tree(there: Client, source: TreeLocation, final_format: bytes) -> int:
-    """Returns the source's revision if it holds a whole tree that no bridge serves."""
+    """Returns the source's revision. Raises BackendError unless it holds a complete tree that no server is serving."""
     try:
         found = await there.get(source.prefix + _FORMAT)
         bridges = await read_live_bridges(there, source.prefix, TIMEOUT_S)
@@ -171,7 +171,8 @@ async def _copy_and_compare(
 
 
 async def _mark_whole(here: Client, target: TreeLocation, final_format: bytes) -> int:
-    """Returns the target's revision. The put may have been applied though it failed."""
+    """Marks the copy as complete and returns the target's revision. After a failed put, checks whether it was applied.
+    """
     key = target.prefix + _FORMAT
     try:
         return (await here.put(key, final_format)).header.revision
@@ -209,7 +210,7 @@ async def _copy(
 
 
 async def _digest(client: Client, place: TreeLocation, carry: Carry) -> str:
-    """Over all that is carried."""
+    """Returns a SHA-256 digest of the keys and values that a copy includes."""
     digest = hashlib.sha256()
     async for key, value in _read(client, place, carry):
         digest.update(b"%d %d " % (len(key), len(value)) + key + value)
@@ -217,7 +218,7 @@ async def _digest(client: Client, place: TreeLocation, carry: Carry) -> str:
 
 
 async def _read(client: Client, place: TreeLocation, carry: Carry) -> AsyncIterator[tuple[bytes, bytes]]:
-    """What is carried, in order, as of one revision."""
+    """Yields the keys and values that a copy includes, in key order and as of one revision."""
     key, end = place.prefix, prefix_end(place.prefix)
     revision = 0
     limit = PAGE_KEYS

@@ -1,7 +1,7 @@
-"""What zkbridge requires of an etcd endpoint, checked on every new connection, and what is wrong with each endpoint.
+"""Checks each new connection to etcd, and records what is wrong with each endpoint.
 
-A connection is used only if its member has a leader, is no learner and is of a supported version (`versions`). A bridge
-also needs answers to a watch's progress requests; the commands do not.
+A connection is used only if its member has a leader, is not a learner and runs a supported version (`versions`). A
+server also needs responses to a watch's progress requests, which the commands do not.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _UNAVAILABLE: Final = 14
 
 
 class Endpoints(EndpointCheck):
-    """`failures` and `warnings` hold the latest finding for each endpoint that has one."""
+    """Checks the etcd version of each endpoint. `failures` and `warnings` hold the latest problem of each."""
 
     def __init__(self, names: Sequence[str]) -> None:
         self._names: Final = tuple(dict.fromkeys(names))
@@ -45,7 +45,7 @@ class Endpoints(EndpointCheck):
         self.warnings: Final[dict[str, str]] = {}
         self._versions: Final[dict[str, str]] = {}
         self._refusals: Final[dict[str, tuple[str, float]]] = {}
-        """Why an endpoint is unsupported, and since when."""
+        """For each unsupported endpoint, the reason and the time at which it was first refused."""
         self._chosen = ""
 
     async def check(self, endpoint: str, probe: Probe) -> None:
@@ -81,8 +81,10 @@ class Endpoints(EndpointCheck):
             raise BackendError(self.explain(None))
 
     def explain(self, error: EtcdError | None) -> str:
-        """Why etcd does not answer: the error of the last call (None if there was no answer), or else what is wrong
-        with each endpoint."""
+        """Returns why etcd is unavailable: the last call's error, or each endpoint's problem if none is connected.
+
+        `error` is None if the last call got no response.
+        """
         if self._chosen or not self._names:
             is_timeout = error is None or error.code == _DEADLINE_EXCEEDED
             reason = "timeout, no answer to a read" if error is None or is_timeout else error.text
@@ -93,7 +95,8 @@ class Endpoints(EndpointCheck):
 
 @final
 class BridgeEndpoints(Endpoints):
-    """Those of a bridge, which watches `key` among others. Logs each finding when it changes."""
+    """The endpoint check of a server, which also tests progress requests with a watch on `key` and logs new problems.
+    """
 
     def __init__(self, names: Sequence[str], key: bytes) -> None:
         super().__init__(names)
@@ -127,8 +130,11 @@ def connect_checked(
     timeout_s: float | None = None,
     keepalive_s: tuple[float, float] = (0.0, 0.0),
 ) -> Client:
-    """A client that connects on its first call. `certificates`: files of the authority, ours and its key; None: no TLS.
-    Raises BackendError over files that can't be read."""
+    """Returns an etcd client that connects on its first call and runs `check` on each new connection.
+
+    `certificates` names the CA, certificate and key files, or is None without TLS. Raises BackendError if they are
+    unreadable.
+    """
     tls = None if certificates is None else ClientTls(*certificates)
     user, password = login
     try:
@@ -143,8 +149,10 @@ def connect_checked(
 async def open_cluster(
     names: Sequence[str], login: tuple[str, str], certificates: tuple[str, str, str] | None, timeout_s: float
 ) -> AsyncIterator[Client]:
-    """A connected client for a command. Raises BackendError if no endpoint is usable. At the end it writes to stderr
-    what is wrong with single endpoints."""
+    """Yields a connected etcd client for a command. Raises BackendError if no endpoint is usable.
+
+    On exit it writes the problems of individual endpoints to stderr.
+    """
     endpoints = Endpoints(names)
     async with connect_checked(names, login, certificates, endpoints, timeout_s=timeout_s) as client:
         try:
@@ -153,7 +161,7 @@ async def open_cluster(
         except TimeoutError as error:
             raise BackendError(endpoints.explain(None)) from error
         except EtcdError as error:
-            # Any other error is the answer of a usable member: this user may not call Status, say.
+            # Any other error comes from a usable member, for example if this user may not call Status.
             if error.code in (_UNAVAILABLE, _DEADLINE_EXCEEDED):
                 raise BackendError(endpoints.explain(error)) from error
         try:

@@ -1,17 +1,19 @@
-"""What the bridge asks of a store to which others write, too: a write names what it was planned on.
+"""The abstract store of the external mode. It has many writers, so each write names the state that it was planned on.
 
     guards: n/a at 17, c/a at 38, n/a/b at 0      put c/a, put n/a/b
-    each key has exactly that mod_revision        the transaction takes effect, in one revision
-    one has another                               it does nothing: `write_refused` with REFUSED_RACE
+    each key has exactly that mod_revision        the transaction is applied, in one revision
+    any key has another one                       it has no effect: `write_refused` with REFUSED_RACE
 
-A guard is a key with the mod_revision that the replica holds for it, 0 if it holds none. It never refers to the
-replica's zxid, which also advances past events that a faulty watch has lost.
+A guard is a key with the mod_revision that the replica holds for it, or 0 if the key is absent. So one compare checks
+both presence and age. A guard never refers to the replica's zxid, which also advances past events that a faulty watch
+has lost. A lane is a sequence of writes that must stay in order, normally those of one session.
 
 Invariants:
-1. Writes of one lane take effect in the order in which they were submitted; a refused one takes along all behind it.
-2. The writes that are undecided at any moment are disjoint: none writes a key that another one writes or guards, but
-   for a key that only an older one guards. Whoever submits sees to that, so several may share one revision.
-3. `write_refused` comes when the sink has heard of all that the store had at that moment: planning again sees it.
+1. The writes of one lane are applied in submission order. If one is refused, so are all later ones.
+2. Undecided writes are disjoint: none writes a key that another one writes or guards, except for a key that only an
+   older one guards. The committer ensures this, so several writes may share one revision.
+3. `write_refused` is called only after the sink has received the revision at which the write failed. So a new plan sees
+   the conflicting change.
 """
 
 from abc import ABC, abstractmethod
@@ -22,45 +24,50 @@ from mypy_extensions import mypyc_attr
 from zkbridge.backend.interface import Backend, RevisionSink, WriteToken
 
 BRIDGES_MAX: Final = 127
-"""A bridge's number is the top byte of the session ids that it gives out, which are leases, and etcd's are positive."""
+"""The limit on servers for one tree. A server's number is the top byte of its session ids, and these are lease ids,
+which must be positive.
+"""
 
 REFUSED_RACE: Final = "race"
-"""A guard of the write did not hold."""
+"""A write was refused because one of its guards did not hold."""
 REFUSED_BEHIND: Final = "behind"
-"""A write ahead of it in its lane failed; its own guards were not compared."""
+"""A write was refused because an earlier write of its lane failed. Its own guards were not compared."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ViewToken(WriteToken):
-    """Stands for an answer that changes nothing and waits until its view is confirmed."""
+    """Identifies a read-only transaction that checks whether the replica was current when a reply was computed from it.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def view_held(self) -> None:
-        """The guards held at some moment after the question came: the answer is right."""
+        """Called if all guards held at some time after the check was submitted, so the reply is correct."""
 
     @abstractmethod
     def view_changed(self) -> None:
-        """They did not; the sink has heard all that the store had at some moment after the question came."""
+        """Called if a guard failed. By then the sink has received the revision at which it failed."""
 
     @abstractmethod
     def view_lost(self, reason: str, is_refused: bool) -> None:
-        """The store will not say, or has not answered for long."""
+        """Called if etcd rejected the check (`is_refused`) or did not respond in time."""
 
 
 def is_bridge_name(name: bytes) -> bool:
-    """Whether it has the form of a bridge's number. Other clients of the store may have keys that begin alike."""
+    """Returns True if `name` has the form of a server's number. Other etcd clients may have keys with the same start.
+    """
     return len(name) <= len(str(BRIDGES_MAX)) and name.isdigit()
 
 
 @final
 class GuardedWrite:
-    """One write, or with a `ViewToken` and without operations a question.
+    """A conditional write. With a `ViewToken` and no operations, it only checks its guards.
 
-    `lane` 0 is none: such writes have no order. With `ends_lease` the lease is revoked once the write has taken effect,
-    and the write counts as applied when the keys of the lease are gone: so a session ends whose keys are too many for
-    one transaction. The sink hears of both revisions by their events. `order` is the store's own.
+    Writes with `lane` 0 are unordered. `order` is the submission number, which the store assigns.
+
+    `ends_lease` closes a session that has too many keys for one transaction. That lease is revoked after the write, and
+    the write counts as applied once the lease's keys are deleted. The sink receives both revisions with their events.
     """
 
     __slots__ = ("deletes", "ends_lease", "guards", "is_doubtful", "lane", "order", "puts", "token")
@@ -84,15 +91,15 @@ class GuardedWrite:
         self.is_doubtful = False
 
     def mark_submitted(self, order: int) -> None:
-        """The store has taken it as its `order`th."""
+        """Records this write's position among all writes submitted to the store."""
         self.order = order
 
     def mark_outcome_unknown(self) -> None:
-        """It was sent, and no answer came: it may have taken effect."""
+        """Records that the write was sent without getting a response, so it may have been applied."""
         self.is_doubtful = True
 
     def size(self) -> int:
-        """Bytes in a request, about."""
+        """Returns the approximate number of bytes that this write adds to a request."""
         total = 0
         for key, value, _ in self.puts:
             total += len(key) + len(value) + 32
@@ -111,23 +118,26 @@ class ExternalStoreListener(ABC):
 
     @abstractmethod
     def reachability_changed(self, reason: str) -> None:
-        """etcd has not answered for so long that clients should try other servers. An empty reason means it is back."""
+        """Reports that etcd has been silent for so long that clients should try other servers.
+
+        An empty reason means that etcd responds again.
+        """
 
     @abstractmethod
     def bridges_changed(self, live: frozenset[str]) -> None:
-        """`live` holds the names of all servers of this tree that run now."""
+        """Reports the names of all running servers of this tree, whenever that set changes."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ExternalBackend(Backend):
-    """A store with many writers."""
+    """A store that several servers write to concurrently, using guarded writes."""
 
     __slots__ = ()
 
     @property
     @abstractmethod
     def operations_max(self) -> int:
-        """Keys that one write may touch, and guards that it may have; 15 at least."""
+        """The limit on the keys that one write may change, and on its guards. It is at least 15."""
 
     @abstractmethod
     def subscribe(self, sink: RevisionSink, listener: ExternalStoreListener, prefix: bytes) -> int:
@@ -135,16 +145,18 @@ class ExternalBackend(Backend):
 
     @abstractmethod
     async def claim_name(self) -> int:
-        """A number that no other bridge of this tree has, from 1 to `BRIDGES_MAX`, ours until the end. From then on the
-        listener receives the running servers (`bridges_changed`)."""
+        """Reserves and returns a number from 1 to `BRIDGES_MAX` that no other server of this tree has.
+
+        This server keeps it until it stops. From now on the listener receives `bridges_changed`.
+        """
 
     @abstractmethod
     def submit(self, write: GuardedWrite) -> None:
-        """One write on its way. No key may occur twice in it."""
+        """Submits one write, whose outcome the sink receives later. No key may occur twice in it."""
 
     @abstractmethod
     def reload(self, reason: str) -> None:
-        """The replica may have missed events: the store's whole state is read again, and given to the sink.
+        """Reads all keys again and passes them to the sink, because the replica may have missed events.
 
         Until `state_replaced` the sink receives no revision, no write is sent and no barrier is reached.
         """

@@ -1,8 +1,8 @@
-"""Leases of an external etcd: granted before they are used, renewed together, revoked when there is time.
+"""Grants, renews and revokes the sessions' leases on an external etcd.
 
 Invariants:
-1. Nothing of a lease's lane is sent before the lease is granted.
-2. A lease is renewed at most every `RENEWAL_PAUSE_S`; whoever asks for its time adds that much (`LEASE_SLACK_MS`).
+1. No write of a session is sent before its lease is granted.
+2. A lease is renewed at most every `RENEWAL_PAUSE_S`, so callers add that time to its TTL (`LEASE_SLACK_MS`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,9 @@ RETRY_PAUSE_S: Final = 0.2
 RENEWAL_PAUSE_S: Final = 4.0
 RENEWAL_TIMEOUT_S: Final = 10.0
 RENEWALS_MAX: Final = 500
-"""Leases that are renewed or not as a whole. A follower of etcd asks its leader for each, so thousands take seconds."""
+"""The number of leases in one batch of renewals, which succeeds or is retried as a whole. An etcd follower forwards
+each renewal to its leader, so thousands would take seconds.
+"""
 REVOKES_AT_ONCE: Final = 16
 STOP_TIMEOUT_S: Final = 1.0
 _EXISTS: Final = "etcdserver: lease already exists"
@@ -34,7 +36,7 @@ _EXISTS: Final = "etcdserver: lease already exists"
 
 @final
 class Leases:
-    """`group` outlives every call."""
+    """Runs grants and revocations as tasks of `group`, and renews leases in batches."""
 
     def __init__(self, client: Client, outbox: Outbox, commits: Commits, group: asyncio.TaskGroup) -> None:
         self._client: Final = client
@@ -43,19 +45,19 @@ class Leases:
         self._group: Final = group
         self._renewals: Final = client.renewals()
         self._renewed_s: Final[dict[int, float]] = {}
-        """Those that `renew` passes over, oldest first."""
+        """The time of the last renewal of each recently renewed lease, oldest first. `renew` skips these leases."""
         self._due: Final[dict[int, None]] = {}
         self._has_due: Final = asyncio.Event()
         self._revokes: Final = asyncio.Semaphore(REVOKES_AT_ONCE)
         self._calls: Final[set[asyncio.Task[None]]] = set()
 
     def grant(self, lease_id: int, ttl_s: int) -> None:
-        """Holds the lane of the lease's session until the lease is there (I1)."""
+        """Starts to grant a lease, and holds back its session's writes until that has finished (I1)."""
         self._outbox.hold(lease_id)
         self._begin(self._grant(lease_id, ttl_s), "grant lease")
 
     def revoke(self, lease_id: int) -> None:
-        """If that fails, the lease runs out by itself."""
+        """Starts to revoke a lease. If all attempts fail, the lease expires by itself."""
         self._due.pop(lease_id, None)
         self._begin(self._revoke(lease_id), "revoke lease")
 
@@ -72,7 +74,7 @@ class Leases:
         task.add_done_callback(self._calls.discard)
 
     def renew(self, lease_ids: Sequence[int]) -> None:
-        """Those that were not renewed a moment ago (I2)."""
+        """Schedules the renewal of those leases that were not renewed within `RENEWAL_PAUSE_S` (I2)."""
         now_s = asyncio.get_running_loop().time()
         for lease_id in lease_ids:
             if now_s - self._renewed_s.get(lease_id, 0.0) >= RENEWAL_PAUSE_S:
@@ -81,7 +83,7 @@ class Leases:
             self._has_due.set()
 
     async def serve(self) -> None:
-        """Long-lived: renews what is due."""
+        """Renews the scheduled leases, batch by batch, until it is cancelled."""
         try:
             while True:
                 await self._has_due.wait()
@@ -106,11 +108,14 @@ class Leases:
             await asyncio.sleep(RETRY_PAUSE_S * (1 + random.random()))
             self._has_due.set()
             return
-        # If one is gone, the store deletes its keys, and the watch tells of that.
+        # An expired lease needs no handling here: etcd deletes its keys, and the watch reports that.
         self._note_renewed(due, now_s)
 
     def _note_renewed(self, lease_ids: Iterable[int], now_s: float) -> None:
-        """Also of a lease that could not be granted, or whose session has ended meanwhile: it is forgotten soon."""
+        """Records the time of a renewal, and discards records older than `RENEWAL_PAUSE_S`.
+
+        That also removes leases that were never granted or whose sessions have ended.
+        """
         renewed_s = self._renewed_s
         for lease_id in lease_ids:
             renewed_s.pop(lease_id, None)
@@ -130,7 +135,7 @@ class Leases:
                 break
             except EtcdError as error:
                 if error.text == _EXISTS:
-                    break  # an attempt before this one got through
+                    break  # An earlier attempt succeeded.
                 if attempt + 1 == ATTEMPTS_MAX:
                     _log.warning("lease_not_granted", reason=error.text)
                     self._outbox.drop_lane(lease_id, error.text)

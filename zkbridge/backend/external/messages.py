@@ -1,13 +1,15 @@
-"""A batch of writes as etcd's `TxnRequest`, and what its answer says, by hand: a third of the library's cost. Pure.
+"""Encodes a batch of writes as etcd's `TxnRequest` and decodes the response. Pure.
 
-    one chain       the transaction itself
-    several         one transaction without compares, a nested one for each chain
-    a chain         flat: all links or none; or each link nested in the one before it, which costs etcd a tenth more
+This code replaces the protobuf library, which takes three times as long. The fields are in `proto/etcd/rpc.proto`, and
+each is encoded as its tag, its length as a varint, and its bytes. A chain (see `batches`) is encoded like this:
 
-Message fields: `proto/etcd/rpc.proto`. A field is its tag, the length as a varint, its bytes.
+    one chain         the transaction itself
+    several chains    a transaction without compares that has a nested transaction for each chain
+    a flat chain      all compares and operations of its writes together, so that all or none are applied
+    a nested chain    each write inside the success branch of the previous one, which costs etcd a tenth more
 
-Invariant: a transaction of questions alone still reads something linearizable. etcd takes one without operations as
-serializable and would answer it from a member that lags behind.
+Invariant: a transaction that only checks guards still contains a linearizable read. etcd treats a transaction without
+operations as serializable, so a lagging member could answer it.
 """
 
 from typing import Final, final
@@ -19,7 +21,7 @@ from zkbridge.backend.external.interface import GuardedWrite
 _COMPARE: Final = b"\x0a"
 _SUCCESS: Final = b"\x12"
 _IS_EXACT: Final = b"\x10\x02\x1a"
-"""mod_revision == ..., with the tag of the key. etcd compares an absent key as 0."""
+"""The start of a compare `mod_revision == ...`, up to the tag of its key. etcd compares an absent key as 0."""
 _MOD_REVISION: Final = b"\x30"
 _OP_RANGE: Final = b"\x0a"
 _OP_PUT: Final = b"\x12"
@@ -40,8 +42,10 @@ _HAS_LENGTH: Final = 0x02
 
 @final
 class _Message:
-    """A message that is written from its end to its start: a field's length is known when its tag is written, and no
-    byte is copied until all are there."""
+    """A protobuf message that is built backwards.
+
+    So each field's length is known when its tag is written, and the bytes are copied only once, in `encode`.
+    """
 
     __slots__ = ("parts", "size")
 
@@ -50,12 +54,12 @@ class _Message:
         self.size = 0
 
     def add(self, part: bytes) -> None:
-        """In front of what there is."""
+        """Prepends bytes to the message."""
         self.parts.append(part)
         self.size += len(part)
 
     def begin(self, tag: bytes, end: int) -> None:
-        """What was added since the size was `end` is a field with this tag."""
+        """Makes the bytes added since the size was `end` one field, by prepending this tag and their length."""
         length = encode_varint(self.size - end)
         self.parts.append(length)
         self.parts.append(tag)
@@ -74,7 +78,7 @@ class _Message:
 
 
 def encode_batch(chains: list[Chain], is_flat: bool) -> bytes:
-    """The request; `read_results` understands the answer."""
+    """Returns the serialized `TxnRequest` for these chains. `read_results` decodes the response."""
     message = _Message()
     if len(chains) == 1:
         _add_chain(message, chains[0], is_flat)
@@ -88,7 +92,7 @@ def encode_batch(chains: list[Chain], is_flat: bool) -> bytes:
 
 
 def _add_chain(message: _Message, chain: Chain, is_flat: bool) -> None:
-    """From the last link to the first. Compares may stand between operations: etcd reads each kind by itself."""
+    """Prepends a chain, from its last write to its first. Protobuf allows compares and operations to be interleaved."""
     guards = _new_guards(chain)
     end = message.size
     for index in range(len(chain) - 1, -1, -1):
@@ -131,7 +135,7 @@ def _add_compares(message: _Message, guards: list[tuple[bytes, int]]) -> None:
 
 
 def _new_guards(chain: Chain) -> list[list[tuple[bytes, int]]]:
-    """For each link what no link before it has compared. etcd evaluates all compares on one state."""
+    """Returns each write's guards without those of earlier writes, since etcd evaluates all compares on one state."""
     if len(chain) == 1:
         return [chain[0].guards]
     known: dict[bytes, int] = {}
@@ -147,11 +151,11 @@ def _new_guards(chain: Chain) -> list[list[tuple[bytes, int]]]:
     return guards
 
 
-# The answer
+# Decoding the response
 
 
 def read_results(chains: list[Chain], answer: bytes, is_flat: bool) -> tuple[int, list[int]]:
-    """The transaction's revision, and of each chain how many links took effect. `answer` is a `TxnResponse`."""
+    """Decodes a `TxnResponse` into its revision and, for each chain, the number of writes that were applied."""
     revision = 0
     counts: list[int] = []
     at, end = 0, len(answer)
@@ -161,7 +165,7 @@ def read_results(chains: list[Chain], answer: bytes, is_flat: bool) -> tuple[int
         tag = answer[at]
         number, at = decode_varint(answer, at + 1)
         if tag == _RESPONSES and len(chains) > 1:
-            nested, start = decode_varint(answer, at + 1)  # behind the tag of a nested transaction
+            nested, start = decode_varint(answer, at + 1)  # This skips the tag of the nested transaction.
             counts.append(_applied_count(answer, start, start + nested, len(chains[len(counts)]), is_flat))
         elif tag == _HEADER:
             revision = _revision_of(answer, at, at + number)
@@ -171,8 +175,10 @@ def read_results(chains: list[Chain], answer: bytes, is_flat: bool) -> tuple[int
 
 
 def _applied_count(answer: bytes, at: int, end: int, link_count: int, is_flat: bool) -> int:
-    """How many links of a chain took effect, by the response from `at` to `end`. A nested link is the last operation of
-    the one before it."""
+    """Returns how many writes of a chain were applied, according to the response in `answer[at:end]`.
+
+    A nested write is the last operation of the previous one.
+    """
     has_succeeded = False
     last = 0
     while at < end:
@@ -182,7 +188,7 @@ def _applied_count(answer: bytes, at: int, end: int, link_count: int, is_flat: b
             has_succeeded = number != 0
         elif tag == _RESPONSES:
             if is_flat or link_count == 1:
-                break  # Responses come last, and say no more.
+                break  # The responses come last, and are not needed here.
             last = at
         if tag & _WIRE_TYPE == _HAS_LENGTH:
             at += number

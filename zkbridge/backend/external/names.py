@@ -1,8 +1,11 @@
-"""The names of the bridges on one tree: numbers, each a key under its bridge's own lease.
+"""Gives each server of a tree a unique name, and tracks which servers are running.
+
+A name is a number. It is stored as a key under the server's own lease.
 
 Invariants:
-1. A name is put only where there is none, so no two bridges have the same one.
-2. A bridge whose lease has ended (it was cut off for longer) takes its name back before anybody else, or it ends.
+1. A name's key is put only if it does not exist, so no two servers have the same name.
+2. A server whose lease has expired, for example during a partition, reclaims its name. It stops if another has taken
+   it.
 """
 
 from __future__ import annotations
@@ -23,14 +26,14 @@ from zkbridge.backend.interface import BackendError
 _log = structlog.get_logger()
 
 BRIDGE_LEASE_S: Final = 10
-"""How long after a bridge's end the others begin to count for its sessions."""
+"""The TTL of a server's name. This long after a server dies, the others begin to time out its sessions."""
 LOOK_PAUSE_S: Final = 2.0
 TIMEOUT_S: Final = 3.0
 _KIND: Final = b"b"
 
 
 async def read_live_bridges(client: Client, prefix: bytes, timeout_s: float) -> frozenset[str]:
-    """The names of the bridges that serve the tree below the prefix. Raises EtcdError."""
+    """Returns the names of the running servers of the tree under `prefix`. Raises EtcdError."""
     stem = prefix + _KIND
     answer = await client.get(stem + b"0", range_end=prefix_end(stem + b"9"), keys_only=True, timeout_s=timeout_s)
     names = (pair.key[len(stem) :] for pair in answer.kvs)
@@ -39,7 +42,7 @@ async def read_live_bridges(client: Client, prefix: bytes, timeout_s: float) -> 
 
 @final
 class Names:
-    """This bridge's name, and who else lives."""
+    """Claims and renews this server's name, and reports the running servers to the listener."""
 
     def __init__(self, client: Client, prefix: bytes, listener: ExternalStoreListener) -> None:
         self._client: Final = client
@@ -52,25 +55,25 @@ class Names:
         self._live: frozenset[str] = frozenset()
 
     async def claim(self) -> int:
-        """Raises BackendError if all are taken; otherwise goes on until etcd answers."""
+        """Claims a free name, and retries until etcd responds. Raises BackendError if all names are taken."""
         while True:
             try:
                 taken = {int(name) for name in await self._look()}
                 free = sorted(set(range(1, BRIDGES_MAX + 1)) - taken)
                 if not free:
                     raise BackendError(f"{BRIDGES_MAX} bridges serve this tree already, and none more can")
-                # Not the least: one that was cut off shall find its name free when it comes back.
+                # A random choice makes it likely that a partitioned server finds its name free when it reconnects.
                 self._name = random.choice(free)
                 if await self._put_name():
                     self._tell(frozenset((*await self._look(), str(self._name))))
                     return self._name
             except EtcdError as error:
                 _log.warning("bridge_name_not_claimed", reason=error.text)
-                self._lease_id = 0  # A name may be on it, and shall go with it.
+                self._lease_id = 0  # The old lease may hold a name, which must expire with it.
             await asyncio.sleep(random.random())
 
     async def serve(self) -> None:
-        """Long-lived, once there is a name: keeps it, and looks who else lives."""
+        """Renews the claimed name and polls for the running servers, until this server leaves."""
         try:
             while True:
                 await asyncio.sleep(LOOK_PAUSE_S)
@@ -94,7 +97,10 @@ class Names:
             self._renewals.close()
 
     async def _put_name(self) -> bool:
-        """False if another bridge has it (I1). An attempt before this one may have got through: its lease tells."""
+        """Puts the name's key, and returns False if another server has it (I1).
+
+        If the key exists, its lease shows whether an earlier attempt of this server put it.
+        """
         if not self._lease_id:
             self._lease_id = (await self._client.lease_grant(BRIDGE_LEASE_S, timeout_s=TIMEOUT_S)).ID
         key = self._prefix + _KIND + str(self._name).encode()
@@ -114,7 +120,7 @@ class Names:
             self._listener.bridges_changed(live)
 
     async def leave(self) -> None:
-        """The others need not wait for the lease to end."""
+        """Releases the name at once, so that the other servers need not wait for its lease to expire."""
         self._is_leaving = True
         if self._lease_id:
             try:

@@ -1,18 +1,19 @@
-"""The writes that wait for etcd, those that are with it, and what becomes of them. Pure: `commits` sends.
+"""Tracks each write to etcd from its submission to its outcome. Pure: `commits` does the sending.
 
-    submit -> waiting --take--> with etcd --answered--> applied: told with its revision
-                 ^                                      lost: refused, with all behind it in its lane
-                 hold, release: lanes that rest        --failed--> dropped
+    submit -> waiting --take--> in flight --answered--> applied: delivered with its revision
+                 ^                                      lost a race: refused, with the later writes of its lane
+                 hold, release: pause a lane  --failed--> dropped
 
 Invariants:
-1. A lane has one transaction with etcd at a time.
-2. A lane whose write has lost a race rests until that write and all behind it were refused, which is when the sink has
-   heard of what they lost to.
-3. A write that was sent and not answered is doubtful. If it is sent again and takes effect, all is well. If it loses,
-   its first attempt may have been the winner: nobody knows, and it is dropped as undecided.
-4. Nothing of a lane is sent behind a write that was dropped as undecided: what a client wrote later must not be there
-   without what it wrote before. It is refused, and planned again for whoever is still connected.
-5. Nothing is sent during a reload: a write that the reloaded state already contains cannot be answered.
+1. A lane has at most one transaction in flight.
+2. After a write loses a race, its lane is paused until the sink has received the conflicting revision. Then that write
+   and all later ones of the lane are refused.
+3. A write that got no response is doubtful, and is sent again. If the retry is applied, the write has succeeded. If the
+   retry loses, it may have lost to the first attempt, so the write is dropped with an unknown outcome.
+4. The writes that wait behind one with an unknown outcome are not sent, because a client's later write must not be
+   applied without its earlier one. They are refused, and planned again if the client is still connected.
+5. Nothing is sent during a reload, because no reply can be computed for a write that the reloaded state already
+   contains.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -26,7 +27,7 @@ from zkbridge.backend.interface import RevisionSink, WriteToken
 
 @final
 class _Lost(RevisionWaiter):
-    """Writes that lost a race, until the sink has heard of what they lost to."""
+    """Refuses the writes that lost a race, once the sink has received the conflicting revision."""
 
     __slots__ = ("_outbox", "_writes")
 
@@ -40,7 +41,7 @@ class _Lost(RevisionWaiter):
 
 @final
 class _Ended(RevisionWaiter):
-    """A write whose lease is gone, until the sink has heard what went with it."""
+    """Reports a session's close as applied, once the sink has received the deletion of its lease's keys."""
 
     __slots__ = ("_sink", "_token")
 
@@ -54,7 +55,10 @@ class _Ended(RevisionWaiter):
 
 @final
 class Outbox:
-    """`problems`: what the log should hear of; the shell takes them. `reload` is `ExternalBackend.reload`."""
+    """Queues writes, hands them out as transactions and reports their outcomes to the sink.
+
+    `problems` collects errors that the caller must log. `reload` is `ExternalBackend.reload`.
+    """
 
     def __init__(self, sink: RevisionSink, arrivals: Arrivals, limits: Limits, reload: Callable[[str], None]) -> None:
         self._sink: Final = sink
@@ -66,26 +70,29 @@ class Outbox:
         self._order = 0
         self.problems: list[str] = []
 
-    # In
+    # Submitting
 
     def submit(self, write: GuardedWrite) -> None:
-        """It waits for the next transaction."""
+        """Queues a write for the next transaction."""
         self._order += 1
         write.mark_submitted(self._order)
         self._waiting.append(write)
 
     def hold(self, lane: int) -> None:
-        """Nothing of the lane is sent until `release`."""
+        """Pauses a lane, so that none of its writes is sent until `release`."""
         self._busy.add(lane)
 
     def release(self, lane: int) -> None:
-        """The lane goes on."""
+        """Resumes a lane that `hold` has paused."""
         self._busy.discard(lane)
 
-    # Out, and what comes of it
+    # Sending, and outcomes
 
     def take(self) -> list[Chain]:
-        """The next transaction; empty if nothing can go now. Each chain ends in `answered` or `failed`."""
+        """Returns the chains of the next transaction, or an empty list if nothing can be sent now.
+
+        The caller must later pass each chain to `answered` or `failed`.
+        """
         if not self._arrivals.has_history:
             return []  # I5
         chains, self._waiting = take_batch(self._waiting, self._busy, self._limits)
@@ -101,13 +108,16 @@ class Outbox:
         return chains
 
     def unanswered(self, chains: list[Chain]) -> None:
-        """They were sent, and will be again."""
+        """Marks the writes of a transaction that got no response as doubtful. The caller may send them again (I3)."""
         for chain in chains:
             for write in chain:
                 write.mark_outcome_unknown()
 
     def answered(self, chains: list[Chain], counts: Sequence[int], revision: int) -> Chain:
-        """At this revision so many of each chain took effect. Returns those whose lease has to be ended now."""
+        """Processes etcd's response, in which `counts` is the number of applied writes of each chain.
+
+        Returns the applied writes whose leases the caller must now revoke.
+        """
         applied: Chain = []
         for chain, count in zip(chains, counts, strict=True):
             applied += chain[:count]
@@ -115,7 +125,7 @@ class Outbox:
                 self._busy.discard(chain[0].lane)
             else:
                 self._lose(chain[count:], revision)
-        # As they were submitted: who writes what an older one has read comes behind it.
+        # Submission order matters, because a write may change a key that an older write has read.
         applied.sort(key=_order_of)
         ending: Chain = []
         tokens: list[WriteToken] = []
@@ -137,18 +147,25 @@ class Outbox:
         return ending
 
     def overtaken(self, tokens: Sequence[WriteToken]) -> None:
-        """They took effect, but the sink was given the state after it, and what they answer can't be told any more."""
+        """Drops writes that were applied, but whose replies cannot be computed because the replica is already past
+        them.
+        """
         for token in tokens:
             self._sink.write_dropped(token, "the tree was read anew", is_decided=False)
 
     def lease_ended(self, write: GuardedWrite, revision: int) -> None:
-        """Its keys went with this revision."""
+        """Records that the revocation of the write's lease made this revision. The write is complete once the sink has
+        it.
+        """
         self._arrivals.wait(revision, _Ended(self._sink, write.token))
         self._arrivals.deliver()
 
     def failed(self, chain: Chain, reason: str, is_refused: bool) -> None:
-        """etcd will not take it (`is_refused`), or does not answer. The latter counts as undecided though it may never
-        have been sent, since what its client wrote next would take effect as soon as etcd is back (I4)."""
+        """Drops a chain that etcd rejected (`is_refused`) or did not respond to.
+
+        Without a response the outcome counts as unknown, even if the chain was never sent. Otherwise the client's next
+        write would be applied without this one as soon as etcd recovers (I4).
+        """
         self._busy.discard(chain[0].lane)
         if chain[0].is_doubtful or not is_refused:
             self._drop_undecided(chain, reason)
@@ -159,16 +176,18 @@ class Outbox:
         self._arrivals.deliver()
 
     def drop_lane(self, lane: int, reason: str) -> None:
-        """What waits in the lane is never sent."""
+        """Drops all waiting writes of one lane without sending them."""
         self._drop(self._take_waiting(lane), reason, is_decided=True)
 
     def drop_all(self, reason: str) -> None:
-        """Nothing that waits is ever sent."""
+        """Drops all waiting writes without sending them."""
         dropped, self._waiting = self._waiting, []
         self._drop(dropped, reason, is_decided=True)
 
     def refuse(self, lost: Chain, revision: int) -> None:
-        """The sink knows what they lost to."""
+        """Refuses a write that lost a race and the later writes of its lane. The sink already has the conflicting
+        change.
+        """
         lane = lost[0].lane
         if lane:  # I2
             lost += self._take_waiting(lane)
@@ -181,19 +200,22 @@ class Outbox:
             self._sink.write_refused(token, REFUSED_RACE, revision)
 
     def _refuse_behind(self, writes: Chain, revision: int) -> None:
-        """The last first: when the first is planned again, those behind it can follow at once. Questions have no lane,
-        so none is among them."""
+        """Refuses the writes that follow a failed one, in reverse order.
+
+        So when the first is planned again, the others can follow at once. A `ViewToken` has no lane and is never among
+        them.
+        """
         for write in reversed(writes):
             self._sink.write_refused(write.token, REFUSED_BEHIND, revision)
 
     def _take_waiting(self, lane: int) -> Chain:
-        """What waits in the lane, and does not any more."""
+        """Removes and returns the waiting writes of one lane."""
         taken = [write for write in self._waiting if write.lane == lane]
         self._waiting = [write for write in self._waiting if write.lane != lane]
         return taken
 
     def _lose(self, lost: Chain, revision: int) -> None:
-        """The first has lost a race, the others were written behind it."""
+        """Handles the rest of a chain whose first write has lost a race."""
         first = lost[0]
         if isinstance(first.token, ViewToken):
             self._arrivals.wait(revision, _Lost(self, lost))
@@ -205,7 +227,7 @@ class Outbox:
             self._arrivals.wait(revision, _Lost(self, lost))
 
     def _drop_undecided(self, writes: Chain, reason: str) -> None:
-        """Nobody knows their fate, and nothing follows them."""
+        """Drops writes whose outcome is unknown, and refuses the writes that wait behind them in their lane."""
         self._drop(writes, reason, is_decided=False)
         lane = writes[0].lane
         if lane:  # I4
@@ -220,7 +242,7 @@ class Outbox:
 
 
 def _keys_of(write: GuardedWrite) -> Iterable[bytes]:
-    """Whose revision has to wait until it is known whether it is ours."""
+    """Returns the keys whose watch events must be held back until this write is decided."""
     if write.ends_lease:
         return ()
     return [key for key, _, _ in write.puts] + write.deletes

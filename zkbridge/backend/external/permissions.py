@@ -1,4 +1,4 @@
-"""A role with just what a bridge needs: to read and write below its prefix. Leases ask for no permission in etcd."""
+"""Creates an etcd user and role that may read and write only below the tree's prefix. Leases need no permission."""
 
 from collections.abc import Sequence
 
@@ -18,7 +18,10 @@ async def set_up_user(
     user: str,
     password: str,
 ) -> list[str]:
-    """Makes role and user, both under the user's name; can be repeated. Returns what it did. Raises BackendError."""
+    """Creates or updates a user and a role of the same name, and returns one message for each step.
+
+    It is safe to repeat. Raises BackendError.
+    """
     try:
         return await _set_up(endpoints, admin, certificates, prefix, user, password)
     except EtcdError as error:

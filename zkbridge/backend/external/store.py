@@ -1,16 +1,14 @@
-"""A real etcd cluster as the bridge's store. Read this first.
+"""Implements `ExternalBackend` on an etcd cluster.
 
-    submit -> commits -> one transaction -> answer  \\
-                                                      arrivals -> the sink, in order
-    one watch on the prefix -> whole revisions      /
+    submit -> commits -> transaction -> response ---+
+                                                    +--> arrivals -> the sink, in order
+    revision_watch -> complete revisions -----------+
 
-Start: `wait_writable` asks for the revision until a quorum answers; `subscribe` and `load` begin there; the watch goes
-on behind it. `serve` is the life of all tasks.
+At startup `wait_writable` reads the revision until a quorum responds. `subscribe` and `load` use that revision, and the
+watch starts at the next one. `serve` owns all tasks.
 
-Invariants:
-1. The cluster's revision never goes back. If it does, somebody has restored a backup under the bridge, whose clients
-   have seen what is no more: `serve` raises BackendError.
-2. Whoever waits for a revision that the prefix has no part in gets it by a notification of progress.
+Invariant: the cluster's revision never decreases. If it does, a backup was restored, and clients may have seen changes
+that no longer exist. `serve` then raises BackendError.
 """
 
 from __future__ import annotations
@@ -40,23 +38,28 @@ from zkbridge.backend.interface import BackendError, BarrierToken, RevisionGone,
 _log = structlog.get_logger()
 
 KEEPALIVE_S: Final = (6.0, 2.0)
-"""Time between pings and the wait for an answer. etcd sends clients away that ping more often than every 5 s. A member
-that is cut off has to be given up before `UNREACHABLE_AFTER_S`, since another one may answer."""
+"""The interval between pings, and the timeout of each.
+
+etcd disconnects clients that ping more often than every 5 s. A partitioned member must be abandoned before
+`UNREACHABLE_AFTER_S`, since another member may respond.
+"""
 ATTEMPT_TIMEOUT_S: Final = 3.0
 CONTACT_INTERVAL_S: Final = 1.0
 UNREACHABLE_AFTER_S: Final = 10.0
-"""As long as ZooKeeper's followers wait for a leader (syncLimit), their clients read what they know; no longer."""
+"""How long clients may still read the replica after the last contact with etcd. ZooKeeper's followers wait equally long
+for their leader (syncLimit).
+"""
 RETRY_PAUSE_S: Final = 0.2
 PROGRESS_PATIENCE_S: Final = 0.002
-"""A revision that is ours comes by itself within this time, as a rule."""
+"""The delay before progress is requested. A revision with events normally arrives on the watch within this time."""
 PROGRESS_PAUSE_S: Final = 0.01
 WATCH_PATIENCE_S: Final = 3.0
-"""A member that shows nothing new for so long, while others have it, lags behind: its disk hangs, say."""
+"""How long the watch may lag without advancing before it moves to another member. This one's disk may hang."""
 PAGE_BYTES: Final = 4 << 20
-"""About how much one page of the tree may weigh; pages become shorter or longer by that."""
+"""The target size of one page of the tree. The number of keys in a page adapts to it."""
 PAGE_LEAST: Final = 16
 PROGRESS_LINE_S: Final = 2.0
-"""A long load says how far it is."""
+"""The interval between the log lines that report the progress of a long load."""
 PAGE_TIMEOUT_S: Final = 30.0
 PAGE_KEYS: Final = 10_000
 HINT_OUT_OF_STEP: Final = (
@@ -85,7 +88,7 @@ class _Barriers(RevisionWaiter):
 
 @final
 class _Watched(SeenEvents):
-    """Events in etcd's own message."""
+    """The watch's events for one revision, still as etcd's protobuf messages."""
 
     __slots__ = ("_events",)
 
@@ -101,7 +104,10 @@ class _Watched(SeenEvents):
 
 @final
 class EtcdBackend(ExternalBackend):
-    """`prefix`: where the tree lies; more than one tree can. `endpoints`: the check of the client's connections."""
+    """The store on an external etcd cluster, which can hold several trees under different prefixes.
+
+    `endpoints` is the check that `client` runs on each new connection.
+    """
 
     def __init__(self, client: Client, prefix: bytes, limits: Limits, endpoints: Endpoints | None = None) -> None:
         self._client: Final = client
@@ -120,7 +126,7 @@ class EtcdBackend(ExternalBackend):
         self._read_error: EtcdError | None = None
         self._away_reason = ""
         self._heard_s = 0.0
-        """When a quorum last showed that it is there."""
+        """The time of the last read or watch response, each of which shows that etcd has a quorum."""
         self._barriers: list[BarrierToken] = []
         self._is_asking = False
         self._watch: Watch | None = None
@@ -134,7 +140,7 @@ class EtcdBackend(ExternalBackend):
         self._leases: Leases
         self._names: Names
 
-    # Life
+    # Lifecycle
 
     async def serve(self) -> None:
         try:
@@ -150,8 +156,11 @@ class EtcdBackend(ExternalBackend):
             await self._client.close()
 
     async def wait_writable(self) -> None:
-        """Returns once a read has succeeded. The reads go on if the caller gives up, so each one runs to its own
-        timeout and then leaves the member that did not answer."""
+        """Returns once a read has succeeded.
+
+        The reads continue if the caller is cancelled. So each one runs to its own timeout, and then leaves the member
+        that did not respond.
+        """
         await self._is_serving.wait()
         assert self._group is not None
         if self._reaching is None:
@@ -160,7 +169,7 @@ class EtcdBackend(ExternalBackend):
         await self._is_reached.wait()
 
     async def _reach(self) -> None:
-        """Raises BackendError if every endpoint is unsupported."""
+        """Retries a read until it succeeds. Raises BackendError if every endpoint is unsupported."""
         while True:
             try:
                 await self._ask_revision()
@@ -201,7 +210,7 @@ class EtcdBackend(ExternalBackend):
         return revision
 
     async def load(self, prefix: bytes, revision: int, page: int) -> AsyncIterator[list[StoreEvent]]:
-        """Pages of one revision, as long as `PAGE_BYTES` allows and no longer than `page` keys."""
+        """Yields the keys at one revision, in pages of about `PAGE_BYTES` and at most `page` keys."""
         key, end = prefix, prefix_end(prefix)
         limit = PAGE_LEAST
         count = 0
@@ -256,7 +265,7 @@ class EtcdBackend(ExternalBackend):
     # Barriers
 
     def request_barrier(self, token: BarrierToken) -> None:
-        """Those that come while one is asked for share the next."""
+        """Queues a barrier. All barriers that arrive while a read is in flight share the next read."""
         self._barriers.append(token)
         if not self._is_asking:
             assert self._group is not None
@@ -282,7 +291,7 @@ class EtcdBackend(ExternalBackend):
         while True:
             await asyncio.sleep(CONTACT_INTERVAL_S)
             limit_s = ATTEMPT_TIMEOUT_S
-            if not self._away_reason:  # Nobody waits for an answer beyond the time for which clients are served.
+            if not self._away_reason:  # The read must not outlast the time for which clients are still served.
                 limit_s = min(limit_s, max(self._heard_s + UNREACHABLE_AFTER_S - loop.time(), CONTACT_INTERVAL_S))
             try:
                 self._keep_up_with(await self._ask_revision(limit_s))
@@ -297,16 +306,19 @@ class EtcdBackend(ExternalBackend):
                     self._listener.reachability_changed(self._away_reason)
 
     def _keep_up_with(self, revision: int) -> None:
-        """A client that comes from another bridge may have seen a revision in which the prefix has no part. It is sent
-        away until the sink has heard of that one, too."""
+        """Advances the sink to etcd's current revision, even if only keys outside the prefix have changed.
+
+        A client from another server may have seen that revision, and this server refuses it until the sink has it too.
+        """
         if revision > self._arrivals.delivered and not self._arrivals.missing:
             self._arrivals.wait(revision, _Barriers([]))
             self._look_behind()
 
     async def _ask_revision(self, timeout_s: float = ATTEMPT_TIMEOUT_S) -> int:
-        """The revision that a quorum stands behind. Raises EtcdError."""
+        """Returns etcd's revision from a linearizable read. Raises EtcdError, or BackendError for a replaced cluster.
+        """
         key = self._prefix + _CHECK_KEY
-        # What the watch tells while the answer is under way may be later than the answer.
+        # Take the bound before the read, since the watch may overtake the response.
         known = max(self._revision, self._arrivals.delivered if self._tasks else 0)
         answer = await self._client.get(key, count_only=True, timeout_s=timeout_s)
         header = answer.header
@@ -335,8 +347,11 @@ class EtcdBackend(ExternalBackend):
                 self._watch_scope.reschedule(0)
 
     async def _serve_watch(self) -> None:
-        """Long-lived. The client goes on behind a broken connection where it was, unless that is compacted. Where etcd
-        refuses (the password has changed, say), reads fail too: clients are sent away until it is mended."""
+        """Runs the watch, and reloads the tree whenever its history is lost.
+
+        After a broken connection the client resumes the watch, unless its revision was compacted. If etcd refuses the
+        watch, for example after a password change, reads fail too, and clients are refused until that is fixed.
+        """
         while True:
             if not self._arrivals.has_history:
                 await self._read_anew()
@@ -349,7 +364,7 @@ class EtcdBackend(ExternalBackend):
                 await asyncio.sleep(CONTACT_INTERVAL_S)
 
     async def _watch_until_reload(self) -> None:
-        """`reload` interrupts the watch by letting its scope expire."""
+        """Runs the watch until `reload` interrupts it by expiring its timeout scope."""
         if not self._arrivals.has_history:
             return
         try:
@@ -360,7 +375,7 @@ class EtcdBackend(ExternalBackend):
             self._watch = self._watch_scope = None
 
     async def _read_anew(self) -> None:
-        """The whole tree at one revision, in the place of a history that is gone."""
+        """Reads the whole tree at the current revision and passes it to the sink, instead of the missed revisions."""
         while True:
             try:
                 revision = await self._ask_revision()
@@ -398,11 +413,11 @@ class EtcdBackend(ExternalBackend):
                 elif response.events[-1].kv.mod_revision > self._arrivals.delivered:
                     self._see(response.events)
                 else:
-                    continue  # These are our own writes: the sink heard of them when etcd answered.
+                    continue  # The sink already received these writes of this server with etcd's responses.
                 self._tell()
 
     def _see(self, events: Sequence[Event]) -> None:
-        """Whole revisions, as a rule a single one."""
+        """Splits the events of one watch response by revision and queues them. Usually there is only one revision."""
         start = 0
         revision = events[0].kv.mod_revision
         if revision != events[-1].kv.mod_revision:
@@ -417,12 +432,12 @@ class EtcdBackend(ExternalBackend):
         self._look_behind()
 
     def _look_behind(self) -> None:
-        """Whoever waits for a revision that the watch has not shown may wait for one beside the prefix (I2)."""
+        """Requests a progress notification if a waiter needs a revision that may have no events under the prefix."""
         if self._arrivals.missing:
             self._is_progress_wanted.set()
 
     async def _serve_progress(self) -> None:
-        """Long-lived: asks the watch how far it is while somebody waits for a revision that it has not shown (I2)."""
+        """Sends progress requests for as long as a waiter needs a revision that the watch has not reported."""
         while True:
             await self._is_progress_wanted.wait()
             self._is_progress_wanted.clear()
@@ -455,8 +470,11 @@ def connect_external(
     prefix: bytes,
     limits: Limits,
 ) -> EtcdBackend:
-    """A store that nothing was asked of yet. `certificates`: files of the authority, ours and its key; None: no TLS.
-    Raises BackendError over files that can't be read."""
+    """Returns the store for an external etcd. It connects on first use.
+
+    `certificates` names the CA, certificate and key files, or is None without TLS. Raises BackendError if they are
+    unreadable.
+    """
     check = BridgeEndpoints(endpoints, prefix + _CHECK_KEY)
     client = connect_checked(endpoints, (user, password), certificates, check, keepalive_s=KEEPALIVE_S)
     return EtcdBackend(client, prefix, limits, check)

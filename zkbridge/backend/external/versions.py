@@ -1,6 +1,6 @@
-"""Which releases of etcd can keep a bridge's replica right. Pure.
+"""Decides which etcd releases have a watch that is reliable enough for the external mode. Pure.
 
-The replica is fed by one watch, and `sync` trusts that watch's progress notifications. Source: etcd's changelogs.
+One watch feeds the replica, and `sync` relies on its progress notifications. The fixes, from etcd's changelogs:
 
     3.4.25, 3.5.8            a requested progress notification no longer overtakes events
     3.4.31, 3.5.13           a watch without events gets progress notifications; no events are lost after a compaction
@@ -12,14 +12,14 @@ from typing import Final
 
 _VERSION: Final = re.compile(r"v?(\d{1,9})\.(\d{1,9})\.(\d{1,9})(-[^+\s]+)?(\+\S+)?")
 _MINIMUM: Final = {(3, 4): "3.4.31", (3, 5): "3.5.13", (3, 6): "3.6.0-rc.0"}
-"""Builds that call themselves 3.6.0-alpha.0 or 3.6.0-pre may be older than the fixes."""
+"""The oldest supported version of each release line. Builds named 3.6.0-alpha.0 or 3.6.0-pre may lack the fixes."""
 _RECOMMENDED: Final = {(3, 4): "3.4.38", (3, 5): "3.5.22", (3, 6): "3.6.2"}
 _OLDEST_LINE: Final = min(_MINIMUM)
 _EARLY, _CANDIDATE, _RELEASE = range(3)
 
 
 def refusal_of(version: str) -> str:
-    """Why a server of this version must not be used; empty if it may be."""
+    """Returns why an etcd server of this version must not be used, or an empty string if it is supported."""
     order = _order_of(version)
     if order is None:
         return f"it reports the version {version[:40]!r}, which is not one of etcd; the minimum is 3.4.31 or 3.5.13"
@@ -33,7 +33,7 @@ def refusal_of(version: str) -> str:
 
 
 def warning_of(version: str) -> str:
-    """What is known to be wrong with a version that may be used; empty if nothing is."""
+    """Returns a warning if a supported etcd version has a known watch bug, or else an empty string."""
     order = _order_of(version)
     if order is None or not _is_below(order, recommended := _RECOMMENDED.get(order[:2])):
         return ""
@@ -49,7 +49,7 @@ def _is_below(order: tuple[int, int, int, int], bound: str | None) -> bool:
 
 
 def _order_of(version: str) -> tuple[int, int, int, int] | None:
-    """A pre-release comes before its release, as in semantic versioning."""
+    """Returns a sort key for a version, or None if it is malformed. A pre-release sorts before its release."""
     found = _VERSION.fullmatch(version)
     if found is None:
         return None

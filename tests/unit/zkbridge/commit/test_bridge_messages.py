@@ -1,4 +1,4 @@
-"""Requests of several clients, one behind the other."""
+"""Decoding of consecutive forwarded requests from several clients."""
 
 from zkbridge import opcodes
 from zkbridge.commit.bridge_messages import WriteRequest, decode_messages, encode_write
@@ -9,7 +9,7 @@ HERE = ("ip", "::1")
 
 
 def test_each_request_has_the_ids_of_its_own_client() -> None:
-    """Those of the request before serve again only if they are the same to the last byte."""
+    """The previous request's credentials are reused only if their bytes are identical."""
     clients = [
         Credentials((HERE,)),
         Credentials((HERE,)),

@@ -1,4 +1,4 @@
-"""What bridges read of each other's decisions."""
+"""Encoding and decoding of the notes that describe the writer's transactions."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What the optimistic committer lets go, what waits for what, and what each write takes for granted."""
+"""The external committer's guards, and which plans it submits at once or delays."""
 
 from tests.simulation.external.store import SharedStore, StepBackend
 from zkbridge import opcodes
@@ -23,7 +23,7 @@ OPEN = [ACL(31, Id("world", "anyone"))]
 
 
 class Write(PendingWrite):
-    """Writes down what it is told."""
+    """Records the notifications that it receives."""
 
     def __init__(self, told: list[str], name: str) -> None:
         self._told = told
@@ -43,7 +43,7 @@ class Write(PendingWrite):
 
 
 class Recorder(StepBackend):
-    """Only writes down what it gets."""
+    """A backend that only records the submitted writes."""
 
     def __init__(self) -> None:
         super().__init__(SharedStore())
@@ -57,7 +57,7 @@ class Recorder(StepBackend):
 
 
 class Submitted:
-    """A committer, and what it has let go."""
+    """A committer together with the writes that it has submitted."""
 
     def __init__(self) -> None:
         self.replica = Replica()
@@ -121,13 +121,13 @@ def test_siblings_go_one_after_the_other_and_strangers_at_once() -> None:
         store.create(path)
     assert len(store.writes) == count + 2
     store.apply(first)
-    # Nobody has taken the key again, so all who waited may try.
+    # No new plan writes the key, so all waiting requests are planned again.
     assert store.told == ["/a/1 applied", "/a/2 refused", "/a/2 again", "/a/3 refused", "/a/3 again"]
 
 
 def test_those_who_wait_for_a_key_keep_their_turn_whoever_takes_it_before_them() -> None:
     class Eager(Write):
-        """Creates anew as soon as it may."""
+        """Submits its create again as soon as it may."""
 
         def plan_again(self) -> None:
             create(self._name)

@@ -15,7 +15,7 @@ SESSION_KEY = b"/zk/s1"
 
 
 class Write(PendingWrite):
-    """Writes down what it is told."""
+    """Records the notifications that it receives."""
 
     def __init__(self, committer: OrderedCommitter, told: list[str]) -> None:
         self._committer = committer
@@ -36,7 +36,7 @@ class Write(PendingWrite):
 
 
 class Writer(RevisionSink):
-    """Tells the committer what the store decides; `told` is what the writes hear of it."""
+    """Passes the store's outcomes to the committer. `calls` lists the notifications that the writes receive."""
 
     def __init__(self) -> None:
         self.backend = MemoryBackend(is_automatic=False)
@@ -120,7 +120,7 @@ def test_a_plan_of_a_gone_session_takes_all_behind_it_along_and_they_go_through_
     assert not writer.committer.can_submit  # behind is still in flight and shows on the overlay
     writer.backend.apply_all()
     assert writer.applied == [before]
-    # Both know that it came to nothing before the first one plans again.
+    # Both writes are refused before the first is planned again.
     assert writer.told == [f"{orphan.seq} refused", f"{behind.seq} refused", "plan again", "plan again"]
     again = writer.submit()
     writer.backend.apply_all()
@@ -155,7 +155,7 @@ def test_after_a_drop_nothing_is_submitted_until_all_in_flight_are_decided(write
 def test_a_writer_goes_on_after_some_plans_were_refused_and_others_dropped(
     writer: Writer, is_dropped_first: bool
 ) -> None:
-    """A member that is deposed refuses what it has not sent; what became of the rest a snapshot may hide."""
+    """A deposed member refuses the writes that it has not sent, and a snapshot may hide the outcomes of the others."""
     first, second = writer.submit(), writer.submit()
     dropped, refused = (first, second) if is_dropped_first else (second, first)
     for plan in (first, second):

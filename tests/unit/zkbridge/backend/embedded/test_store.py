@@ -1,4 +1,4 @@
-"""The bridge's contract with its store, kept by the embedded one: order, fences, sessions, loading, barriers."""
+"""The embedded store keeps the backend's contract on order, fences, sessions, loading and barriers."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -53,7 +53,7 @@ class Barrier(BarrierToken):
 
 
 class Sink(RevisionSink):
-    """Writes down what it is told, as short tuples."""
+    """Records the store's notifications as short tuples."""
 
     def __init__(self) -> None:
         self.told: Final[list[tuple[object, ...]]] = []
@@ -104,7 +104,7 @@ class StoreListener(FencedStoreListener):
 
 @asynccontextmanager
 async def writer(data_dir: Path) -> AsyncIterator[tuple[EmbeddedBackend, Sink, Fence]]:
-    """A backend whose fence was put as revision 2."""
+    """Yields a running backend whose fence was put at revision 2."""
     backend = EmbeddedBackend(Member.open(quick_config(data_dir)))
     sink = Sink()
     async with asyncio.TaskGroup() as group:

@@ -1,11 +1,11 @@
-"""The watch and the answers as one story."""
+"""Watch events and transaction responses are merged into one sequence of revisions."""
 
 from zkbridge.backend.external.arrivals import Arrivals, EventList, RevisionWaiter
 from zkbridge.backend.interface import RevisionSink, StoreEvent, WriteToken
 
 
 class Listener(RevisionSink):
-    """Writes down what it hears."""
+    """Records the revisions that it receives."""
 
     def __init__(self) -> None:
         self.told: list[str] = []
@@ -28,7 +28,7 @@ class Listener(RevisionSink):
 
 
 class Waiter(RevisionWaiter):
-    """Writes down that its time has come."""
+    """Records when it is notified."""
 
     def __init__(self, told: list[str], name: str) -> None:
         self._told = told

@@ -18,7 +18,7 @@ LIMIT_S = 60
 
 
 def logged_by_a_read(folder: Path, http_urls: tuple[str, ...] = ()) -> dict[str, dict[str, str]]:
-    """The log's lines by their event."""
+    """Reads one key from a new server, and returns the log lines by event name."""
     url = f"http://127.0.0.1:{free_port()}"
 
     async def story() -> None:
@@ -34,7 +34,7 @@ def logged_by_a_read(folder: Path, http_urls: tuple[str, ...] = ()) -> dict[str,
 
 @pytest.fixture
 def status_for_root_only(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As etcd 3.6.4 answers another user."""
+    """Denies the Status call, as etcd 3.6.4 does for users other than root."""
 
     async def status(*_: object) -> bytes:
         raise PermissionDenied

@@ -1,4 +1,4 @@
-"""Leases of a remote store, on a stream that does not last."""
+"""Leases on an external etcd whose keepalive streams end early or whose quota is exhausted."""
 
 import asyncio
 from collections.abc import Mapping
@@ -13,7 +13,7 @@ LEASES = 3 * RENEWALS_MAX
 
 
 class Renewals(Stream):
-    """Ends after so many leases."""
+    """A keepalive stream that ends after a fixed number of renewals."""
 
     def __init__(self, etcd: "EtcdWithLeases") -> None:
         self._etcd = etcd
@@ -59,7 +59,7 @@ class EtcdWithoutRoom(Etcd):
 
 
 def test_leases_that_were_never_granted_are_forgotten() -> None:
-    """While etcd has no room, every client tries to open a session about once a second."""
+    """While etcd is at its quota, every client tries to open a session about once a second."""
 
     async def story() -> None:
         async with bridge_on(EtcdWithoutRoom(), Fates()) as store:

@@ -1,4 +1,4 @@
-"""What etcd's own messages read out of our bytes."""
+"""The encoder and decoder of transactions agree with etcd's protobuf classes."""
 
 from etcdcore.pb import rpc_pb2
 from zkbridge.backend.external.interface import GuardedWrite
@@ -108,7 +108,7 @@ def a_write() -> GuardedWrite:
 
 
 def chain_answer(length: int, count: int) -> rpc_pb2.TxnResponse:
-    """So many links of a chain took effect."""
+    """Returns the response to a nested chain of `length` writes, of which `count` were applied."""
     answer = rpc_pb2.TxnResponse(succeeded=count > 0)
     answer.header.raft_term = 0
     if count:

@@ -1,4 +1,4 @@
-"""A bridge keeps its name as long as it lives: the others end the sessions of one that has none."""
+"""A server keeps its name while it runs, because the others expire the sessions of a server without one."""
 
 from collections import deque
 from collections.abc import Mapping
@@ -35,7 +35,7 @@ class Renewing(Stream):
 
 
 class Etcd(Channel):
-    """Keys on leases. `breaks`: for the next transactions, whether they take effect before their calls break."""
+    """A fake etcd with leased keys. Each entry of `breaks` fails one transaction's call, after applying it if True."""
 
     def __init__(self) -> None:
         self.leases: set[int] = set()
@@ -44,7 +44,7 @@ class Etcd(Channel):
         self._lease_count = 0
 
     def lose_leases(self) -> None:
-        """The bridge was cut off for too long."""
+        """Expires all leases, as after a long partition."""
         self.leases.clear()
         self.keys.clear()
 
@@ -83,7 +83,7 @@ class Etcd(Channel):
 
 
 class Neighbours:
-    """Who lives, as the bridge was told last."""
+    """Records the last reported set of running servers."""
 
     def __init__(self) -> None:
         self.live: frozenset[str] = frozenset()
@@ -93,7 +93,7 @@ class Neighbours:
 
 
 def keys_before_and_after(breaks: list[bool]) -> tuple[set[bytes], set[bytes]]:
-    """A bridge's, whose lease has ended and whose next transactions break."""
+    """Returns the name keys before and after the server's lease expires and its next transactions fail."""
     world = World(1)
     loop = SimLoop(world, "bridge")  # type: ignore[abstract]  # the rest raises
     etcd, sink = Etcd(), Neighbours()

@@ -1,4 +1,4 @@
-"""What becomes of writes that wait for etcd."""
+"""The outcomes of writes that wait for etcd."""
 
 from tests.unit.zkbridge.backend.external.test_arrivals import Listener
 from zkbridge.backend.external.arrivals import Arrivals
@@ -11,7 +11,7 @@ OPERATIONS_MAX = 16
 
 
 def test_any_number_of_writes_may_be_impossible_at_once() -> None:
-    """Clients that pipeline multis which are too long for etcd."""
+    """Clients may pipeline multis that are too long for etcd."""
     reloads: list[str] = []
     outbox = Outbox(Listener(), Arrivals(Listener(), 6), Limits(OPERATIONS_MAX, 1 << 20, True), reloads.append)
     guards = [(b"%d" % number, 0) for number in range(OPERATIONS_MAX + 1)]

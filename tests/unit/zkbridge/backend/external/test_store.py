@@ -1,4 +1,4 @@
-"""The bridge's way to a real etcd, over a channel that plays one."""
+"""The external store, tested on a channel that imitates etcd."""
 
 import asyncio
 import selectors
@@ -25,7 +25,7 @@ LIMIT_S = 60
 
 
 class Watched(Stream):
-    """A watch on a prefix that nobody writes: it says how far it is when it is asked."""
+    """A watch on an idle prefix, which answers each request with a progress notification."""
 
     def __init__(self, etcd: "Etcd") -> None:
         self._etcd = etcd
@@ -35,7 +35,7 @@ class Watched(Stream):
         self.tell(rpc_pb2.WatchRequest.FromString(message).HasField("create_request"))
 
     def tell(self, is_created: bool = False) -> None:
-        """How far it is."""
+        """Queues a progress notification."""
         response = rpc_pb2.WatchResponse(header=self._etcd.header(), created=is_created)
         self._answers.put_nowait(response.SerializeToString())
 
@@ -57,7 +57,7 @@ class Watched(Stream):
 
 
 class Etcd(Channel):
-    """Others write to it beside the prefix. Every transaction loses."""
+    """A fake etcd on which other clients write outside the prefix. By default every transaction fails its guards."""
 
     def __init__(self) -> None:
         self.revision = 6
@@ -65,15 +65,15 @@ class Etcd(Channel):
         self.may_watch.set()
         self.reads: asyncio.Queue[int] = asyncio.Queue()
         self.errors: list[EtcdError] = []
-        """Instead of the next transactions' answers."""
+        """Errors to raise for the next transactions."""
         self.answers: list[rpc_pb2.TxnResponse] = []
-        """What the next transactions come to, where not all lose."""
+        """Responses for the next transactions, instead of the default failure."""
         self.watch_errors: list[EtcdError] = []
-        """Instead of what the watch tells next."""
+        """Errors to raise instead of the watch's next responses."""
         self.compacted = 0
-        """Older revisions can't be read."""
+        """The compaction revision. Older revisions cannot be read."""
         self.is_silent = False
-        """It answers no reads."""
+        """If True, reads never get a response."""
         self.watched = Watched(self)
 
     def header(self) -> rpc_pb2.ResponseHeader:
@@ -90,7 +90,7 @@ class Etcd(Channel):
                 return answer.SerializeToString()
             answer = rpc_pb2.TxnResponse(header=self.header())
             if not rpc_pb2.TxnRequest.FromString(request).compare:
-                for _ in range(2):  # Of two writes that share it, each in a transaction of its own.
+                for _ in range(2):  # One failed nested transaction for each of two writes.
                     answer.responses.add().response_txn.SetInParent()
             return answer.SerializeToString()
         if self.is_silent:
@@ -109,7 +109,7 @@ class Etcd(Channel):
 
 
 class Lagging(Watched):
-    """On a member whose disk hangs: it answers, and is where it was."""
+    """A watch on a member whose disk hangs. It responds, but its revision never advances."""
 
     def tell(self, is_created: bool = False) -> None:
         header = rpc_pb2.ResponseHeader(cluster_id=1, revision=6)
@@ -126,7 +126,7 @@ class Lagging(Watched):
 
 
 class EtcdWithLaggard(Etcd):
-    """The first watch comes to a member that lags behind."""
+    """A fake etcd whose first watch goes to a lagging member."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -137,7 +137,7 @@ class EtcdWithLaggard(Etcd):
 
 
 class Fates(Listener):
-    """What becomes of writes."""
+    """Records the outcomes of writes."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -165,7 +165,7 @@ class Barrier(BarrierToken):
 
 
 class Reach(Listener):
-    """Whether clients are served."""
+    """Records the changes of etcd's reachability."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -176,7 +176,7 @@ class Reach(Listener):
 
 
 class SkippedTime(selectors.DefaultSelector):
-    """Nothing comes from outside, so nobody has to wait: the time is over at once."""
+    """A selector that advances a virtual clock instead of waiting, since the tests have no real I/O."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -189,7 +189,7 @@ class SkippedTime(selectors.DefaultSelector):
 
 
 class SkippingLoop(asyncio.SelectorEventLoop):
-    """Its clock shows what was skipped, and no more."""
+    """An event loop on the virtual clock of `SkippedTime`."""
 
     def __init__(self) -> None:
         self._skipped = SkippedTime()
@@ -201,7 +201,7 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 
 @asynccontextmanager
 async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
-    """A store that has begun to watch."""
+    """Yields a store that has started its watch."""
     store = EtcdBackend(Client(Caller(etcd)), b"/zk/", Limits(128, 1 << 20, True))
     async with asyncio.timeout(LIMIT_S), asyncio.TaskGroup() as group:
         group.create_task(store.serve())
@@ -212,7 +212,7 @@ async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
 
 
 def test_a_member_that_is_cut_off_is_given_up_before_clients_are() -> None:
-    """Both are looked at once a second."""
+    """Each of the two deadlines is checked once a second."""
     assert sum(KEEPALIVE_S) + 2 * KEEPALIVE_CHECK_INTERVAL_S <= UNREACHABLE_AFTER_S
 
 
@@ -252,13 +252,13 @@ def test_a_write_is_tried_again_while_somebody_changes_users_and_roles() -> None
         etcd.errors = [EtcdError(AuthRevisionOld.grpc_code, AuthRevisionOld.text)]
         async with bridge_on(etcd, sink) as store:
             store.submit(a_write(b"/zk/a"))
-            assert await sink.fates.get() == "refused"  # It has lost a race, which the client does not hear of.
+            assert await sink.fates.get() == "refused"  # The retry has lost a race, which the client never sees.
 
     asyncio.run(story())
 
 
 def test_writes_whose_call_broke_may_have_taken_effect() -> None:
-    """If they lose when they are sent again, it may be to themselves."""
+    """If the retry fails its guards, the first attempt may be the cause."""
 
     async def story() -> None:
         for code in (INTERNAL, UNAVAILABLE):
@@ -323,7 +323,7 @@ def test_a_barrier_that_comes_before_the_watch_is_reached_on_a_quiet_tree() -> N
             store.request_barrier(barrier)
             while not etcd.reads.empty():
                 etcd.reads.get_nowait()
-            for _ in range(2):  # The barrier's own, and that of the next look whether etcd is there.
+            for _ in range(2):  # The barrier's read, and the next periodic read that checks the contact with etcd.
                 await etcd.reads.get()
             etcd.may_watch.set()
             await barrier.reached.wait()
@@ -332,7 +332,7 @@ def test_a_barrier_that_comes_before_the_watch_is_reached_on_a_quiet_tree() -> N
 
 
 def test_the_sink_hears_of_revisions_beside_the_tree_though_nobody_asks() -> None:
-    """A client that has seen one at another bridge is sent away by every bridge that has not."""
+    """Otherwise this server would refuse a client that has seen such a revision on another server."""
 
     async def story() -> None:
         etcd, sink = Etcd(), Listener()
@@ -377,7 +377,7 @@ def test_a_watch_leaves_a_member_that_lags_behind() -> None:
 
 
 class Reloads(Listener):
-    """The revisions at which the tree is reloaded."""
+    """Records the revisions at which the tree is reloaded."""
 
     def __init__(self) -> None:
         super().__init__()
