@@ -21,9 +21,9 @@ class Balancer:
         self.blocked: bytes | None = None
         self.port = free_port()
         self.address = f"127.0.0.1:{self.port}"
-        self._turns = itertools.count()
+        self._connection_numbers = itertools.count()
         self._is_open = True
-        self._cut_count = 0
+        self._disconnect_count = 0
         self._threads = [Thread(target=self._accept, name="balancer")]
 
     def __enter__(self) -> Balancer:
@@ -37,22 +37,24 @@ class Balancer:
             thread.join()
         self._listener.close()
 
-    def cut(self) -> None:
+    def disconnect(self) -> None:
         """Closes the connections that are open now."""
-        self._cut_count += 1
+        self._disconnect_count += 1
 
     def _accept(self) -> None:
         while self._is_open:
             if select.select([self._listener], [], [], POLL_S)[0]:
-                port = self.ports[next(self._turns) % len(self.ports)]
+                port = self.ports[next(self._connection_numbers) % len(self.ports)]
                 self._threads.append(Thread(target=self._forward, args=(self._listener.accept()[0], port)))
                 self._threads[-1].start()
 
     def _forward(self, client: socket.socket, port: int) -> None:
-        first, cut_count = b"", self._cut_count
+        first, disconnect_count = b"", self._disconnect_count
         with client, suppress(OSError), socket.create_connection(("127.0.0.1", port)) as server:
             while (
-                self._is_open and cut_count == self._cut_count and (self.blocked is None or self.blocked not in first)
+                self._is_open
+                and disconnect_count == self._disconnect_count
+                and (self.blocked is None or self.blocked not in first)
             ):
                 for source in select.select([client, server], [], [], POLL_S)[0]:
                     if not (data := source.recv(65536)):

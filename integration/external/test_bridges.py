@@ -44,22 +44,22 @@ def connect(*bridges: ExternalBridge, timeout_s: float = 10.0) -> KazooClient:
     return client
 
 
-def test_a_client_of_a_killed_bridge_goes_on_with_its_session_and_the_others_sessions_end(
+def test_a_client_of_a_killed_bridge_resumes_its_session_and_abandoned_sessions_expire(
     bridges: list[ExternalBridge],
 ) -> None:
     first, second = bridges
-    moving, staying, witness = connect(first, second), connect(first), connect(second)
+    moving, staying, observer = connect(first, second), connect(first), connect(second)
     moving.create("/moving", ephemeral=True)
     staying.create("/staying", ephemeral=True)
-    witness.sync("/")
+    observer.sync("/")
     session_id = moving.client_id[0]
     first.kill()
     # The client may not have noticed the crash yet. A retry is safe, since the dead server created nothing.
     moving.retry(moving.create, "/moving2", ephemeral=True)
     assert moving.client_id[0] == session_id
-    wait_until(lambda: witness.exists("/staying") is None, LIMIT_S, "the session that nobody took up has ended")
-    assert witness.exists("/moving").owner_session_id == session_id
-    for client in (moving, witness):
+    wait_until(lambda: observer.exists("/staying") is None, LIMIT_S, "the abandoned session has expired")
+    assert observer.exists("/moving").owner_session_id == session_id
+    for client in (moving, observer):
         client.stop()
     staying.stop()
 
@@ -78,18 +78,16 @@ def test_etcd_restarts_under_a_client_and_nothing_is_lost(etcd: EtcdServer, brid
     other.stop()
 
 
-def test_a_bridge_whose_history_was_compacted_reads_the_tree_anew(
-    etcd: EtcdServer, bridges: list[ExternalBridge]
-) -> None:
+def test_a_bridge_whose_history_was_compacted_reloads_the_tree(etcd: EtcdServer, bridges: list[ExternalBridge]) -> None:
     """One server is frozen while its connection breaks, the other server writes, and etcd is compacted."""
     # kazoo drops its watches when it disconnects, and disconnects after a third of the timeout.
     writer, reader = connect(bridges[0]), connect(bridges[1], timeout_s=40.0)
     for name in ("kept", "changed", "deleted"):
         writer.create(f"/{name}", b"old")
     reader.sync("/")
-    told: list[str] = []
-    reader.get("/changed", watch=lambda event: told.append(event.type))
-    reader.exists("/deleted", watch=lambda event: told.append(event.type))
+    events: list[str] = []
+    reader.get("/changed", watch=lambda event: events.append(event.type))
+    reader.exists("/deleted", watch=lambda event: events.append(event.type))
     bridges[1].child.process.send_signal(signal.SIGSTOP)  # type: ignore[union-attr]  # it runs
     etcd.restart()  # Restart before the writes, so that no event waits in the frozen server's socket.
     writer.set("/changed", b"new")
@@ -99,9 +97,9 @@ def test_a_bridge_whose_history_was_compacted_reads_the_tree_anew(
     status = json.loads(ctl("endpoint", "status", "-w", "json"))
     ctl("compact", str(status[0]["Status"]["header"]["revision"]))
     bridges[1].child.process.send_signal(signal.SIGCONT)  # type: ignore[union-attr]  # it runs
-    wait_until(lambda: "tree_read_anew" in bridges[1].child.log_text(), LIMIT_S, "the tree is read anew")
-    wait_until(lambda: len(told) == 2, LIMIT_S, "the watches have fired")
-    assert sorted(told) == ["CHANGED", "DELETED"]
+    wait_until(lambda: "tree_read_anew" in bridges[1].child.log_text(), LIMIT_S, "the tree is reloaded")
+    wait_until(lambda: len(events) == 2, LIMIT_S, "the watches have fired")
+    assert sorted(events) == ["CHANGED", "DELETED"]
     again = connect(bridges[1])
     assert sorted(again.get_children("/")) == ["changed", "created", "kept", "zookeeper"]
     assert again.get("/changed")[0] == b"new"
@@ -119,7 +117,7 @@ def status_of(port: int, path: str) -> int:
         return 0
 
 
-def test_a_bridge_starts_while_etcd_is_away_and_is_alive_but_not_ready(tmp_path: Path) -> None:
+def test_a_bridge_starts_while_etcd_is_down_and_is_alive_but_not_ready(tmp_path: Path) -> None:
     etcd = RealEtcd(tmp_path / "etcd")
     port = free_port()
     bridge = ExternalBridge(tmp_path / "bridge", etcd=[etcd], flags=("--metrics-addr", f"127.0.0.1:{port}"))
@@ -136,7 +134,7 @@ def test_a_bridge_starts_while_etcd_is_away_and_is_alive_but_not_ready(tmp_path:
             assert client.get("/a")[0] == b"known", "clients read for as long as ZooKeeper's would"
             wait_until(lambda: status_of(port, "/ready") == 503, LIMIT_S, "it sends clients away")
             assert status_of(port, "/live") == 200
-            wait_until(lambda: not client.connected, LIMIT_S, "the client was cut")
+            wait_until(lambda: not client.connected, LIMIT_S, "the client is disconnected")
             etcd.start()
             wait_until(lambda: status_of(port, "/ready") == 200, LIMIT_S, "it is ready again")
             wait_until(lambda: client.connected, LIMIT_S, "the client is back")

@@ -127,7 +127,7 @@ def test_a_bridge_serves_beside_bad_endpoints_and_logs_the_cause_of_each(
 def test_the_commands_work_beside_bad_endpoints(tmp_path: Path, etcd: RealEtcd, bad: dict[str, str]) -> None:
     endpoints = [*bad, etcd.client_url]
     done = set_up(endpoints, "--etcd-user", "root", "--etcd-password", "root")
-    assert done.returncode == 0 and "user zkbridge made" in done.stdout and "connection refused" in done.stderr, done
+    assert done.returncode == 0 and "user zkbridge created" in done.stdout and "connection refused" in done.stderr, done
     with bridge_at(tmp_path, [etcd.address], "--prefix", "/copied/") as bridge:
         assert bridge.stop() == 0
     done = zkbridge("copy", "--from", ",".join(endpoints), "--from-prefix", "/copied/", "--to", str(tmp_path / "data"))
@@ -177,14 +177,12 @@ def test_on_the_minimum_version_two_bridges_warn_and_stay_in_step(tmp_path: Path
             assert "replica_out_of_step" not in bridge.child.log_text()
 
 
-def test_an_old_etcd_that_takes_the_place_of_a_good_one_is_not_used(
-    tmp_path: Path, etcd: RealEtcd, old: OldEtcd
-) -> None:
+def test_an_old_etcd_that_replaces_a_supported_one_is_not_used(tmp_path: Path, etcd: RealEtcd, old: OldEtcd) -> None:
     with Balancer(etcd.client_port) as balancer, bridge_at(tmp_path, [balancer.address]) as bridge:
         for port, line in ((old.client_port, "is too old"), (etcd.client_port, "etcd_connected")):
             count = bridge.child.log_text().count(line)
             balancer.ports = (port,)
-            balancer.cut()
+            balancer.disconnect()
             wait_until(lambda: bridge.child.log_text().count(line) > count, LIMIT_S, line)  # noqa: B023
         client = connect(bridge)
         assert client.retry(client.create, "/a", sequence=True)
@@ -192,7 +190,7 @@ def test_an_old_etcd_that_takes_the_place_of_a_good_one_is_not_used(
     assert Etcdctl.of(old)("get", "", "--from-key") == ""
 
 
-@pytest.mark.parametrize("fault", ["cut off", "silent"])
+@pytest.mark.parametrize("fault", ["partitioned", "silent"])
 def test_behind_one_address_a_bridge_leaves_a_bad_member(tmp_path: Path, fault: str) -> None:
     with ExitStack() as stack:
         peers = [stack.enter_context(Balancer(free_port())) for _ in range(3)]

@@ -54,7 +54,7 @@ def tls_flags(authority: Authority, pair: Pair) -> tuple[str, ...]:
     return ("--etcd-cacert", authority.ca_file, "--etcd-cert", pair.cert_file, "--etcd-key", pair.key_file)
 
 
-def test_a_bridge_has_all_that_it_needs_and_keeps_a_session_longer_than_its_token_and_certificate(
+def test_a_session_outlives_the_bridges_auth_token_and_certificate(
     tmp_path: Path, etcd: RealEtcd, authority: Authority, pair: Pair
 ) -> None:
     flags = (*tls_flags(authority, pair), "--etcd-user", "zkbridge", "--etcd-password", PASSWORD)
@@ -79,8 +79,8 @@ def test_a_bridge_has_all_that_it_needs_and_keeps_a_session_longer_than_its_toke
 
 def test_the_bridges_user_reaches_the_tree_and_nothing_else(etcd: RealEtcd) -> None:
     ctl = Etcdctl.of(etcd, f"--user=zkbridge:{PASSWORD}")
-    assert ctl("put", "/zk/of/somebody/else", "x") == "OK\n"
-    assert ctl("del", "/zk/of/somebody/else") == "1\n"
+    assert ctl("put", "/zk/of/another/client", "x") == "OK\n"
+    assert ctl("del", "/zk/of/another/client") == "1\n"
     for words in (["put", "/elsewhere", "x"], ["put", "/zk0", "x"], ["get", "/", "--prefix"], ["user", "list"]):
         assert "permission denied" in ctl.run(*words).errors
 
@@ -98,7 +98,7 @@ def test_the_bridges_user_copies_a_tree_in_and_out(
     there = copy(first, etcd.client_url, *flags, "--to-prefix", "/zk/copy/")
     assert there.returncode == 0 and "copied and compared" in there.stdout, there
     again = copy(first, etcd.client_url, *flags, "--to-prefix", "/zk/copy/")
-    assert "a whole tree" in again.stderr and "delete" not in again.stderr
+    assert "a complete tree" in again.stderr and "delete" not in again.stderr
     back = copy(etcd.client_url, str(tmp_path / "last"), *flags, "--from-prefix", "/zk/copy/")
     assert back.returncode == 0 and "copied and compared" in back.stdout, back
 
@@ -116,12 +116,12 @@ def test_a_failed_login_and_a_wrong_certificate_are_named(
         assert done.returncode == 1 and cause in done.stderr, done
 
 
-def test_a_wrong_password_is_told(tmp_path: Path, etcd: RealEtcd, authority: Authority, pair: Pair) -> None:
+def test_a_wrong_password_is_logged(tmp_path: Path, etcd: RealEtcd, authority: Authority, pair: Pair) -> None:
     flags = (*tls_flags(authority, pair), "--etcd-user", "zkbridge", "--etcd-password", "wrong")
     bridge = ExternalBridge(tmp_path / "bridge", etcd=[etcd], flags=flags)
     bridge.child.spawn()
     try:
         wait_until(lambda: "authentication failed" in bridge.child.log_text(), LIMIT_S, "the log says what is wrong")
-        assert "Mode:" not in ask_four_letters(bridge.port, "srvr"), "nobody is served"
+        assert "Mode:" not in ask_four_letters(bridge.port, "srvr"), "no client is served"
     finally:
         bridge.kill()

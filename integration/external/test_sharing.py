@@ -48,18 +48,18 @@ def test_sequential_nodes_of_fifty_clients_on_each_of_two_bridges(bridges: list[
 
 
 def test_a_session_ends_with_more_ephemerals_than_etcd_changes_at_once(bridges: list[ExternalBridge]) -> None:
-    owner, witness = map(connect, bridges)
+    owner, observer = map(connect, bridges)
     owner.create("/many")
     for first in range(0, EPHEMERALS, TOGETHER):
         transaction = owner.transaction()
         for number in range(first, first + TOGETHER):
             transaction.create(f"/many/{number}", ephemeral=True)
         assert not any(isinstance(result, Exception) for result in transaction.commit())
-    witness.sync("/many")
-    assert len(witness.get_children("/many")) == EPHEMERALS
+    observer.sync("/many")
+    assert len(observer.get_children("/many")) == EPHEMERALS
     owner.stop()
-    wait_until(lambda: not witness.get_children("/many"), LIMIT_S, "they are gone")
-    witness.stop()
+    wait_until(lambda: not observer.get_children("/many"), LIMIT_S, "they are gone")
+    observer.stop()
 
 
 def test_trees_under_different_prefixes_do_not_see_each_other(

@@ -8,7 +8,7 @@ Invariants:
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Sequence
 from typing import Final, final
 
 from mypy_extensions import mypyc_attr
@@ -238,8 +238,7 @@ class FencedStoreListener(ABC):
 
     @abstractmethod
     def write_state_changed(self, reason: str | None) -> None:
-        """Reports why the store drops writes from now on, such as a full disk. None means that it accepts them again.
-        """
+        """Reports why the store drops writes from now on, such as a full disk. None means that writes work again."""
 
     @abstractmethod
     def backend_failed(self, error: BaseException) -> None:
@@ -254,7 +253,7 @@ class LeadershipListener(ABC):
 
     @abstractmethod
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """Reports the new leader, or 0 if none is known. With `is_writer` this server may put the fence key."""
+        """Reports the leader, or 0 if unknown. With `is_writer` this server may put the fence until the next call."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -321,7 +320,7 @@ class Backend(ABC):
         """Returns the store's counters and timings, or None for an external store, which publishes its own."""
         return None
 
-    def reset_statistics(self) -> None:  # an external store has no statistics
+    def reset_statistics(self) -> None:  # noqa: B027  # an external store has no statistics
         """Resets the summaries in `statistics`, for ZooKeeper's `srst`."""
 
     @abstractmethod
@@ -341,8 +340,7 @@ class FencedBackend(Backend):
 
     @abstractmethod
     def has_other_members(self) -> bool:
-        """Returns True if the cluster has another member. If not, notes have no reader and no other writer can exist.
-        """
+        """Returns True if the cluster has another member. If not, notes have no reader and no other writer exists."""
 
     @abstractmethod
     def subscribe(self, sink: RevisionSink, listener: FencedStoreListener, prefix: bytes) -> int:
@@ -371,152 +369,4 @@ class FencedBackend(Backend):
         It takes effect if the fence is unchanged and `session_key`, if given, exists. If only the session's key is
         missing, it puts the fence key instead. No key may occur twice. The other servers receive `note` with the
         revision.
-        """
-
-
-@final
-class EnsembleMember:
-    """An entry of the store's membership table. `name` is empty until the member has started once."""
-
-    __slots__ = ("is_learner", "member_id", "name", "peer_urls")
-
-    def __init__(self, member_id: int, name: str, peer_urls: tuple[str, ...], *, is_learner: bool) -> None:
-        self.member_id: Final = member_id
-        self.name: Final = name
-        self.peer_urls: Final = peer_urls
-        self.is_learner: Final = is_learner
-
-
-@final
-class Follower:
-    """The leader's view of another member.
-
-    With `is_synced` the member has the leader's log, except for entries in flight. With `is_recently_active` it has
-    responded within the last election timeout.
-    """
-
-    __slots__ = ("is_learner", "is_recently_active", "is_synced", "member_id")
-
-    def __init__(self, member_id: int, *, is_learner: bool, is_recently_active: bool, is_synced: bool) -> None:
-        self.member_id: Final = member_id
-        self.is_learner: Final = is_learner
-        self.is_recently_active: Final = is_recently_active
-        self.is_synced: Final = is_synced
-
-
-class MembershipRefused(Exception):
-    """A membership change failed. With `is_retryable` it may succeed later, once enough members run and have caught up.
-
-    The membership is unchanged, unless `is_undecided` is set. Then the change may have been applied, or may still be.
-    """
-
-    def __init__(self, reason: str, *, is_retryable: bool, is_undecided: bool = False) -> None:
-        super().__init__(reason)
-        self.is_undecided = is_undecided
-        self.is_retryable = is_retryable
-
-
-@mypyc_attr(allow_interpreted_subclasses=True)
-class EnsembleListener(ABC):
-    """Receives the messages of the other servers of an ensemble."""
-
-    __slots__ = ()
-
-    @abstractmethod
-    def data_received(self, member_id: int, data: bytes) -> None:
-        """Delivers data from that member's server. Between two `connection_lost` calls, data arrives in order and once.
-        """
-
-    @abstractmethod
-    def connection_lost(self, member_id: int) -> None:
-        """Reports that data in flight in either direction may be lost. Both servers get this call before any later
-        data.
-        """
-
-
-@mypyc_attr(allow_interpreted_subclasses=True)
-class Ensemble(ABC):
-    """A server's access to its ensemble: the Raft status, membership changes, and messages to the other servers."""
-
-    __slots__ = ()
-
-    @property
-    @abstractmethod
-    def member_id(self) -> int:
-        """The id of this server's member; see `FencedBackend.member_id`."""
-
-    @property
-    @abstractmethod
-    def leader_id(self) -> int:
-        """The member id of the current leader, or 0 if none is known."""
-
-    @abstractmethod
-    def cut_off_ms(self) -> int:
-        """Returns how long this member has had no contact with a leader or a majority, not counting its own pauses."""
-
-    @abstractmethod
-    def is_stranded(self) -> bool:
-        """Returns True if writes in flight cannot complete: all committed entries are applied and no quorum is left."""
-
-    @abstractmethod
-    def relies_on_survivors(self) -> bool:
-        """Returns True if this member has lost its connection to a voter, but the connected voters are still a
-        majority.
-        """
-
-    @abstractmethod
-    def is_connected(self, member_id: int) -> bool:
-        """Returns True if `member_id` is this member, or one that it is connected to now."""
-
-    @abstractmethod
-    def log_positions(self) -> tuple[int, int]:
-        """Returns this member's applied index, and the highest commit index that any leader has reported to it."""
-
-    @abstractmethod
-    def read_state(self, prefix: bytes, revision: int) -> Iterator[list[StoreEvent]]:
-        """Yields the same pages as `Backend.load`, but synchronously.
-
-        The caller must read them in one event-loop iteration, since a leader's snapshot may replace the store in the
-        next.
-        """
-
-    @abstractmethod
-    def members(self) -> list[EnsembleMember]:
-        """Returns all members, including this one, ordered by id."""
-
-    @abstractmethod
-    async def add_member(self, peer_urls: Sequence[str], is_learner: bool) -> None:
-        """Adds a member, which may then join the cluster. Raises MembershipRefused."""
-
-    @abstractmethod
-    def check_removal(self, member_id: int) -> None:
-        """Raises MembershipRefused if the cluster could not work without this member now. It changes nothing."""
-
-    @abstractmethod
-    async def remove_member(self, member_id: int) -> None:
-        """Removes a member permanently. Raises MembershipRefused."""
-
-    @abstractmethod
-    async def update_member(self, member_id: int, peer_urls: Sequence[str]) -> None:
-        """Changes the URLs at which the other members reach a member. Raises MembershipRefused."""
-
-    @abstractmethod
-    async def promote_member(self, member_id: int) -> None:
-        """Makes a learner that has caught up a voter. Raises MembershipRefused."""
-
-    @abstractmethod
-    def followers(self) -> list[Follower]:
-        """Returns the status of the other members if this member is the leader, and an empty list otherwise."""
-
-    @abstractmethod
-    def proposal_bytes(self) -> tuple[int, int, int]:
-        """Returns the sizes of the last, the smallest and the largest write to the log. All are -1 before the first."""
-
-    @abstractmethod
-    def join(self, listener: EnsembleListener) -> None:
-        """Passes the other servers' messages to the listener from now on."""
-
-    @abstractmethod
-    def send(self, member_id: int, data: bytes) -> bool:
-        """Sends data to that member's server. Returns False, and sends nothing, without a connection or buffer space.
         """

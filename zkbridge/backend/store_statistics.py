@@ -33,7 +33,7 @@ class TimesSinceReset:
         """Updates the summary from the histogram's current state and returns it. Every call returns the same object."""
         summary = self._summary
         before = self._counts_before
-        since = [count - before[place] if before else count for place, count in enumerate(counts)]
+        since = [count - before[index] if before else count for index, count in enumerate(counts)]
         recent = spread_ms(bounds_s, since, highest_s)
         summary.replace(sum(counts), int(sum_s * 1000), int(lowest_s * 1000), int(highest_s * 1000), recent)
         return summary
@@ -50,8 +50,8 @@ def spread_ms(bounds_s: Sequence[float], counts: list[int], highest_s: float) ->
     if not total:
         return values
     lower = 0.0
-    for place, count in enumerate(counts):
-        upper = bounds_s[place] if place < len(bounds_s) else highest_s
+    for index, count in enumerate(counts):
+        upper = bounds_s[index] if index < len(bounds_s) else highest_s
         upper = max(min(upper, highest_s), lower)
         share = -(-count * SPREAD_VALUES // total)  # Rounding up keeps a single slow outlier.
         for step in range(share):

@@ -1,14 +1,17 @@
-"""What bridges of one ensemble say to each other: requests for the writer, and which sessions were heard.
+"""Encodes the messages between the servers of an ensemble: forwarded requests and reports of session activity.
 
-data: message ...; message: length u32 (of what follows) | kind u8 | fields; text and bytes: length u32 | bytes
+    data:     message ...
+    message:  length u32 (of what follows) | kind u8 | fields
+    text:     length u32 | bytes
 
-Requests stand behind the value of the fence that their bridge knows: a writer passes over those that were sent under
-another one, since they are sent anew under its own.
+Requests follow an `UnderFence` message that names the fence known to their sender. The writer ignores requests under
+any other fence, because the sender will send its undecided requests again under the new one. Otherwise a writer that
+lost its role and regained it could execute a request twice.
 
-Every request has the nonce of its bridge's start and a running number. The writer takes each number once, in order;
-the answer comes with the log.
+Each request has its server's startup nonce and a sequence number. The writer accepts each number once, in order. The
+outcome returns through the Raft log (see `decisions`).
 
-Invariant: any bytes decode to messages or raise MessageFormatError, and nothing else.
+Invariant: decoding any bytes either returns messages or raises MessageFormatError.
 """
 
 from struct import Struct
@@ -25,32 +28,33 @@ _KIND: Final = Struct("<B")
 _WRITE: Final = Struct("<IBQQqiBI")  # length, kind, nonce, number, session, opcode, is super, count of ids
 _WRITE_BYTES: Final = 38
 _OPENING: Final = Struct("<QQqi")  # nonce, number, session, timeout
-_HEARD: Final = Struct("<QI")  # stamp, count of sessions
+_TOUCHES: Final = Struct("<QI")  # stamp, count of sessions
 _STAMP: Final = Struct("<Q")
 _SESSION: Final = Struct("<q")
 
 _WRITE_REQUEST: Final = 1
 _OPEN_SESSION: Final = 2
 _ATTACH_SESSION: Final = 3
-_SESSIONS_HEARD: Final = 4
-_HEARD_NOTED: Final = 5
+_SESSION_TOUCHES: Final = 4
+_TOUCHES_ACKNOWLEDGED: Final = 5
 _UNDER_FENCE: Final = 6
 
 
-_KEPT_MAX: Final = 1_000
-_KEPT_BYTES_MAX: Final = 1_000
+_CACHED_IDS_MAX: Final = 1_000
+_CACHED_ID_BYTES_MAX: Final = 1_000
 _encoded_ids: Final[dict[tuple[tuple[str, str], ...], bytes]] = {}
-"""Clients' ids as they are sent, since a client has the same with each request. So many are kept, none longer than
-that: clients choose them."""
+"""A cache of encoded auth ids, since a client sends the same ones with each request. Clients choose their ids, so both
+the number and the size of the entries are bounded.
+"""
 
 
 class MessageFormatError(Exception):
-    """Bytes that no bridge of this version sends."""
+    """The data is not a valid message of this version."""
 
 
 @mypyc_attr(acyclic=True)
 class BridgeMessage:
-    """Closed: the subclasses below are all there are."""
+    """The base of all messages between servers. This module defines all its subclasses."""
 
     __slots__ = ()
 
@@ -58,7 +62,7 @@ class BridgeMessage:
 @final
 @mypyc_attr(acyclic=True)
 class UnderFence(BridgeMessage):
-    """The fence that whoever sends the requests behind it has applied last."""
+    """Names the last fence that the sender has applied. It applies to the requests that follow this message."""
 
     __slots__ = ("value",)
 
@@ -68,7 +72,7 @@ class UnderFence(BridgeMessage):
 
 @mypyc_attr(acyclic=True)
 class NumberedMessage(BridgeMessage):
-    """One that is decided in the log, under its number. It is for, or of, a session."""
+    """A forwarded request of a session. `nonce` and `number` identify its outcome in the Raft log."""
 
     __slots__ = ("nonce", "number", "session_id")
 
@@ -81,7 +85,7 @@ class NumberedMessage(BridgeMessage):
 @final
 @mypyc_attr(acyclic=True)
 class WriteRequest(NumberedMessage):
-    """A client's write; `frame` is as the client sent it."""
+    """A client's write that is forwarded to the writer. `frame` is the request exactly as the client sent it."""
 
     __slots__ = ("credentials", "frame", "opcode")
 
@@ -102,7 +106,7 @@ class WriteRequest(NumberedMessage):
 
 @mypyc_attr(acyclic=True)
 class SessionMessage(NumberedMessage):
-    """A session that the asking bridge's client shall have; `timeout_ms` is negotiated."""
+    """A request for a session on behalf of the sender's client. `timeout_ms` is the negotiated timeout."""
 
     __slots__ = ("password", "timeout_ms")
 
@@ -115,7 +119,7 @@ class SessionMessage(NumberedMessage):
 @final
 @mypyc_attr(acyclic=True)
 class OpenSession(SessionMessage):
-    """A new one."""
+    """Asks the writer to create a new session."""
 
     __slots__ = ()
 
@@ -123,7 +127,7 @@ class OpenSession(SessionMessage):
 @final
 @mypyc_attr(acyclic=True)
 class AttachSession(SessionMessage):
-    """One that the client had before, perhaps over another bridge."""
+    """Asks the writer to attach an existing session to the sender, because its client has reconnected there."""
 
     __slots__ = ()
 
@@ -131,7 +135,7 @@ class AttachSession(SessionMessage):
 @final
 @mypyc_attr(acyclic=True)
 class SessionTouches(BridgeMessage):
-    """Clients of these sessions have spoken since the last report. `stamp` comes back in a `TouchesAcknowledged`."""
+    """Lists the sessions that were active since the last report. The writer echoes `stamp` in `TouchesAcknowledged`."""
 
     __slots__ = ("session_ids", "stamp")
 
@@ -143,7 +147,7 @@ class SessionTouches(BridgeMessage):
 @final
 @mypyc_attr(acyclic=True)
 class TouchesAcknowledged(BridgeMessage):
-    """The writer has taken the report with this stamp."""
+    """Confirms that the writer has processed the `SessionTouches` with this stamp."""
 
     __slots__ = ("stamp",)
 
@@ -152,7 +156,7 @@ class TouchesAcknowledged(BridgeMessage):
 
 
 def encode_message(message: BridgeMessage) -> bytes:
-    """One message with its length."""
+    """Returns the encoded message, including its length prefix."""
     if isinstance(message, WriteRequest):
         return encode_write(
             message.nonce, message.number, message.session_id, message.opcode, message.credentials, message.frame
@@ -164,12 +168,12 @@ def encode_message(message: BridgeMessage) -> bytes:
             message.password,
         ]
     elif isinstance(message, SessionTouches):
-        parts = [_KIND.pack(_SESSIONS_HEARD), _HEARD.pack(message.stamp, len(message.session_ids))]
+        parts = [_KIND.pack(_SESSION_TOUCHES), _TOUCHES.pack(message.stamp, len(message.session_ids))]
         parts += [_SESSION.pack(session_id) for session_id in message.session_ids]
     elif isinstance(message, UnderFence):
         parts = [_KIND.pack(_UNDER_FENCE), message.value]
     elif isinstance(message, TouchesAcknowledged):
-        parts = [_KIND.pack(_HEARD_NOTED), _STAMP.pack(message.stamp)]
+        parts = [_KIND.pack(_TOUCHES_ACKNOWLEDGED), _STAMP.pack(message.stamp)]
     else:
         raise AssertionError(f"unknown message {message!r}")
     body = b"".join(parts)
@@ -179,7 +183,7 @@ def encode_message(message: BridgeMessage) -> bytes:
 def encode_write(
     nonce: int, number: int, session_id: int, opcode: int, credentials: Credentials, frame: bytes
 ) -> bytes:
-    """A `WriteRequest` that nobody need make."""
+    """Encodes a `WriteRequest` directly from its fields, which saves allocating the object."""
     added = credentials.added
     ids = _encoded_ids.get(added)
     if ids is None:
@@ -194,8 +198,8 @@ def _encode_ids(added: tuple[tuple[str, str], ...]) -> bytes:
     for scheme, id in added:
         parts += [_field(scheme.encode("utf-8", "surrogatepass")), _field(id.encode("utf-8", "surrogatepass"))]
     encoded = b"".join(parts)
-    if len(encoded) <= _KEPT_BYTES_MAX:
-        if len(_encoded_ids) >= _KEPT_MAX:
+    if len(encoded) <= _CACHED_ID_BYTES_MAX:
+        if len(_encoded_ids) >= _CACHED_IDS_MAX:
             _encoded_ids.clear()
         _encoded_ids[added] = encoded
     return encoded
@@ -206,7 +210,7 @@ def _field(data: bytes) -> bytes:
 
 
 def decode_messages(data: bytes) -> list[BridgeMessage]:
-    """All messages of one piece of data. Raises MessageFormatError."""
+    """Returns all messages in `data`. Raises MessageFormatError."""
     messages: list[BridgeMessage] = []
     writes = _WriteDecoder(data)
     offset = 0
@@ -218,7 +222,7 @@ def decode_messages(data: bytes) -> list[BridgeMessage]:
                 continue
             length: int = _LENGTH.unpack_from(data, offset)[0]
             offset += _LENGTH_BYTES
-            _check_room(data, offset, length)
+            _check_length(data, offset, length)
             messages.append(_decode(data[offset : offset + length]))
             offset += length
     except (StructError, UnicodeDecodeError, IndexError) as error:
@@ -226,16 +230,17 @@ def decode_messages(data: bytes) -> list[BridgeMessage]:
     return messages
 
 
-def _check_room(data: bytes, offset: int, length: int) -> None:
+def _check_length(data: bytes, offset: int, length: int) -> None:
     if offset + length > len(data):
-        raise MessageFormatError(f"a message of {length} bytes, {len(data) - offset} are there")
+        raise MessageFormatError(f"a message of {length} bytes is truncated to {len(data) - offset}")
 
 
 @final
 class _WriteDecoder:
-    """Takes writes out of one piece of data. `end` is where the last one ended.
+    """Decodes the write requests in one buffer. `end` is the offset after the last one decoded.
 
-    Requests of one client come in a row: whose ids are those of the one before has the same object.
+    A client's requests usually arrive in a row, so consecutive requests with equal auth ids share one `Credentials`
+    object.
     """
 
     __slots__ = ("_credentials", "_data", "_id_count", "_ids", "end")
@@ -249,14 +254,14 @@ class _WriteDecoder:
 
     def decode(self, offset: int) -> WriteRequest:
         data = self._data
-        # Typed as a whole: the compiler takes names that are unpacked from an untyped tuple for objects, each time.
+        # Without this annotation, mypyc would treat each unpacked value as a generic object.
         head: tuple[int, int, int, int, int, int, int, int] = _WRITE.unpack_from(data, offset)
         length, _, nonce, number, session_id, opcode, is_super, count = head
-        _check_room(data, offset + _LENGTH_BYTES, length)
+        _check_length(data, offset + _LENGTH_BYTES, length)
         end = self.end = offset + _LENGTH_BYTES + length
         start = offset + _WRITE_BYTES
         if start > end:
-            raise MessageFormatError(f"a write of {length} bytes")
+            raise MessageFormatError(f"a write request of {length} bytes is shorter than its header")
         ids_end = start + len(self._ids)
         if (
             count != self._id_count
@@ -288,23 +293,23 @@ def _decode(body: bytes) -> BridgeMessage:
         if kind == _OPEN_SESSION:
             return OpenSession(nonce, number, session_id, timeout_ms, password)
         return AttachSession(nonce, number, session_id, timeout_ms, password)
-    if kind == _SESSIONS_HEARD:
-        stamp, count = _HEARD.unpack_from(body, 1)
-        offset = 1 + _HEARD.size
+    if kind == _SESSION_TOUCHES:
+        stamp, count = _TOUCHES.unpack_from(body, 1)
+        offset = 1 + _TOUCHES.size
         if len(body) != offset + count * _SESSION.size:
             raise MessageFormatError(f"{count} sessions in {len(body) - offset} bytes")
-        sessions = [int(_SESSION.unpack_from(body, offset + place * _SESSION.size)[0]) for place in range(count)]
+        sessions = [int(_SESSION.unpack_from(body, offset + index * _SESSION.size)[0]) for index in range(count)]
         return SessionTouches(stamp, sessions)
     if kind == _UNDER_FENCE:
         return UnderFence(body[1:])
-    if kind == _HEARD_NOTED:
+    if kind == _TOUCHES_ACKNOWLEDGED:
         return TouchesAcknowledged(_STAMP.unpack_from(body, 1)[0])
-    raise MessageFormatError(f"a message of kind {kind}")
+    raise MessageFormatError(f"a message of unknown kind {kind}")
 
 
 def _take_field(body: bytes, offset: int) -> tuple[bytes, int]:
     length: int = _LENGTH.unpack_from(body, offset)[0]
     start = offset + _LENGTH.size
     if start + length > len(body):
-        raise MessageFormatError(f"a field of {length} bytes, {len(body) - start} are there")
+        raise MessageFormatError(f"a field of {length} bytes is truncated to {len(body) - start}")
     return body[start : start + length], start + length

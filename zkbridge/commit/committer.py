@@ -1,6 +1,6 @@
 """The interface through which request handlers submit plans and the feed reports their outcomes, for any store.
 
-A request is planned on a view of the tree that may turn out to be wrong or stale. Some requests produce a reply but no
+A request is planned on a view of the tree that may prove to be wrong or stale. Some requests produce a reply but no
 plan, such as an error or a multi of checks. Their handler calls `confirm`, and sends the reply only once the view is
 known to be valid.
 

@@ -58,7 +58,7 @@ VERSION: Final = 1
 ANSWER: Final = 0
 PLAN: Final = 1
 
-_ASKER: Final = Struct("<BQ")
+_NOTE_PREFIX: Final = Struct("<BQ")
 _HEAD: Final = Struct("<BQQQB")
 _HEAD_BYTES: Final = 26
 _ANSWER: Final = Struct("<i")
@@ -228,7 +228,7 @@ def _encode_step(parts: list[bytes], change: Change, is_single: bool) -> None:
 
 def note_prefix_of(member_id: int) -> bytes:
     """Returns the first bytes of every note whose request was forwarded by this member's server."""
-    return _ASKER.pack(VERSION, member_id)
+    return _NOTE_PREFIX.pack(VERSION, member_id)
 
 
 def decode_decision(note: bytes, events: Sequence[StoreEvent], keyspace: Keyspace, own_head: bytes) -> Decision:
@@ -322,4 +322,4 @@ def _decode_step(kind: int, name: bytes, record: bytes, wants_stat: bool) -> Cha
         return ZnodeCreated(path, znode.data, znode.acl, znode.owner, znode.ctime, znode.reborn, wants_stat)
     if kind == _ACL_SET:
         return AclSet(path, znode.acl, znode.aversion, wants_stat)
-    raise DecisionFormatError(f"step of kind {kind}")
+    raise DecisionFormatError(f"a step of unknown kind {kind}")

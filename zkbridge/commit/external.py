@@ -50,7 +50,7 @@ CLOSE_OPERATIONS_MAX: Final = 100
 """The most keys that a session's close changes in one transaction, unless the store's limit is lower. A larger session
 is closed by revoking its lease.
 """
-QUESTION_BYTES_MAX: Final = 64 << 10
+VIEW_CHECK_BYTES_MAX: Final = 64 << 10
 """The size limit of the guards that confirm a reply. A reply with larger or too many guards waits for a barrier."""
 _CHILDREN_SCANNED_MAX: Final = 100
 _SEQUENCE_DIGITS: Final = 10
@@ -85,7 +85,7 @@ class _Waiter:
 
 
 @final
-class _Question(ViewToken):
+class _ViewCheck(ViewToken):
     """A reply without a plan that waits while etcd checks the keys from which it was computed.
 
     With `is_outdated` an earlier check has failed, and `guards` holds only the keys that had not changed. Once these
@@ -115,7 +115,7 @@ class _Question(ViewToken):
             self._write.applied(_NO_PLAN)
 
     def view_changed(self) -> None:
-        self._committer.question_lost(self._write, self._guards, self._view)
+        self._committer.view_check_failed(self._write, self._guards, self._view)
 
     def view_lost(self, reason: str, is_refused: bool) -> None:
         self._write.dropped(_NO_PLAN, reason, is_refused)
@@ -123,8 +123,7 @@ class _Question(ViewToken):
 
 @final
 class _Barrier(BarrierToken):
-    """Recomputes a reply once a barrier shows that the replica is current. It is used where guards cannot confirm it.
-    """
+    """Recomputes a reply once a barrier shows that the replica is current. Used if guards cannot confirm it."""
 
     __slots__ = ("_committer", "_write")
 
@@ -193,8 +192,7 @@ class ExternalCommitter(Committer):
         self._is_open = False
 
     def submit(self, plan: Plan, write: PendingWrite) -> None:
-        """Submits a plan. If it conflicts with one in flight, `write` gets `refused` and `plan_again` after that one.
-        """
+        """Submits a plan. If it conflicts with one in flight, `write` later gets `refused` and `plan_again`."""
         obstacle = self.submit_if_free(plan, write)
         if obstacle is not None:
             self.wait_behind(obstacle, plan, write)
@@ -284,24 +282,24 @@ class ExternalCommitter(Committer):
                 if znode is not None and znode.children is not None:
                     name = min(islice(znode.children, _CHILDREN_SCANNED_MAX))
                     guards.append(self._guard(self._keyspace.znode_key(f"{path.rstrip('/')}/{name}")))
-        self._ask(write, guards, is_outdated=False)
+        self._check_view(write, guards, is_outdated=False)
         return False
 
-    def _ask(self, write: PendingWrite, guards: list[tuple[bytes, int]], is_outdated: bool) -> None:
-        token = _Question(self, write, guards, self._overlay.replica.zxid, is_outdated)
-        question = GuardedWrite(guards, [], [], 0, token)
-        if len(guards) > self._backend.operations_max or question.size() > QUESTION_BYTES_MAX:
+    def _check_view(self, write: PendingWrite, guards: list[tuple[bytes, int]], is_outdated: bool) -> None:
+        token = _ViewCheck(self, write, guards, self._overlay.replica.zxid, is_outdated)
+        check = GuardedWrite(guards, [], [], 0, token)
+        if len(guards) > self._backend.operations_max or check.size() > VIEW_CHECK_BYTES_MAX:
             self._backend.request_barrier(_Barrier(self, write))
         else:
-            self._backend.submit(question)
+            self._backend.submit(check)
 
-    def question_lost(self, write: PendingWrite, guards: list[tuple[bytes, int]], view: int) -> None:
+    def view_check_failed(self, write: PendingWrite, guards: list[tuple[bytes, int]], view: int) -> None:
         """Handles a failed check of a reply's guards, once the replica has reached the revision at which it failed."""
         unchanged = self._unchanged(guards, view)
         if not unchanged:
             self.answer_fresh(write)
         elif len(unchanged) < len(guards):
-            self._ask(write, unchanged, is_outdated=True)
+            self._check_view(write, unchanged, is_outdated=True)
         else:
             self.reload(_UNEXPLAINED_LOSS)
             self._backend.request_barrier(_Barrier(self, write))
@@ -314,8 +312,7 @@ class ExternalCommitter(Committer):
         return False
 
     def answer_fresh(self, write: PendingWrite) -> None:
-        """Recomputes a reply and lets it pass without a check. The replica must be at least as recent as the request.
-        """
+        """Recomputes a reply and sends it without a check. The replica must be at least as recent as the request."""
         write.refused(_NO_PLAN)
         self._is_fresh = True
         write.plan_again()

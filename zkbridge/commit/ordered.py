@@ -92,8 +92,7 @@ class OrderedCommitter(Committer):
     # Becoming the writer
 
     def take_over(self, fence_value: bytes) -> None:
-        """Puts the fence key with a value that is unique to this take-over. `fence_taken` follows once it is applied.
-        """
+        """Puts the fence key with a value unique to this take-over. `fence_taken` follows once it is applied."""
         self.fence_value = fence_value
         self._is_unplanned_last = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
@@ -212,7 +211,7 @@ class OrderedCommitter(Committer):
         if reason == REFUSED_SESSION and self._fence is not None:
             self._fence = Fence(self.fence_key, revision, self.fence_value)  # I3
         elif reason not in (REFUSED_FENCE, REFUSED_SESSION):
-            raise AssertionError(f"the store refused a transaction that the planner holds valid: {reason}")
+            raise AssertionError(f"the store refused a transaction that the planner considers valid: {reason}")
         elif not self._refused:
             # No earlier refusal of this writer moved the fence, so another writer did.
             self._fence = None

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any, Final, TypeVar
 
-from zkbridge.backend.interface import Ensemble
+from zkbridge.backend.ensemble_interface import Ensemble
 
 STRANDED_POLL_S: Final = 0.02
 

@@ -12,19 +12,13 @@ from typing import Final, final
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
 from zkbridge.backend.embedded.statistics import bootstrap_statistics
 from zkbridge.backend.embedded.store import EmbeddedBackend, OpenedMember
-from zkbridge.backend.interface import (
-    EnsembleMember,
-    FencedStoreListener,
-    Follower,
-    RevisionSink,
-    StoreEvent,
-    StoreStatistics,
-)
+from zkbridge.backend.ensemble_interface import EnsembleMember, Follower
+from zkbridge.backend.interface import FencedStoreListener, RevisionSink, StoreEvent, StoreStatistics
 
 EMPTY_REVISION: Final = 1
 """The revision of a store without any write. The member opens at it, since only a server without data bootstraps."""
 
-AWAITING_MEMBERS: Final = "no leader is known: this server has no data yet, and waits for its place among the others"
+AWAITING_MEMBERS: Final = "no leader is known: this server has no data yet, and is waiting to form or join the ensemble"
 
 
 @final

@@ -7,19 +7,12 @@ from typing import Final, final
 
 from etcdcore import CoreError, Member, MemberId, MemberNotFound, PeerUrlsExist, is_outcome_unknown
 from zkbridge.backend.embedded.pages import state_pages
-from zkbridge.backend.interface import (
-    Ensemble,
-    EnsembleListener,
-    EnsembleMember,
-    Follower,
-    LeadershipListener,
-    MembershipRefused,
-    StoreEvent,
-)
+from zkbridge.backend.ensemble_interface import Ensemble, EnsembleListener, EnsembleMember, Follower, MembershipRefused
+from zkbridge.backend.interface import LeadershipListener, StoreEvent
 
-_FOREVER: Final[tuple[type[CoreError], ...]] = (MemberNotFound, PeerUrlsExist)
+_PERMANENT_ERRORS: Final[tuple[type[CoreError], ...]] = (MemberNotFound, PeerUrlsExist)
 """Errors of a membership change that a retry cannot fix."""
-_KEEPS_UP: Final = "replicate"
+_REPLICATE_STATE: Final = "replicate"
 """Raft's progress state of a follower that receives each new entry at once."""
 
 
@@ -96,7 +89,7 @@ class EmbeddedEnsemble(Ensemble):
 
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool) -> None:
         # The caller has not seen this member yet. If another server has just added it, a retry will find it.
-        await _changed(self.member.admin.add_server(peer_urls, is_learner, int(time.time())), forever=())
+        await _await_change(self.member.admin.add_server(peer_urls, is_learner, int(time.time())), permanent=())
 
     def check_removal(self, member_id: int) -> None:
         try:
@@ -105,17 +98,17 @@ class EmbeddedEnsemble(Ensemble):
             raise MembershipRefused(error.text, is_retryable=True) from error
 
     async def remove_member(self, member_id: int) -> None:
-        await _changed(self._remove(member_id))
+        await _await_change(self._remove(member_id))
 
     async def _remove(self, member_id: int) -> None:
         with suppress(MemberNotFound):  # Another server has already removed it.
             await self.member.admin.remove_member(member_id)
 
     async def update_member(self, member_id: int, peer_urls: Sequence[str]) -> None:
-        await _changed(self.member.admin.update_member(member_id, peer_urls))
+        await _await_change(self.member.admin.update_member(member_id, peer_urls))
 
     async def promote_member(self, member_id: int) -> None:
-        await _changed(self.member.admin.promote_member(member_id))
+        await _await_change(self.member.admin.promote_member(member_id))
 
     def followers(self) -> list[Follower]:
         return [
@@ -123,7 +116,7 @@ class EmbeddedEnsemble(Ensemble):
                 member_id,
                 is_learner=known.is_learner,
                 is_recently_active=known.is_recently_active,
-                is_synced=known.state == _KEEPS_UP,
+                is_synced=known.state == _REPLICATE_STATE,
             )
             for member_id, known in self.member.raft_status().progress.items()
             if member_id != self.member.member_id
@@ -145,11 +138,11 @@ class EmbeddedEnsemble(Ensemble):
         return self.member.send_peer_data(MemberId(member_id), data)
 
 
-async def _changed(change: Awaitable[object], forever: tuple[type[CoreError], ...] = _FOREVER) -> None:
+async def _await_change(change: Awaitable[object], permanent: tuple[type[CoreError], ...] = _PERMANENT_ERRORS) -> None:
     """Awaits a membership change. Raises MembershipRefused, which is retryable unless the error is in `permanent`."""
     try:
         await change
     except CoreError as error:
         raise MembershipRefused(
-            error.text, is_retryable=not isinstance(error, forever), is_undecided=is_outcome_unknown(error)
+            error.text, is_retryable=not isinstance(error, permanent), is_undecided=is_outcome_unknown(error)
         ) from error

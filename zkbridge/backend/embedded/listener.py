@@ -46,16 +46,16 @@ class StoreListener(RevisionListener):
     ) -> None:
         if type(proposal) is Write:
             return  # `Write.applied` is called next, and reports the revision with its token.
-        told = []
+        store_events = []
         for event in events:
             kv = event.kv
             if kv.key.startswith(self._prefix):
                 is_put = event.kind == _EVENT_PUT
-                told.append(StoreEvent(is_put, kv.key, kv.value, kv.create_revision, kv.mod_revision, kv.lease))
-        if note and told:
-            self._listener.decision_applied(revision, told, note)
+                store_events.append(StoreEvent(is_put, kv.key, kv.value, kv.create_revision, kv.mod_revision, kv.lease))
+        if note and store_events:
+            self._listener.decision_applied(revision, store_events, note)
         else:
-            self._sink.revision_applied(revision, told)
+            self._sink.revision_applied(revision, store_events)
 
     def note_applied(self, revision: int, note: bytes, proposal: Proposal | None) -> None:
         if type(proposal) is not Write:

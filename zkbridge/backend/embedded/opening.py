@@ -10,8 +10,9 @@ import structlog
 from etcdcore import ConfigError, EngineError, Member, MemberConfig, ServerConfig, StorageError, TlsConfig
 from zkbridge.backend.embedded.bootstrap import BootstrappingBackend
 from zkbridge.backend.embedded.store import EmbeddedBackend, OpenedMember
+from zkbridge.backend.ensemble_interface import EnsembleMember
 from zkbridge.backend.ensemble_settings import EnsembleSettings
-from zkbridge.backend.interface import BackendError, EnsembleMember
+from zkbridge.backend.interface import BackendError
 
 if TYPE_CHECKING:
     from etcdcore import Roster
@@ -155,14 +156,14 @@ async def _check_roster(member: Member, roster: "Roster") -> None:
         await member.stop()
         raise ConfigError(
             f"{member.data_path} holds the data of a standalone server, but the configuration names "
-            f"{', '.join(roster.voter_names)}: the others would found a second ensemble without this data. To keep "
+            f"{', '.join(roster.voter_names)}: the others would form a second ensemble without this data. To keep "
             "it, start this server with only its own server.N line, standaloneEnabled=false and reconfigEnabled=true; "
-            "then start each other server without data and add it with `reconfig -add` (docs/members.md). To give "
-            f"the data up, remove {member.data_path / 'member'}"
+            "then start each other server without data and add it with `reconfig -add` (docs/members.md). To "
+            f"discard the data, remove {member.data_path / 'member'}"
         )
     for difference in roster_differences(roster, member.admin.members(), member.member_id):
-        cure = "the stored members count: change them with reconfig, or correct the server.N lines"
-        _log.warning("server_lines_differ", reason=difference, cure=cure)
+        hint = "the stored membership applies: change it with reconfig, or correct the server.N lines"
+        _log.warning("server_lines_differ", reason=difference, cure=hint)
 
 
 def _server_config(data_dir: Path, ensemble: EnsembleSettings) -> ServerConfig:

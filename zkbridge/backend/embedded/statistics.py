@@ -14,7 +14,7 @@ SLOW_SYNC_S: Final = 1.0
 
 
 @final
-class OpeningFact:
+class RecoveryEvent:
     """A log event about the store's recovery. `level` is debug, info, warning or error."""
 
     __slots__ = ("event", "fields", "level")
@@ -26,7 +26,7 @@ class OpeningFact:
 
 
 @final
-class MemberStatus:
+class MemberStatistics:
     """Builds log events and statistics from a member's counters. `open_ms` is the time that the member took to open."""
 
     __slots__ = ("_checkpoint_times", "_member", "_open_ms", "_sync_times")
@@ -37,28 +37,28 @@ class MemberStatus:
         self._sync_times: Final = TimesSinceReset()
         self._checkpoint_times: Final = TimesSinceReset()
 
-    def of_opening(self) -> list[OpeningFact]:
+    def recovery_events(self) -> list[RecoveryEvent]:
         """Returns the log events that describe the member's recovery."""
         report = self._member.recovery_report
-        facts: list[OpeningFact] = []
+        events: list[RecoveryEvent] = []
         tail = report.torn_tail
         if tail is not None:
             # A crash interrupted this write, so it was never acknowledged.
             fields: dict[str, object] = {"path": str(tail.path), "offset": tail.offset}
             fields["size_bytes"] = tail.dropped_bytes
-            facts.append(OpeningFact("warning", "wal_tail_cut", fields))
+            events.append(RecoveryEvent("warning", "wal_tail_cut", fields))
         if report.lost_entries:
             fields = {"entries": report.lost_entries, "applied_index": report.applied_index}
-            fields["reason"] = "the log lacked entries that the store has applied; a new log begins behind them"
-            facts.append(OpeningFact("error", "wal_entries_lost", fields))
+            fields["reason"] = "the log lacked entries that the store has applied; a new log starts after them"
+            events.append(RecoveryEvent("error", "wal_entries_lost", fields))
         for marker in report.unreadable_markers:
             fields = {"path": str(marker.path), "reason": marker.reason}
-            facts.append(OpeningFact("warning", "snapshot_marker_unreadable", fields))
+            events.append(RecoveryEvent("warning", "snapshot_marker_unreadable", fields))
         fields = {"is_new": report.is_new, "is_restored": report.engine_restored}
         fields["applied_index"] = report.applied_index
         fields["replayed_entries"] = report.replayed_entries
-        facts.append(OpeningFact("info", "store_opened", fields))
-        return facts
+        events.append(RecoveryEvent("info", "store_opened", fields))
+        return events
 
     def now(self) -> StoreStatistics:
         counts = self._member.counts
@@ -100,7 +100,7 @@ def bootstrap_statistics() -> StoreStatistics:
         checkpoint_ms=Summary(),
         checkpoint_revision=-1,
         checkpoint_age_s=0.0,
-        open_ms=0,
+        open_ms=-1,
         replayed_count=0,
         slow_sync_count=0,
         families=[_has_leader_family(0)],
@@ -122,15 +122,15 @@ def _families(member: Member) -> list[Family]:
         counter("etcd_server_proposals_failed_total", "Commands that failed.", counts.proposals_failed),
         gauge("etcd_server_proposals_applied_total", "Log entries applied.", member.applied_index),
         counter("etcd_server_slow_apply_total", "Log entries slow to apply.", counts.slow_apply_count),
-        histogram("etcd_disk_wal_fsync_duration_seconds", "Writing and syncing one group of the log.", [({}, sync)]),
+        histogram("etcd_disk_wal_fsync_duration_seconds", "Time to write and sync a WAL batch.", [({}, sync)]),
         counter("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", log.byte_count),
         histogram(
             "etcd_disk_backend_commit_duration_seconds",
-            "Committing the engine's batch, without a sync.",
+            "Time to commit the engine's batch, without a sync.",
             [({}, commit)],
         ),
         gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the engine's file.", allocated),
-        gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Of the engine's file, what is in use.", used),
+        gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes in use in the engine's file.", used),
         counter("etcd_mvcc_put_total", "Puts.", done.put_count),
         counter("etcd_mvcc_delete_total", "Deletes.", done.delete_count),
         counter("etcd_mvcc_txn_total", "Transactions of several operations.", done.txn_count),

@@ -22,12 +22,12 @@ from zkbridge.backend.barriers import reach_barrier
 from zkbridge.backend.embedded.ensemble import EmbeddedEnsemble
 from zkbridge.backend.embedded.listener import ForeignWrites, StoreListener
 from zkbridge.backend.embedded.pages import Pages
-from zkbridge.backend.embedded.statistics import MemberStatus
+from zkbridge.backend.embedded.statistics import MemberStatistics
 from zkbridge.backend.embedded.writes import FencedWrites
+from zkbridge.backend.ensemble_interface import Ensemble
 from zkbridge.backend.interface import (
     BackendError,
     BarrierToken,
-    Ensemble,
     Fence,
     FencedBackend,
     FencedStoreListener,
@@ -81,10 +81,9 @@ class OpenedMember:
 
 
 class EmbeddedBackend(FencedBackend):
-    """The store on an etcdcore member in this process. The caller runs `serve` in a task and subscribes at most once.
-    """
+    """The store on an etcdcore member in this process. The caller runs `serve` in a task and subscribes once."""
 
-    __slots__ = ("_ensemble", "_etcd_urls", "_facts", "_peers", "_writes", "member")
+    __slots__ = ("_ensemble", "_etcd_urls", "_peers", "_statistics", "_writes", "member")
 
     def __init__(self, member: Member | None, ensemble: EmbeddedEnsemble | None = None) -> None:
         """Without a member, the caller has to call `attach` before it uses the store."""
@@ -97,13 +96,13 @@ class EmbeddedBackend(FencedBackend):
         self.member = opened.member
         self._peers = opened.peers
         self._etcd_urls = opened.etcd_urls
-        self._facts = MemberStatus(opened.member, opened.open_ms)
+        self._statistics = MemberStatistics(opened.member, opened.open_ms)
         self._ensemble.attach(opened.member)
 
     def log_opening(self) -> None:
         """Logs what the member's recovery found."""
-        for fact in self._facts.of_opening():
-            getattr(_log, fact.level)(fact.event, **fact.fields)
+        for entry in self._statistics.recovery_events():
+            getattr(_log, entry.level)(entry.event, **entry.fields)
 
     async def serve(self) -> None:
         try:
@@ -223,10 +222,10 @@ class EmbeddedBackend(FencedBackend):
         return self.member.expiry_delay_ms()
 
     def statistics(self) -> StoreStatistics | None:
-        return self._facts.now()
+        return self._statistics.now()
 
     def reset_statistics(self) -> None:
-        self._facts.reset()
+        self._statistics.reset()
 
     def request_barrier(self, token: BarrierToken) -> None:
         self.member.read_index(_Barrier(token))

@@ -48,7 +48,7 @@ class SeenEvents:
     __slots__ = ()
 
     @abstractmethod
-    def touch(self, keys: set[bytes]) -> bool:
+    def changes_any(self, keys: set[bytes]) -> bool:
         """Returns True if the revision changed one of these keys."""
 
     @abstractmethod
@@ -65,7 +65,7 @@ class EventList(SeenEvents):
     def __init__(self, events: list[StoreEvent]) -> None:
         self._events: Final = events
 
-    def touch(self, keys: set[bytes]) -> bool:
+    def changes_any(self, keys: set[bytes]) -> bool:
         return any(event.key in keys for event in self._events)
 
     def read(self) -> list[StoreEvent]:
@@ -74,8 +74,7 @@ class EventList(SeenEvents):
 
 @final
 class Arrivals:
-    """Queues revisions and delivers them to the sink in order. `delivered` is the last one that the sink has received.
-    """
+    """Queues revisions and delivers them to the sink in order. `delivered` is the last one delivered."""
 
     def __init__(self, sink: RevisionSink, revision: int) -> None:
         self._sink: Final = sink
@@ -99,16 +98,14 @@ class Arrivals:
         self._undecided.difference_update(keys)
 
     def made(self, revision: int, tokens: list[WriteToken]) -> bool:
-        """Records that these writes made this revision. Returns False if the sink is already past it (`was_skipped`).
-        """
+        """Records that these writes made this revision. Returns False if the sink is past it (`was_skipped`)."""
         if revision <= self.delivered:
             return False
         self._own[revision] = tokens
         return True
 
     def was_skipped(self, revision: int) -> bool:
-        """For a revision that `made` rejected, returns True if the watch skipped it, and False if a reload covered it.
-        """
+        """Returns True if the watch skipped a revision that `made` rejected, and False if a reload covered it."""
         return revision > self._loaded_revision
 
     def seen(self, revision: int, events: SeenEvents) -> None:
@@ -173,7 +170,7 @@ class Arrivals:
             return False
         revision, events = self._seen[0]
         tokens = self._own.pop(revision, None)
-        if tokens is None and self._undecided and events.touch(self._undecided):
+        if tokens is None and self._undecided and events.changes_any(self._undecided):
             return False  # I2
         self._seen.popleft()
         self.delivered = revision

@@ -48,13 +48,13 @@ class Limits:
         operations = operation_count(write)
         if operations > self.operations_max:
             return (
-                f"the write needs {operations} operations in one transaction, etcd takes {self.operations_max}: "
+                f"the write needs {operations} operations in one transaction, etcd allows {self.operations_max}: "
                 "raise etcd's --max-txn-ops and the bridge's --etcd-max-txn-ops"
             )
         size = write.size()
         if size > self.request_bytes_max:
             return (
-                f"the write has {size} bytes, etcd takes {self.request_bytes_max} in one request: "
+                f"the write has {size} bytes, etcd allows {self.request_bytes_max} in one request: "
                 "raise etcd's --max-request-bytes and the bridge's --etcd-max-request-bytes"
             )
         return ""
@@ -67,12 +67,12 @@ def take_batch(waiting: list[GuardedWrite], busy: Iterable[int], limits: Limits)
     """
     chains: dict[int, Chain] = {}
     costs: dict[int, int] = {}
-    passed = set(busy)
+    blocked = set(busy)
     rest: Chain = []
     size = longest = 0
     for write in waiting:
         lane = write.lane or -write.order  # A write without a lane forms its own chain.
-        if lane in passed:
+        if lane in blocked:
             rest.append(write)
             continue
         cost = costs.get(lane, 0) + operation_count(write)
@@ -81,7 +81,7 @@ def take_batch(waiting: list[GuardedWrite], busy: Iterable[int], limits: Limits)
         is_first = not chains
         fits = width + max(longest, cost) <= limits.operations_max and size + bytes_more <= limits.request_bytes_max
         if not is_first and not (fits and limits.is_merging):
-            passed.add(lane)  # I1
+            blocked.add(lane)  # I1
             rest.append(write)
             continue
         chains.setdefault(lane, []).append(write)

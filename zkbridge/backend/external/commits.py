@@ -33,7 +33,7 @@ TRANSACTIONS_MAX: Final = 4
 TRANSACTIONS_UNMERGED_MAX: Final = 64
 NESTED_AFTER_LOSS: Final = 100
 """How many transactions are sent nested at once after a flat chain has failed, since races come in bursts."""
-PATIENCE_S: Final = 10.0
+WRITE_DEADLINE_S: Final = 10.0
 """How long a write is retried. ZooKeeper's followers wait equally long for their leader (syncLimit)."""
 ATTEMPT_TIMEOUT_S: Final = 6.0
 """The timeout of one call. It is a little longer than etcd's own request timeout."""
@@ -42,7 +42,7 @@ LEASE_GONE: Final = "etcdserver: requested lease not found"
 
 HINT_NO_SPACE: Final = "etcd is at its quota: run etcdctl compact, defrag and alarm disarm (docs/etcd-cluster.md)"
 
-_PASSING: Final = frozenset(
+_TRANSIENT_ERRORS: Final = frozenset(
     {
         "etcdserver: too many requests",
         "etcdserver: invalid auth token",
@@ -69,12 +69,12 @@ class Commits:
         outbox: Outbox,
         is_merging: bool,
         group: asyncio.TaskGroup,
-        look_behind: Callable[[], None],
+        check_progress: Callable[[], None],
     ) -> None:
         self._client: Final = client
         self._outbox: Final = outbox
         self._group: Final = group
-        self._look_behind: Final = look_behind
+        self._check_progress: Final = check_progress
         self._transaction_count = 0
         self._nested_count = 0
         self._transactions_max: Final = TRANSACTIONS_MAX if is_merging else TRANSACTIONS_UNMERGED_MAX
@@ -96,7 +96,7 @@ class Commits:
     async def stop(self) -> None:
         """Drops the waiting writes, and waits for the outcomes of the transactions in flight."""
         self._is_stopped = True
-        self._outbox.drop_all("the bridge stops")
+        self._outbox.drop_all("the server is stopping")
         while self._transaction_count:
             self._idle.clear()
             await self._idle.wait()
@@ -109,15 +109,15 @@ class Commits:
                 break
             self._transaction_count += 1
             self._group.create_task(self._commit(chains), name="transaction")
-        self._tell_problems()
+        self._log_problems()
 
     async def _commit(self, chains: list[Chain]) -> None:
         is_flat = self._nested_count == 0
         if not is_flat:
             self._nested_count -= 1
         await self._decide(chains, is_flat)
-        self._look_behind()
-        self._tell_problems()
+        self._check_progress()
+        self._log_problems()
         self._transaction_count -= 1
         if not self._transaction_count:
             self._idle.set()
@@ -127,7 +127,7 @@ class Commits:
         """Sends one transaction, with retries, until the outbox has an outcome for each of its writes."""
         request = encode_batch(chains, is_flat)
         loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + PATIENCE_S
+        deadline_s = loop.time() + WRITE_DEADLINE_S
         while True:
             try:
                 answer = await self._client.txn_encoded(request, ATTEMPT_TIMEOUT_S)
@@ -136,7 +136,7 @@ class Commits:
                 if error.is_(NoSpace):
                     await self._settle_no_space(chains, is_flat)
                     return
-                is_refused = error.was_sent and not error.may_have_applied and error.text not in _PASSING
+                is_refused = error.was_sent and not error.may_have_applied and error.text not in _TRANSIENT_ERRORS
                 if is_refused and len(chains) > 1:
                     for chain in chains:
                         await self._decide([chain], is_flat)  # I3
@@ -152,8 +152,7 @@ class Commits:
         await self._settle(chains, answer, is_flat)
 
     async def _settle_no_space(self, chains: list[Chain], is_flat: bool) -> None:
-        """Resolves a quota error, which etcd returns both instead of applying a transaction and after applying it (I5).
-        """
+        """Resolves a quota error, which etcd may return whether or not it has applied the transaction (I5)."""
         _log.error("transaction_failed", reason=NoSpace.text, writes=sum(map(len, chains)), hint=HINT_NO_SPACE)
         for chain, is_untouched in zip(chains, await self._are_untouched(chains), strict=True):
             if is_untouched and len(chains) > 1:
@@ -168,13 +167,13 @@ class Commits:
         without the first.
         """
         heads = [chain[0] for chain in chains]
-        questions = [[GuardedWrite(head.guards, [], [], 0, head.token)] for head in heads]
+        checks = [[GuardedWrite(head.guards, [], [], 0, head.token)] for head in heads]
         try:
-            answer = await self._client.txn_encoded(encode_batch(questions, is_flat=True), ATTEMPT_TIMEOUT_S)
+            answer = await self._client.txn_encoded(encode_batch(checks, is_flat=True), ATTEMPT_TIMEOUT_S)
         except EtcdError as error:
             _log.warning("transaction_outcome_not_read", reason=error.text)
             return [False] * len(chains)
-        _, counts = read_results(questions, answer, is_flat=True)
+        _, counts = read_results(checks, answer, is_flat=True)
         return [count == 1 or not (head.puts or head.deletes) for head, count in zip(heads, counts, strict=True)]
 
     async def _settle(self, chains: list[Chain], answer: bytes, is_flat: bool) -> None:
@@ -189,29 +188,29 @@ class Commits:
         for write in self._outbox.answered(chains, counts, revision):
             self._group.create_task(self._end_lease(write), name="end lease")
         if again:
-            self._look_behind()
+            self._check_progress()
             self._nested_count = NESTED_AFTER_LOSS
             await self._decide(again, is_flat=False)  # I4
 
     async def _end_lease(self, write: GuardedWrite) -> None:
         """Revokes the lease of a session whose key already marks it as closed, and retries until the lease is gone."""
-        is_told = False
+        is_logged = False
         while not self._is_stopped:
             try:
                 answer = await self._client.lease_revoke(write.ends_lease, timeout_s=ATTEMPT_TIMEOUT_S)
                 self._outbox.lease_ended(write, answer.header.revision)
-                self._look_behind()
+                self._check_progress()
                 return
             except EtcdError as error:
                 if error.text == LEASE_GONE:
                     break  # An earlier attempt revoked it, or it expired.
-                if not is_told:
-                    is_told = True
+                if not is_logged:
+                    is_logged = True
                     _log.warning("lease_not_ended", session_id=hex_of(write.ends_lease), reason=error.text)
             await asyncio.sleep(PAUSE_S * (1 + random.random()))
-        self._outbox.failed([write], "the session's lease has ended, nobody knows when", is_refused=False)
+        self._outbox.failed([write], "the session's lease was revoked at an unknown revision", is_refused=False)
 
-    def _tell_problems(self) -> None:
+    def _log_problems(self) -> None:
         problems, self._outbox.problems = self._outbox.problems, []
         for problem in problems:
             _log.error("write_impossible", reason=problem)

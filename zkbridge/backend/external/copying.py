@@ -43,9 +43,9 @@ _FORMAT: Final = b"format"
 _UNFINISHED: Final = b""
 """The value of the target's format key during a copy."""
 
-Carry = Callable[[bytes, bytes, int], bytes | None]
+ValueMapper = Callable[[bytes, bytes, int], bytes | None]
 """Maps a key without its prefix, its value and its lease to the value for the target, or to None to skip the key."""
-Tell = Callable[[str], None]
+Report = Callable[[str], None]
 
 
 @final
@@ -105,34 +105,36 @@ class TreeLocation:
             yield client
 
 
-async def copy_tree(source: TreeLocation, target: TreeLocation, carry: Carry, final_format: bytes, tell: Tell) -> None:
+async def copy_tree(
+    source: TreeLocation, target: TreeLocation, map_value: ValueMapper, final_format: bytes, report: Report
+) -> None:
     """Copies the tree and verifies the copy. Passes progress messages to `report`. Raises BackendError (I4)."""
     await source.check_source()  # I3
     try:
-        async with source.open() as there:
-            old_revision = await _check_tree(there, source, final_format)
-            async with target.open() as here:
-                await _claim(here, target)
-                count = await _copy_and_compare(there, source, here, target, carry, tell)
-                new_revision = await _mark_whole(here, target, final_format)
+        async with source.open() as source_client:
+            old_revision = await _check_tree(source_client, source, final_format)
+            async with target.open() as target_client:
+                await _claim(target_client, target)
+                count = await _copy_and_compare(source_client, source, target_client, target, map_value, report)
+                new_revision = await _mark_complete(target_client, target, final_format)
     except StartError as error:
         raise BackendError(f"nothing was copied: {error}") from error
-    tell(f"{count} keys copied and compared")
+    report(f"{count} keys copied and compared")
     if new_revision < old_revision:
-        tell(f"zxids begin anew at {new_revision:#x}, below {old_revision:#x}: start every ZooKeeper client again")
+        report(f"zxids restart at {new_revision:#x}, below {old_revision:#x}: restart every ZooKeeper client")
 
 
-async def _check_tree(there: Client, source: TreeLocation, final_format: bytes) -> int:
+async def _check_tree(source_client: Client, source: TreeLocation, final_format: bytes) -> int:
     """Returns the source's revision. Raises BackendError unless it holds a complete tree that no server is serving."""
     try:
-        found = await there.get(source.prefix + _FORMAT)
-        bridges = await read_live_bridges(there, source.prefix, TIMEOUT_S)
+        found = await source_client.get(source.prefix + _FORMAT)
+        bridges = await read_live_bridges(source_client, source.prefix, TIMEOUT_S)
     except EtcdError as error:
         raise BackendError(f"nothing was copied: {source} cannot be read: {error.text}") from error
     if not found.kvs:
         raise BackendError(f"{source} has no tree below {source.prefix.decode()}")
     if found.kvs[0].value == _UNFINISHED:
-        raise BackendError(f"{source} holds an unfinished copy below {source.prefix.decode()}, not a whole tree")
+        raise BackendError(f"{source} holds an unfinished copy below {source.prefix.decode()}, not a complete tree")
     if found.kvs[0].value != final_format:
         raise BackendError(f"{source} holds a tree whose schema version this program does not know")
     if bridges:
@@ -140,29 +142,37 @@ async def _check_tree(there: Client, source: TreeLocation, final_format: bytes) 
     return found.header.revision
 
 
-async def _claim(here: Client, target: TreeLocation) -> None:
+async def _claim(target_client: Client, target: TreeLocation) -> None:
     """Marks an empty target as an unfinished copy. Of two copies that start together, only one can put the mark."""
     key = target.prefix + _FORMAT
     try:
-        taken = await here.get(target.prefix, prefix=True, count_only=True)
-        if not taken.count and (await here.txn([create_revision(key, "==", 0)], [put(key, _UNFINISHED)])).succeeded:
+        taken = await target_client.get(target.prefix, prefix=True, count_only=True)
+        if (
+            not taken.count
+            and (await target_client.txn([create_revision(key, "==", 0)], [put(key, _UNFINISHED)])).succeeded
+        ):
             return
-        found = await here.get(key)
+        found = await target_client.get(key)
     except EtcdError as error:
         raise BackendError(f"nothing was copied: {target} cannot be written: {error.text}") from error
     below = f"below {target.prefix.decode()} already"
     if found.kvs and found.kvs[0].value == _UNFINISHED:
         raise BackendError(f"{target} holds an unfinished copy {below}: {target.hint_unfinished()}")
-    what = "a whole tree" if found.kvs else "other data"
+    what = "a complete tree" if found.kvs else "other data"
     raise BackendError(f"{target} holds {what} {below} ({taken.count} keys): give another --to or --to-prefix")
 
 
 async def _copy_and_compare(
-    there: Client, source: TreeLocation, here: Client, target: TreeLocation, carry: Carry, tell: Tell
+    source_client: Client,
+    source: TreeLocation,
+    target_client: Client,
+    target: TreeLocation,
+    map_value: ValueMapper,
+    report: Report,
 ) -> int:
     try:
-        count = await _copy(there, source, here, target, carry, tell)
-        if await _digest(there, source, carry) == await _digest(here, target, carry):
+        count = await _copy(source_client, source, target_client, target, map_value, report)
+        if await _digest(source_client, source, map_value) == await _digest(target_client, target, map_value):
             return count
         reason = f"it differs from {source}, so one of them was written meanwhile"
     except EtcdError as error:
@@ -170,56 +180,60 @@ async def _copy_and_compare(
     raise BackendError(f"the copy in {target} is unfinished: {reason}; {target.hint_unfinished()}")
 
 
-async def _mark_whole(here: Client, target: TreeLocation, final_format: bytes) -> int:
-    """Marks the copy as complete and returns the target's revision. After a failed put, checks whether it was applied.
-    """
+async def _mark_complete(target_client: Client, target: TreeLocation, final_format: bytes) -> int:
+    """Marks the copy as complete and returns the target's revision. A failed put is read back."""
     key = target.prefix + _FORMAT
     try:
-        return (await here.put(key, final_format)).header.revision
+        return (await target_client.put(key, final_format)).header.revision
     except EtcdError as error:
         reason = error.text
     try:
-        found = await here.get(key)
+        found = await target_client.get(key)
         if found.kvs and found.kvs[0].value == final_format:
             return found.header.revision
     except EtcdError as error:
         reason += f", then {error.text}"
     raise BackendError(
-        f"all keys were copied to {target} and compared, but the last write, which marks the copy as whole, was not "
+        f"all keys were copied to {target} and compared, but the last write, which marks the copy as complete, was not "
         f"confirmed ({reason}); run the same command again to see whether it was applied"
     )
 
 
 async def _copy(
-    there: Client, source: TreeLocation, here: Client, target: TreeLocation, carry: Carry, tell: Tell
+    source_client: Client,
+    source: TreeLocation,
+    target_client: Client,
+    target: TreeLocation,
+    map_value: ValueMapper,
+    report: Report,
 ) -> int:
     count = size = 0
     puts = []
-    async for key, value in _read(there, source, carry):
+    async for key, value in _read(source_client, source, map_value):
         puts.append(put(target.prefix + key, value))
         size += len(key) + len(value)
         if len(puts) == PUTS_MAX or size > BYTES_MAX // 2:
-            await here.txn([], puts)
+            await target_client.txn([], puts)
             count += len(puts)
             puts, size = [], 0
             if count % 100_000 < PUTS_MAX:
-                tell(f"{count} keys so far")
+                report(f"{count} keys so far")
     if puts:
-        await here.txn([], puts)
+        await target_client.txn([], puts)
     return count + len(puts)
 
 
-async def _digest(client: Client, place: TreeLocation, carry: Carry) -> str:
+async def _digest(client: Client, location: TreeLocation, map_value: ValueMapper) -> str:
     """Returns a SHA-256 digest of the keys and values that a copy includes."""
     digest = hashlib.sha256()
-    async for key, value in _read(client, place, carry):
+    async for key, value in _read(client, location, map_value):
         digest.update(b"%d %d " % (len(key), len(value)) + key + value)
     return digest.hexdigest()
 
 
-async def _read(client: Client, place: TreeLocation, carry: Carry) -> AsyncIterator[tuple[bytes, bytes]]:
+async def _read(client: Client, location: TreeLocation, map_value: ValueMapper) -> AsyncIterator[tuple[bytes, bytes]]:
     """Yields the keys and values that a copy includes, in key order and as of one revision."""
-    key, end = place.prefix, prefix_end(place.prefix)
+    key, end = location.prefix, prefix_end(location.prefix)
     revision = 0
     limit = PAGE_KEYS
     while True:
@@ -227,8 +241,8 @@ async def _read(client: Client, place: TreeLocation, carry: Carry) -> AsyncItera
         limit = min(2 * len(answer.kvs), PAGE_KEYS)
         revision = revision or answer.header.revision
         for pair in answer.kvs:
-            name = pair.key[len(place.prefix) :]
-            value = carry(name, pair.value, pair.lease)
+            name = pair.key[len(location.prefix) :]
+            value = map_value(name, pair.value, pair.lease)
             if value is not None:
                 yield name, value
         if not answer.more:

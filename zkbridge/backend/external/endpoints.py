@@ -20,7 +20,7 @@ from zkbridge.backend.interface import BackendError
 
 _log = structlog.get_logger()
 
-REFUSAL_PATIENCE_S: Final = 1.5
+REFUSAL_DELAY_S: Final = 1.5
 """How long all endpoints must stay unsupported before a start is refused. One address may lead to several members, of
 which only some are upgraded."""
 CONNECT_TIMEOUT_S: Final = 10.0
@@ -75,7 +75,7 @@ class Endpoints(EndpointCheck):
 
     def check_supported(self) -> None:
         """Raises BackendError if waiting is useless, because every endpoint is unsupported."""
-        before_s = asyncio.get_running_loop().time() - REFUSAL_PATIENCE_S
+        before_s = asyncio.get_running_loop().time() - REFUSAL_DELAY_S
         refused = [name for name, (_, since_s) in self._refusals.items() if since_s <= before_s]
         if refused and len(refused) == len(self._names):
             raise BackendError(self.explain(None))
@@ -95,8 +95,7 @@ class Endpoints(EndpointCheck):
 
 @final
 class BridgeEndpoints(Endpoints):
-    """The endpoint check of a server, which also tests progress requests with a watch on `key` and logs new problems.
-    """
+    """A server's endpoint check, which also tests progress requests with a watch on `key` and logs new problems."""
 
     def __init__(self, names: Sequence[str], key: bytes) -> None:
         super().__init__(names)

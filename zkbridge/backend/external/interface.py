@@ -36,8 +36,7 @@ REFUSED_BEHIND: Final = "behind"
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ViewToken(WriteToken):
-    """Identifies a read-only transaction that checks whether the replica was current when a reply was computed from it.
-    """
+    """Receives the result of a read-only transaction that checks whether a reply came from a current replica."""
 
     __slots__ = ()
 
@@ -55,8 +54,7 @@ class ViewToken(WriteToken):
 
 
 def is_bridge_name(name: bytes) -> bool:
-    """Returns True if `name` has the form of a server's number. Other etcd clients may have keys with the same start.
-    """
+    """Returns True if `name` has the form of a server's number. Other etcd clients may use the same key prefix."""
     return len(name) <= len(str(BRIDGES_MAX)) and name.isdigit()
 
 

@@ -109,9 +109,9 @@ class Leases:
             self._has_due.set()
             return
         # An expired lease needs no handling here: etcd deletes its keys, and the watch reports that.
-        self._note_renewed(due, now_s)
+        self._record_renewal(due, now_s)
 
-    def _note_renewed(self, lease_ids: Iterable[int], now_s: float) -> None:
+    def _record_renewal(self, lease_ids: Iterable[int], now_s: float) -> None:
         """Records the time of a renewal, and discards records older than `RENEWAL_PAUSE_S`.
 
         That also removes leases that were never granted or whose sessions have ended.
@@ -120,12 +120,12 @@ class Leases:
         for lease_id in lease_ids:
             renewed_s.pop(lease_id, None)
             renewed_s[lease_id] = now_s
-        late: list[int] = []
+        outdated: list[int] = []
         for lease_id, since_s in renewed_s.items():
             if now_s - since_s < RENEWAL_PAUSE_S:
                 break
-            late.append(lease_id)
-        for lease_id in late:
+            outdated.append(lease_id)
+        for lease_id in outdated:
             del renewed_s[lease_id]
 
     async def _grant(self, lease_id: int, ttl_s: int) -> None:
@@ -140,7 +140,7 @@ class Leases:
                     _log.warning("lease_not_granted", reason=error.text)
                     self._outbox.drop_lane(lease_id, error.text)
             await asyncio.sleep(RETRY_PAUSE_S * (1 + random.random()))
-        self._note_renewed((lease_id,), asyncio.get_running_loop().time())
+        self._record_renewal((lease_id,), asyncio.get_running_loop().time())
         self._outbox.release(lease_id)
         self._commits.schedule()
 

@@ -27,7 +27,7 @@ _log = structlog.get_logger()
 
 BRIDGE_LEASE_S: Final = 10
 """The TTL of a server's name. This long after a server dies, the others begin to time out its sessions."""
-LOOK_PAUSE_S: Final = 2.0
+POLL_INTERVAL_S: Final = 2.0
 TIMEOUT_S: Final = 3.0
 _KIND: Final = b"b"
 
@@ -58,14 +58,14 @@ class Names:
         """Claims a free name, and retries until etcd responds. Raises BackendError if all names are taken."""
         while True:
             try:
-                taken = {int(name) for name in await self._look()}
+                taken = {int(name) for name in await self._read_live()}
                 free = sorted(set(range(1, BRIDGES_MAX + 1)) - taken)
                 if not free:
-                    raise BackendError(f"{BRIDGES_MAX} bridges serve this tree already, and none more can")
+                    raise BackendError(f"{BRIDGES_MAX} bridges already serve this tree, which is the limit")
                 # A random choice makes it likely that a partitioned server finds its name free when it reconnects.
                 self._name = random.choice(free)
                 if await self._put_name():
-                    self._tell(frozenset((*await self._look(), str(self._name))))
+                    self._report_live(frozenset((*await self._read_live(), str(self._name))))
                     return self._name
             except EtcdError as error:
                 _log.warning("bridge_name_not_claimed", reason=error.text)
@@ -76,21 +76,21 @@ class Names:
         """Renews the claimed name and polls for the running servers, until this server leaves."""
         try:
             while True:
-                await asyncio.sleep(LOOK_PAUSE_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
                 try:
                     async with asyncio.timeout(TIMEOUT_S):
                         is_gone = bool(await self._renewals.renew([self._lease_id]))
-                    live = await self._look()
+                    live = await self._read_live()
                     if self._is_leaving:
                         return
                     if is_gone:
                         self._lease_id = 0
                     if (is_gone or str(self._name) not in live) and not await self._put_name():
                         raise BackendError(
-                            f"bridge {self._name} was cut off from etcd for more than {BRIDGE_LEASE_S} s, and another "
-                            "bridge has its name by now; start it again"
+                            f"bridge {self._name} had no contact with etcd for over {BRIDGE_LEASE_S} s, and another "
+                            "bridge has taken its name; restart it"
                         )  # I2
-                    self._tell(live | {str(self._name)})
+                    self._report_live(live | {str(self._name)})
                 except (EtcdError, TimeoutError) as error:
                     _log.warning("bridge_name_not_renewed", reason=str(error) or "no answer in time")
         finally:
@@ -111,10 +111,10 @@ class Names:
         answer = await self._client.txn(is_free, [ours], [get(key)], timeout_s=TIMEOUT_S)
         return answer.succeeded or answer.responses[0].response_range.kvs[0].lease == self._lease_id
 
-    async def _look(self) -> frozenset[str]:
+    async def _read_live(self) -> frozenset[str]:
         return await read_live_bridges(self._client, self._prefix, TIMEOUT_S)
 
-    def _tell(self, live: frozenset[str]) -> None:
+    def _report_live(self, live: frozenset[str]) -> None:
         if live != self._live:
             self._live = live
             self._listener.bridges_changed(live)

@@ -138,7 +138,7 @@ class Outbox:
                 tokens.append(write.token)
         if tokens and not self._arrivals.made(revision, tokens):
             if self._arrivals.was_skipped(revision):
-                self._reload(f"the watch passed over revision {revision}, which this bridge wrote")
+                self._reload(f"the watch skipped revision {revision}, which this bridge wrote")
             self.overtaken(tokens)
         for chain in chains:
             for write in chain:
@@ -151,7 +151,7 @@ class Outbox:
         them.
         """
         for token in tokens:
-            self._sink.write_dropped(token, "the tree was read anew", is_decided=False)
+            self._sink.write_dropped(token, "the tree was reloaded", is_decided=False)
 
     def lease_ended(self, write: GuardedWrite, revision: int) -> None:
         """Records that the revocation of the write's lease made this revision. The write is complete once the sink has

@@ -6,7 +6,7 @@ from etcdcore.client import EtcdError
 from zkbridge.backend.external.endpoints import open_cluster
 from zkbridge.backend.interface import BackendError
 
-_THERE_ALREADY = ("etcdserver: user name already exists", "etcdserver: role name already exists")
+_ALREADY_EXISTS = ("etcdserver: user name already exists", "etcdserver: role name already exists")
 TIMEOUT_S = 10.0
 
 
@@ -40,23 +40,23 @@ async def _set_up(
     async with open_cluster(endpoints, admin, certificates, TIMEOUT_S) as client:
         try:
             await client.auth.role_add(user)
-            done.append(f"role {user} made")
+            done.append(f"role {user} created")
         except EtcdError as error:
-            if error.text not in _THERE_ALREADY:
+            if error.text not in _ALREADY_EXISTS:
                 raise
-            done.append(f"role {user} is there already")
+            done.append(f"role {user} already exists")
         await client.auth.role_grant_permission(user, "READWRITE", prefix, prefix=True)
         done.append(f"role {user} may read and write below {prefix}")
         try:
             await client.auth.user_add(user, password)
-            done.append(f"user {user} made")
+            done.append(f"user {user} created")
         except EtcdError as error:
-            if error.text not in _THERE_ALREADY:
+            if error.text not in _ALREADY_EXISTS:
                 raise
             await client.auth.user_change_password(user, password)
-            done.append(f"user {user} is there already and has the new password")
+            done.append(f"user {user} already exists and has the new password")
         await client.auth.user_grant_role(user, user)
         status = await client.auth.status()
         if not status.enabled:
-            done.append("authentication is off: until `etcdctl auth enable`, anybody may write the tree")
+            done.append("authentication is off: until `etcdctl auth enable`, any etcd client may write the tree")
     return done

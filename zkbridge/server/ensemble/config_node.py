@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, final
 
-from zkbridge.backend.interface import Ensemble
+from zkbridge.backend.ensemble_interface import Ensemble
 from zkbridge.commit.committer import Committer
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import IGNORE_OUTCOME, server_context

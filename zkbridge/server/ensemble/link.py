@@ -18,7 +18,7 @@ from typing import Final, final
 
 from mypy_extensions import mypyc_attr
 
-from zkbridge.backend.interface import Ensemble
+from zkbridge.backend.ensemble_interface import Ensemble
 from zkbridge.commit.bridge_messages import UnderFence, encode_message
 from zkbridge.commit.decisions import Answer, Decision
 from zkbridge.plan.plan import Plan

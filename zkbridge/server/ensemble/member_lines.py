@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
 
-from zkbridge.backend.interface import EnsembleMember
+from zkbridge.backend.ensemble_interface import EnsembleMember
 from zkbridge.protocol.server_lines import ServerLine
 
 ELECTION_PORT_OFFSET: Final = 1000

@@ -6,7 +6,7 @@ from typing import Final, final
 
 import structlog
 
-from zkbridge.backend.interface import EnsembleListener
+from zkbridge.backend.ensemble_interface import EnsembleListener
 from zkbridge.commit.bridge_messages import (
     MessageFormatError,
     NumberedMessage,

@@ -37,7 +37,8 @@ from typing import Final, final
 
 import structlog
 
-from zkbridge.backend.interface import BarrierToken, Ensemble, FencedBackend, LeadershipListener
+from zkbridge.backend.ensemble_interface import Ensemble
+from zkbridge.backend.interface import BarrierToken, FencedBackend, LeadershipListener
 from zkbridge.server.availability import Availability
 from zkbridge.server.connection.registry import OpenConnections
 from zkbridge.server.outage import StoreOutage

@@ -22,7 +22,7 @@ from typing import Final, TypeVar, final
 import structlog
 
 from zkbridge import opcodes
-from zkbridge.backend.interface import Ensemble, EnsembleMember, MembershipRefused
+from zkbridge.backend.ensemble_interface import Ensemble, EnsembleMember, MembershipRefused
 from zkbridge.config.quorum import peer_url
 from zkbridge.errors import BAD_ARGUMENTS, MARSHALLING_ERROR, NEW_CONFIG_NO_QUORUM, RECONFIG_IN_PROGRESS
 from zkbridge.jute.records import ReconfigRequest

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from zkbridge.backend.interface import Ensemble, LeadershipListener
+from zkbridge.backend.ensemble_interface import Ensemble
+from zkbridge.backend.interface import LeadershipListener
 from zkbridge.config.load import Config
 from zkbridge.plan.reconfig import read_config
 from zkbridge.protocol.quorum import FOLLOWER, LEADER, OBSERVER, QuorumStatus

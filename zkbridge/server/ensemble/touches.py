@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from zkbridge.backend.interface import Backend, Ensemble
+from zkbridge.backend.ensemble_interface import Ensemble
+from zkbridge.backend.interface import Backend
 from zkbridge.commit.bridge_messages import SessionTouches, TouchesAcknowledged, encode_message
 from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.embedded.touches import EmbeddedTouchReporter

@@ -108,7 +108,7 @@ class ServerMetrics:
     def _note_start(self) -> None:
         """Records the durations of startup, the first time that the store reports them."""
         store = self._backend.statistics()
-        if store is not None and not self._opened.count:
+        if store is not None and store.open_ms >= 0 and not self._opened.count:
             self._opened.observe(store.open_ms)
             self._replayed.observe(store.replayed_count)
             self._initialized.observe(store.open_ms + self._statistics.load_ms.highest)

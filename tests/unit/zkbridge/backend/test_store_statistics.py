@@ -3,7 +3,7 @@ from zkbridge.backend.store_statistics import SPREAD_VALUES, TimesSinceReset, sp
 BOUNDS_S = (0.001, 0.002, 0.004)
 
 
-def test_values_lie_in_the_classes_as_the_observations_do() -> None:
+def test_sample_values_follow_the_distribution_of_the_buckets() -> None:
     values = spread_ms(BOUNDS_S, [3, 0, 1, 0], 0.0035)
     assert values.count(0) == 3 * SPREAD_VALUES // 4
     assert {value for value in values if value} == {2, 3}, "never above the highest that was seen"

@@ -116,7 +116,8 @@ def test_a_source_without_a_complete_tree_is_refused_before_the_target_is_create
 
 
 @pytest.mark.parametrize(
-    ("pairs", "found"), [(TREE, "a whole tree"), ({"/zk/theirs": b""}, "other data"), (UNFINISHED, "unfinished copy")]
+    ("pairs", "found"),
+    [(TREE, "a complete tree"), ({"/zk/theirs": b""}, "other data"), (UNFINISHED, "unfinished copy")],
 )
 def test_a_target_in_use_is_described_without_advice_to_delete(tmp_path, pairs, found):
     code, output = copy(store_with(tmp_path / "source", TREE), store_with(tmp_path / "target", pairs))

@@ -30,7 +30,7 @@ def note_of_a_set() -> bytes:
     return encode_plan_note(Origin(ASKER, 2**64 - 1, 12), plan)
 
 
-def test_who_has_asked_hears_of_its_request_and_others_of_the_steps_alone() -> None:
+def test_only_the_forwarding_server_decodes_the_origin_of_a_note() -> None:
     for member_id, origin, wants_stat in ((ASKER, Origin(ASKER, 2**64 - 1, 12), True), (ANOTHER, NO_ORIGIN, False)):
         decision = decode_decision(note_of_a_set(), EVENTS, KEYSPACE, note_prefix_of(member_id))
         plan = decision.outcome

@@ -25,21 +25,21 @@ OPEN = [ACL(31, Id("world", "anyone"))]
 class Write(PendingWrite):
     """Records the notifications that it receives."""
 
-    def __init__(self, told: list[str], name: str) -> None:
-        self._told = told
+    def __init__(self, calls: list[str], name: str) -> None:
+        self._calls = calls
         self._name = name
 
     def applied(self, plan: Plan) -> None:
-        self._told.append(f"{self._name} applied")
+        self._calls.append(f"{self._name} applied")
 
     def refused(self, plan: Plan) -> None:
-        self._told.append(f"{self._name} refused")
+        self._calls.append(f"{self._name} refused")
 
     def plan_again(self) -> None:
-        self._told.append(f"{self._name} again")
+        self._calls.append(f"{self._name} again")
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        self._told.append(f"{self._name} dropped")
+        self._calls.append(f"{self._name} dropped")
 
 
 class Recorder(StepBackend):
@@ -66,11 +66,11 @@ class Submitted:
         self.writes = backend.writes
         self.committer = ExternalCommitter(backend, self.overlay, KEYSPACE)
         self.committer.open()
-        self.told: list[str] = []
+        self.calls: list[str] = []
 
     def submit(self, name: str, plan: Plan | int) -> Plan:
         assert isinstance(plan, Plan)
-        self.committer.submit(plan, Write(self.told, name))
+        self.committer.submit(plan, Write(self.calls, name))
         return plan
 
     def create(self, path: str) -> Plan:
@@ -110,11 +110,11 @@ def test_a_delete_guards_against_children_that_come_meanwhile() -> None:
     assert store.guards() == {"n/": 0, "n/a": 1, "c/": 1, "c/a": 0}
 
 
-def test_siblings_go_one_after_the_other_and_strangers_at_once() -> None:
+def test_creates_under_one_parent_are_serialized_and_others_are_sent_at_once() -> None:
     store = Submitted()
     for path in ("/a", "/b"):
         store.apply(store.create(path))
-    store.told.clear()
+    store.calls.clear()
     count = len(store.writes)
     first = store.create("/a/1")
     for path in ("/a/2", "/a/3", "/b/1"):
@@ -122,10 +122,10 @@ def test_siblings_go_one_after_the_other_and_strangers_at_once() -> None:
     assert len(store.writes) == count + 2
     store.apply(first)
     # No new plan writes the key, so all waiting requests are planned again.
-    assert store.told == ["/a/1 applied", "/a/2 refused", "/a/2 again", "/a/3 refused", "/a/3 again"]
+    assert store.calls == ["/a/1 applied", "/a/2 refused", "/a/2 again", "/a/3 refused", "/a/3 again"]
 
 
-def test_those_who_wait_for_a_key_keep_their_turn_whoever_takes_it_before_them() -> None:
+def test_requests_that_wait_for_a_key_keep_their_order() -> None:
     class Eager(Write):
         """Submits its create again as soon as it may."""
 
@@ -135,7 +135,7 @@ def test_those_who_wait_for_a_key_keep_their_turn_whoever_takes_it_before_them()
     def create(path: str) -> None:
         plan = plan_create(CreateRequest(path, b"", OPEN, 0), opcodes.CREATE, store.overlay, SERVER)
         assert isinstance(plan, Plan)
-        store.committer.submit(plan, Eager(store.told, path))
+        store.committer.submit(plan, Eager(store.calls, path))
 
     store = Submitted()
     for path in ("/1", "/2", "/3"):
@@ -145,7 +145,7 @@ def test_those_who_wait_for_a_key_keep_their_turn_whoever_takes_it_before_them()
         plan = store.writes[-1].token
         assert isinstance(plan, Plan)
         store.apply(plan)
-    applied = [line for line in store.told if line.endswith("applied")]
+    applied = [line for line in store.calls if line.endswith("applied")]
     assert applied == ["/1 applied", "/2 applied", "/3 applied", "/late0 applied"]
 
 
@@ -153,15 +153,15 @@ def test_a_lost_race_concerns_one_plan() -> None:
     store = Submitted()
     for path in ("/a", "/b"):
         store.apply(store.create(path))
-    store.told.clear()
+    store.calls.clear()
     lost, other = store.create("/a/1"), store.create("/b/1")
     store.committer.plan_refused(lost, REFUSED_RACE, 9)
     store.apply(other)
-    assert store.told == ["/a/1 refused", "/a/1 again", "/b/1 applied"]
+    assert store.calls == ["/a/1 refused", "/a/1 again", "/b/1 applied"]
     assert store.committer.in_flight_count == 0
 
 
-def test_a_znode_is_not_made_anew_while_a_write_of_the_one_before_is_undecided() -> None:
+def test_a_znode_is_not_recreated_while_a_write_to_its_predecessor_is_undecided() -> None:
     """Another bridge has deleted it, which the replica shows before the store has refused the write."""
     store = Submitted()
     store.apply(store.create("/a"))
@@ -176,7 +176,7 @@ def test_a_znode_is_not_made_anew_while_a_write_of_the_one_before_is_undecided()
     assert store.committer.in_flight_count == 0
 
 
-def test_a_session_is_not_closed_while_somebody_else_writes_its_ephemerals() -> None:
+def test_a_session_is_not_closed_while_another_plan_writes_its_ephemerals() -> None:
     session_id = 0x55
     session = PlanContext(KEYSPACE, session_id, Credentials())
     store = Submitted()

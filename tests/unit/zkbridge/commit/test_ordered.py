@@ -17,22 +17,22 @@ SESSION_KEY = b"/zk/s1"
 class Write(PendingWrite):
     """Records the notifications that it receives."""
 
-    def __init__(self, committer: OrderedCommitter, told: list[str]) -> None:
+    def __init__(self, committer: OrderedCommitter, calls: list[str]) -> None:
         self._committer = committer
-        self._told = told
+        self._calls = calls
 
     def applied(self, plan: Plan) -> None:
-        self._told.append(f"{plan.seq} applied")
+        self._calls.append(f"{plan.seq} applied")
 
     def refused(self, plan: Plan) -> None:
-        assert self._committer.in_flight_count == 0, "told while plans show that were made on it"
-        self._told.append(f"{plan.seq} refused")
+        assert self._committer.in_flight_count == 0, "refused while dependent plans are in flight"
+        self._calls.append(f"{plan.seq} refused")
 
     def plan_again(self) -> None:
-        self._told.append("plan again")
+        self._calls.append("plan again")
 
     def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        self._told.append(f"{plan.seq} dropped: {reason}, {is_decided}")
+        self._calls.append(f"{plan.seq} dropped: {reason}, {is_decided}")
 
 
 class Writer(RevisionSink):
@@ -42,7 +42,7 @@ class Writer(RevisionSink):
         self.backend = MemoryBackend(is_automatic=False)
         self.backend.subscribe(self, None, b"/zk/")
         self.committer = OrderedCommitter(self.backend, Overlay(Replica()), FENCE_KEY)
-        self.told: list[str] = []
+        self.calls: list[str] = []
         self.deposed_count = 0
         self.applied: list[Plan] = []
 
@@ -52,7 +52,7 @@ class Writer(RevisionSink):
 
     def submit(self, key: bytes = b"/zk/n", session_key: bytes | None = None) -> Plan:
         plan = Plan(opcodes.SET_DATA, 0, session_key, [], [(key, b"", 0)], [], [])
-        self.committer.submit(plan, Write(self.committer, self.told))
+        self.committer.submit(plan, Write(self.committer, self.calls))
         return plan
 
     def writes_applied(self, revision: int, tokens: list[WriteToken]) -> None:
@@ -109,7 +109,7 @@ def test_plans_in_flight_are_decided_in_the_order_of_their_sequences(writer: Wri
     assert (writer.committer.in_flight_count, writer.committer.decided_sequence) == (0, 3)
 
 
-def test_a_plan_of_a_gone_session_takes_all_behind_it_along_and_they_go_through_when_submitted_again(
+def test_a_plan_of_a_closed_session_fails_all_later_plans_which_succeed_when_resubmitted(
     writer: Writer,
 ) -> None:
     before = writer.submit()
@@ -121,14 +121,14 @@ def test_a_plan_of_a_gone_session_takes_all_behind_it_along_and_they_go_through_
     writer.backend.apply_all()
     assert writer.applied == [before]
     # Both writes are refused before the first is planned again.
-    assert writer.told == [f"{orphan.seq} refused", f"{behind.seq} refused", "plan again", "plan again"]
+    assert writer.calls == [f"{orphan.seq} refused", f"{behind.seq} refused", "plan again", "plan again"]
     again = writer.submit()
     writer.backend.apply_all()
     assert writer.applied == [before, again]
     assert writer.deposed_count == 0
 
 
-def test_a_writer_whose_fence_somebody_else_took_submits_nothing_more(writer: Writer) -> None:
+def test_a_writer_that_lost_its_fence_submits_nothing_more(writer: Writer) -> None:
     late = writer.submit()
     value, create_revision, mod_revision, lease = writer.backend.keys[FENCE_KEY]
     writer.backend.keys[FENCE_KEY] = (value, create_revision, mod_revision + 1, lease)
@@ -143,7 +143,7 @@ def test_after_a_drop_nothing_is_submitted_until_all_in_flight_are_decided(write
     dropped = writer.submit()
     writer.backend.drop_newest()
     writer.write_dropped(dropped, "disk full", True)
-    assert writer.told == [f"{dropped.seq} dropped: disk full, True"]
+    assert writer.calls == [f"{dropped.seq} dropped: disk full, True"]
     assert [writer.committer.can_submit] == [False]
     writer.backend.apply_all()
     assert writer.applied == [kept]
@@ -152,7 +152,7 @@ def test_after_a_drop_nothing_is_submitted_until_all_in_flight_are_decided(write
 
 
 @pytest.mark.parametrize("is_dropped_first", [False, True])
-def test_a_writer_goes_on_after_some_plans_were_refused_and_others_dropped(
+def test_a_writer_recovers_after_some_plans_were_refused_and_others_dropped(
     writer: Writer, is_dropped_first: bool
 ) -> None:
     """A deposed member refuses the writes that it has not sent, and a snapshot may hide the outcomes of the others."""
@@ -164,8 +164,8 @@ def test_a_writer_goes_on_after_some_plans_were_refused_and_others_dropped(
             writer.write_dropped(plan, "leader changed", False)
         else:
             writer.write_refused(plan, REFUSED_FENCE, 0)
-    told = [f"{dropped.seq} dropped: leader changed, False", f"{refused.seq} refused"]
-    assert writer.told == [*(told if is_dropped_first else reversed(told)), "plan again"]
+    calls = [f"{dropped.seq} dropped: leader changed, False", f"{refused.seq} refused"]
+    assert writer.calls == [*(calls if is_dropped_first else reversed(calls)), "plan again"]
     writer.take_over()
     again = writer.submit()
     writer.backend.apply_all()
@@ -178,7 +178,7 @@ def test_nothing_is_planned_until_the_last_foreign_write_is_applied() -> None:
     writer.submit()
     for _ in range(100):
         writer.committer.foreign_write_ordered()
-    assert writer.committer.in_flight_count == 2, "a flood of them does not become a flood of ours"
+    assert writer.committer.in_flight_count == 2, "many foreign writes share one empty transaction"
     could = [writer.committer.can_submit]
     while writer.backend.apply_one():
         could.append(writer.committer.can_submit)

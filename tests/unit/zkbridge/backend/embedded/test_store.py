@@ -56,22 +56,22 @@ class Sink(RevisionSink):
     """Records the store's notifications as short tuples."""
 
     def __init__(self) -> None:
-        self.told: Final[list[tuple[object, ...]]] = []
+        self.calls: Final[list[tuple[object, ...]]] = []
         self.events: Final[list[StoreEvent]] = []
         self.expired: Final[list[int]] = []
 
     def writes_applied(self, revision: int, tokens: list[WriteToken]) -> None:
-        self.told.append((revision, [], *tokens))
+        self.calls.append((revision, [], *tokens))
 
     def revision_applied(self, revision: int, events: list[StoreEvent]) -> None:
         self.events.extend(events)
-        self.told.append((revision, [event.key for event in events], None))
+        self.calls.append((revision, [event.key for event in events], None))
 
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
-        self.told.append(("refused", token, reason, revision))
+        self.calls.append(("refused", token, reason, revision))
 
     def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
-        self.told.append(("dropped", token, is_decided))
+        self.calls.append(("dropped", token, is_decided))
 
     def batch_applied(self) -> None: ...
 
@@ -84,11 +84,11 @@ class StoreListener(FencedStoreListener):
     """Records the store's other notifications in the sink's lists."""
 
     def __init__(self, sink):
-        self.told = sink.told
+        self.calls = sink.calls
         self.expired = sink.expired
 
     def decision_applied(self, revision, events, note):
-        self.told.append(("decision", revision))
+        self.calls.append(("decision", revision))
 
     def foreign_write_ordered(self, intervals): ...
 
@@ -99,7 +99,7 @@ class StoreListener(FencedStoreListener):
     def write_state_changed(self, reason: str | None) -> None: ...
 
     def backend_failed(self, error: BaseException) -> None:
-        self.told.append(("failed", repr(error)))
+        self.calls.append(("failed", repr(error)))
 
 
 @asynccontextmanager
@@ -112,9 +112,9 @@ async def writer(data_dir: Path) -> AsyncIterator[tuple[EmbeddedBackend, Sink, F
         await backend.wait_writable()
         assert backend.subscribe(sink, StoreListener(sink), PREFIX) == 1
         backend.take_over(FENCE_KEY, b"", Token("take-over"))
-        await until(lambda: bool(sink.told))
-        assert repr(sink.told) == "[(2, [], take-over)]"
-        sink.told.clear()
+        await until(lambda: bool(sink.calls))
+        assert repr(sink.calls) == "[(2, [], take-over)]"
+        sink.calls.clear()
         try:
             yield backend, sink, Fence(FENCE_KEY, 2)
         finally:
@@ -137,13 +137,13 @@ def submit(
 
 
 @on_loop
-async def test_writes_come_back_with_their_tokens_in_order_and_each_is_one_revision(tmp_path: Path) -> None:
+async def test_writes_are_reported_in_order_with_their_tokens_and_one_revision_each(tmp_path: Path) -> None:
     async with writer(tmp_path) as (backend, sink, fence):
         submit(backend, fence, "open", None, [(SESSION, b"", 0)])
         submit(backend, fence, "create", SESSION, [(b"/zk/n/a", b"1", 0), (b"/zk/c/", b"2", 0)])
         submit(backend, fence, "move", SESSION, [(b"/zk/n/b", b"1", 0)], [b"/zk/n/a"])
-        await until(lambda: len(sink.told) == 3)
-        assert repr(sink.told) == "[(3, [], open), (4, [], create), (5, [], move)]"
+        await until(lambda: len(sink.calls) == 3)
+        assert repr(sink.calls) == "[(3, [], open), (4, [], create), (5, [], move)]"
         pages = await load(backend, 5, 100)
         assert [(event.key, event.mod_revision) for event in pages[0]] == [
             (b"/zk/c/", 4),
@@ -154,29 +154,29 @@ async def test_writes_come_back_with_their_tokens_in_order_and_each_is_one_revis
 
 
 @on_loop
-async def test_a_write_of_a_session_that_is_gone_takes_all_behind_it_along(tmp_path: Path) -> None:
+async def test_a_write_of_a_closed_session_fails_all_later_writes(tmp_path: Path) -> None:
     async with writer(tmp_path) as (backend, sink, fence):
         submit(backend, fence, "dead", SESSION, [(b"/zk/n/a", b"", 0)])
         submit(backend, fence, "behind", None, [(b"/zk/n/b", b"", 0)])
-        await until(lambda: len(sink.told) == 3)
-        assert sink.told[0] == (3, [FENCE_KEY], None)
-        assert repr(sink.told[1:]) == (
+        await until(lambda: len(sink.calls) == 3)
+        assert sink.calls[0] == (3, [FENCE_KEY], None)
+        assert repr(sink.calls[1:]) == (
             f"[('refused', dead, '{REFUSED_SESSION}', 3), ('refused', behind, '{REFUSED_FENCE}', 0)]"
         )
         assert (sink.events[0].create_revision, sink.events[0].mod_revision) == (2, 3)
         submit(backend, Fence(FENCE_KEY, 3), "again", None, [(b"/zk/n/b", b"", 0)])
-        await until(lambda: len(sink.told) == 4)
-        assert repr(sink.told[3]) == "(4, [], again)"
+        await until(lambda: len(sink.calls) == 4)
+        assert repr(sink.calls[3]) == "(4, [], again)"
 
 
 @on_loop
 async def test_a_deposed_writer_writes_nothing_and_moves_no_fence(tmp_path: Path) -> None:
     async with writer(tmp_path) as (backend, sink, fence):
-        await decide(backend.member, Put(FENCE_KEY, b"somebody else"))
+        await decide(backend.member, Put(FENCE_KEY, b"another writer"))
         submit(backend, fence, "late", SESSION, [(b"/zk/n/a", b"", 0)])
-        await until(lambda: len(sink.told) == 2)
-        assert sink.told[0] == (3, [FENCE_KEY], None)
-        assert repr(sink.told[1]) == f"('refused', late, '{REFUSED_FENCE}', 0)"
+        await until(lambda: len(sink.calls) == 2)
+        assert sink.calls[0] == (3, [FENCE_KEY], None)
+        assert repr(sink.calls[1]) == f"('refused', late, '{REFUSED_FENCE}', 0)"
         assert backend.revision() == 3
 
 
@@ -185,28 +185,28 @@ async def test_foreign_keys_move_the_revision_without_events(tmp_path: Path) -> 
     async with writer(tmp_path) as (backend, sink, _):
         await decide(backend.member, Put(b"/other", b""))
         await decide(backend.member, Put(b"/zk/n/a", b""))
-        assert sink.told == [(3, [], None), (4, [b"/zk/n/a"], None)]
+        assert sink.calls == [(3, [], None), (4, [b"/zk/n/a"], None)]
 
 
 @on_loop
 async def test_a_put_with_an_unknown_lease_is_refused_with_the_error_of_the_store(tmp_path: Path) -> None:
     async with writer(tmp_path) as (backend, sink, fence):
         submit(backend, fence, "leased", None, [(b"/zk/n/a", b"", 99)])
-        await until(lambda: bool(sink.told))
-        assert repr(sink.told) == "[('refused', leased, 'etcdserver: requested lease not found', 0)]"
+        await until(lambda: bool(sink.calls))
+        assert repr(sink.calls) == "[('refused', leased, 'etcdserver: requested lease not found', 0)]"
 
 
 @on_loop
-async def test_a_lease_is_there_for_the_write_behind_its_grant_and_its_revocation_deletes_the_key(
+async def test_a_write_can_use_a_lease_just_granted_and_revoking_it_deletes_the_key(
     tmp_path: Path,
 ) -> None:
     async with writer(tmp_path) as (backend, sink, fence):
         backend.grant_lease(7, 60)
         submit(backend, fence, "open", None, [(SESSION, b"", 7)])
-        await until(lambda: len(sink.told) == 1)
+        await until(lambda: len(sink.calls) == 1)
         backend.revoke_lease(7)
-        await until(lambda: len(sink.told) == 2)
-        assert sink.told[1] == (4, [SESSION], None)
+        await until(lambda: len(sink.calls) == 2)
+        assert sink.calls[1] == (4, [SESSION], None)
         assert not sink.events[-1].is_put
         backend.revoke_lease(7)
         backend.renew_leases([7, 8])
@@ -246,7 +246,7 @@ async def test_after_a_stop_writes_are_dropped_as_decided(tmp_path: Path) -> Non
     async with writer(tmp_path) as (backend, sink, fence):
         pass
     submit(backend, fence, "late")
-    assert repr(sink.told) == "[('dropped', late, True)]"
+    assert repr(sink.calls) == "[('dropped', late, True)]"
 
 
 def test_a_directory_in_use_cannot_be_opened_a_second_time(tmp_path: Path) -> None:
@@ -258,9 +258,9 @@ def test_a_directory_in_use_cannot_be_opened_a_second_time(tmp_path: Path) -> No
         first._parts.close()
 
 
-def test_a_member_of_several_without_a_port_for_them_says_what_it_lacks(tmp_path: Path) -> None:
-    founders = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in "abc")
-    member = Member.open(replace(quick_config(tmp_path), name="b", founders=founders))
+def test_an_ensemble_member_without_a_peer_port_names_the_missing_flag(tmp_path: Path) -> None:
+    initial_members = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in "abc")
+    member = Member.open(replace(quick_config(tmp_path), name="b", founders=initial_members))
     try:
         why = EmbeddedBackend(member).unavailable_reason()
     finally:
@@ -274,7 +274,7 @@ async def test_a_revision_that_is_compacted_while_it_is_loaded_is_gone(tmp_path:
     async with writer(tmp_path) as (backend, sink, fence):
         submit(backend, fence, "one", None, [(b"/zk/n/a", b"1", 0), (b"/zk/n/b", b"1", 0)])
         submit(backend, fence, "two", None, [(b"/zk/n/b", b"2", 0)])
-        await until(lambda: len(sink.told) == 2)
+        await until(lambda: len(sink.calls) == 2)
         pages = backend.load(PREFIX, 3, 1)
         await anext(pages)
         await decide(backend.member, Compaction(4))

@@ -25,13 +25,13 @@ def test_a_sessions_writes_are_one_chain_in_their_order() -> None:
     assert rest == []
 
 
-def test_a_lane_with_a_transaction_in_flight_waits_and_nobody_else_does() -> None:
+def test_only_a_lane_with_a_transaction_in_flight_waits() -> None:
     chains, rest = take_batch([a_write(7, 1), a_write(8, 2), a_write(7, 3)], {7}, LIMITS)
     assert [orders(chain) for chain in chains] == [[2]]
     assert orders(rest) == [1, 3]
 
 
-def test_what_does_not_fit_waits_and_nothing_of_its_session_overtakes_it() -> None:
+def test_a_write_that_does_not_fit_waits_and_its_session_stays_in_order() -> None:
     large = a_write(7, 2, size=900_000)
     chains, rest = take_batch([a_write(8, 1, size=900_000), large, a_write(7, 3), a_write(9, 4)], (), LIMITS)
     assert [orders(chain) for chain in chains] == [[1], [4]]
@@ -51,7 +51,7 @@ def test_without_merging_each_write_goes_alone() -> None:
     assert ([orders(chain) for chain in chains], orders(rest)) == ([[1]], [2])
 
 
-def test_what_no_transaction_can_hold_is_refused_with_etcds_flag() -> None:
+def test_an_oversized_write_is_refused_with_the_name_of_etcds_flag() -> None:
     assert LIMITS.refusal_of(a_write(7, 1, puts=100)) == ""
     assert "--max-txn-ops" in LIMITS.refusal_of(a_write(7, 1, puts=128))
     assert "--max-request-bytes" in LIMITS.refusal_of(a_write(7, 1, size=2 << 20))

@@ -21,14 +21,14 @@ def logged_by_a_read(folder: Path, http_urls: tuple[str, ...] = ()) -> dict[str,
     """Reads one key from a new server, and returns the log lines by event name."""
     url = f"http://127.0.0.1:{free_port()}"
 
-    async def story() -> None:
+    async def scenario() -> None:
         config = ServerConfig(data_dir=str(folder), listen_client_urls=(url,), listen_client_http_urls=http_urls)
         check = BridgeEndpoints([url], b"/zk/format")
         async with start_etcd(config), connect_checked([url], ("", ""), None, check) as client:
             await client.get("key", timeout_s=LIMIT_S)
 
     with capture_logs() as lines:
-        asyncio.run(story())
+        asyncio.run(scenario())
     return {line["event"]: line for line in lines}
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.channel import Stream
 from etcdcore.rpc.status import EtcdError
-from tests.unit.zkbridge.backend.external.test_store import Etcd, Fates, SkippingLoop, bridge_on
+from tests.unit.zkbridge.backend.external.test_store import Etcd, Outcomes, SkippingLoop, bridge_on
 from zkbridge.backend.external.leases import RENEWALS_MAX
 
 LEASES = 3 * RENEWALS_MAX
@@ -51,7 +51,7 @@ class EtcdWithLeases(Etcd):
             self.are_all_renewed.set()
 
 
-class EtcdWithoutRoom(Etcd):
+class EtcdAtQuota(Etcd):
     async def unary(self, path: str, request: bytes, metadata: Mapping[str, str], timeout_s: float | None) -> bytes:
         if path.endswith("/LeaseGrant"):
             raise EtcdError(8, "etcdserver: mvcc: database space exceeded")
@@ -61,8 +61,8 @@ class EtcdWithoutRoom(Etcd):
 def test_leases_that_were_never_granted_are_forgotten() -> None:
     """While etcd is at its quota, every client tries to open a session about once a second."""
 
-    async def story() -> None:
-        async with bridge_on(EtcdWithoutRoom(), Fates()) as store:
+    async def scenario() -> None:
+        async with bridge_on(EtcdAtQuota(), Outcomes()) as store:
             for lease_id in range(1, 51):
                 store.grant_lease(lease_id, 10)
                 await asyncio.sleep(1)
@@ -70,14 +70,14 @@ def test_leases_that_were_never_granted_are_forgotten() -> None:
             assert len(store._leases._renewed_s) < 10
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())
 
 
 def test_more_leases_than_can_be_renewed_at_once_are_all_renewed() -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         etcd = EtcdWithLeases()
-        async with bridge_on(etcd, Fates()) as store:
+        async with bridge_on(etcd, Outcomes()) as store:
             store.renew_leases(range(1, LEASES + 1))
             await etcd.are_all_renewed.wait()
 
-    asyncio.run(story())
+    asyncio.run(scenario())

@@ -14,7 +14,7 @@ def test_guards_become_compares_and_operations_keep_their_order() -> None:
     guards = [(b"a", 0), (b"e", 250)]
     write = GuardedWrite(guards, [(b"k", b"v" * 200, 0x1122334455667788)], [b"gone"], 1, WriteToken())
     request = decode([[write]])
-    told = [
+    compares = [
         (
             compare.key,
             rpc_pb2.Compare.CompareTarget.Name(compare.target),
@@ -24,7 +24,7 @@ def test_guards_become_compares_and_operations_keep_their_order() -> None:
         )
         for compare in request.compare
     ]
-    assert told == [
+    assert compares == [
         (b"a", "MOD", "EQUAL", 0, 0),
         (b"e", "MOD", "EQUAL", 250, 0),
     ]
@@ -46,7 +46,7 @@ def test_a_chain_is_nested_and_chains_lie_side_by_side() -> None:
     assert request.success[1].request_txn.success[0].request_put.key == b"3"
 
 
-def test_what_a_link_before_has_compared_is_not_compared_again() -> None:
+def test_a_guard_is_compared_only_once_in_a_chain() -> None:
     session = (b"s", 7)
     first, second, third = (
         GuardedWrite([session, (key, 0)], [(key, b"", 0)], [], 1, WriteToken()) for key in (b"1", b"2", b"s2")
@@ -59,13 +59,13 @@ def test_what_a_link_before_has_compared_is_not_compared_again() -> None:
     assert keys == [[b"s", b"1"], [b"2"], [b"s2"]]
 
 
-def test_a_question_reads_something_so_that_no_lagging_member_answers_it() -> None:
+def test_a_view_check_includes_a_read_so_that_no_lagging_member_answers_it() -> None:
     request = decode([[GuardedWrite([(b"1", 0)], [], [], 0, WriteToken())]])
     read = request.success[0].request_range
     assert read.key == b"1" and read.count_only and not read.serializable
 
 
-def test_the_answer_tells_the_revision_and_how_far_each_chain_came() -> None:
+def test_the_response_gives_the_revision_and_each_chains_applied_count() -> None:
     chains = [[a_write()] * length for length in (1, 3, 2, 3, 1)]
     came = [1, 2, 0, 3, 0]
     answer = rpc_pb2.TxnResponse(succeeded=True)

@@ -118,7 +118,7 @@ def keys_before_and_after(breaks: list[bool]) -> tuple[set[bytes], set[bytes]]:
     return before, set(etcd.keys)
 
 
-def test_a_bridge_that_lost_its_name_takes_it_back_whatever_breaks_meanwhile() -> None:
+def test_a_bridge_reclaims_its_name_despite_failed_calls() -> None:
     for breaks in ([], [False], [True], [False, True], [False, False]):
         before, after = keys_before_and_after(breaks)
         assert before == after, breaks

@@ -10,7 +10,7 @@ from zkbridge.backend.interface import WriteToken
 OPERATIONS_MAX = 16
 
 
-def test_any_number_of_writes_may_be_impossible_at_once() -> None:
+def test_any_number_of_oversized_writes_can_be_dropped_at_once() -> None:
     """Clients may pipeline multis that are too long for etcd."""
     reloads: list[str] = []
     outbox = Outbox(Listener(), Arrivals(Listener(), 6), Limits(OPERATIONS_MAX, 1 << 20, True), reloads.append)

@@ -32,14 +32,14 @@ class Watched(Stream):
         self._answers: asyncio.Queue[bytes] = asyncio.Queue()
 
     async def send(self, message: bytes) -> None:
-        self.tell(rpc_pb2.WatchRequest.FromString(message).HasField("create_request"))
+        self.send_progress(rpc_pb2.WatchRequest.FromString(message).HasField("create_request"))
 
-    def tell(self, is_created: bool = False) -> None:
+    def send_progress(self, is_created: bool = False) -> None:
         """Queues a progress notification."""
         response = rpc_pb2.WatchResponse(header=self._etcd.header(), created=is_created)
         self._answers.put_nowait(response.SerializeToString())
 
-    def tell_put(self, key: bytes, revision: int) -> None:
+    def send_put(self, key: bytes, revision: int) -> None:
         response = rpc_pb2.WatchResponse(header=self._etcd.header())
         pair = response.events.add().kv
         pair.key, pair.mod_revision = key, revision
@@ -111,7 +111,7 @@ class Etcd(Channel):
 class Lagging(Watched):
     """A watch on a member whose disk hangs. It responds, but its revision never advances."""
 
-    def tell(self, is_created: bool = False) -> None:
+    def send_progress(self, is_created: bool = False) -> None:
         header = rpc_pb2.ResponseHeader(cluster_id=1, revision=6)
         self._answers.put_nowait(rpc_pb2.WatchResponse(header=header, created=is_created).SerializeToString())
 
@@ -136,22 +136,22 @@ class EtcdWithLaggard(Etcd):
         return self._laggards.pop() if self._laggards else self.watched
 
 
-class Fates(Listener):
+class Outcomes(Listener):
     """Records the outcomes of writes."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.fates: asyncio.Queue[str] = asyncio.Queue()
+        self.outcomes: asyncio.Queue[str] = asyncio.Queue()
 
     def writes_applied(self, revision: int, tokens: list[WriteToken]) -> None:
         for _ in tokens:
-            self.fates.put_nowait("applied")
+            self.outcomes.put_nowait("applied")
 
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
-        self.fates.put_nowait("refused")
+        self.outcomes.put_nowait("refused")
 
     def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
-        self.fates.put_nowait("without effect" if is_decided else "unknown")
+        self.outcomes.put_nowait("without effect" if is_decided else "unknown")
 
 
 class Barrier(BarrierToken):
@@ -164,7 +164,7 @@ class Barrier(BarrierToken):
     def barrier_dropped(self, reason: str) -> None: ...
 
 
-class Reach(Listener):
+class Reachability(Listener):
     """Records the changes of etcd's reachability."""
 
     def __init__(self) -> None:
@@ -211,7 +211,7 @@ async def bridge_on(etcd: Etcd, sink: Listener) -> AsyncIterator[EtcdBackend]:
         await store.stop()
 
 
-def test_a_member_that_is_cut_off_is_given_up_before_clients_are() -> None:
+def test_a_partitioned_member_is_abandoned_before_clients_are_refused() -> None:
     """Each of the two deadlines is checked once a second."""
     assert sum(KEEPALIVE_S) + 2 * KEEPALIVE_CHECK_INTERVAL_S <= UNREACHABLE_AFTER_S
 
@@ -220,19 +220,19 @@ def a_write(key: bytes, lane: int = 0) -> GuardedWrite:
     return GuardedWrite([(key, 0)], [(key, b"", 0)], [], lane, WriteToken())
 
 
-def test_a_lost_race_is_told_though_the_revision_it_waits_for_is_not_of_the_tree() -> None:
-    async def story() -> None:
-        sink = Fates()
+def test_a_lost_race_is_reported_even_at_a_revision_outside_the_tree() -> None:
+    async def scenario() -> None:
+        sink = Outcomes()
         async with bridge_on(Etcd(), sink) as store:
             store.submit(a_write(b"/zk/a"))
-            assert await sink.fates.get() == "refused"
+            assert await sink.outcomes.get() == "refused"
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
-def test_a_lost_race_takes_along_nothing_that_its_session_wrote_before() -> None:
-    async def story() -> None:
-        etcd, sink = Etcd(), Fates()
+def test_a_lost_race_does_not_fail_earlier_writes_of_its_session() -> None:
+    async def scenario() -> None:
+        etcd, sink = Etcd(), Outcomes()
         flat = rpc_pb2.TxnResponse(succeeded=False)
         nested = rpc_pb2.TxnResponse(succeeded=True)
         nested.responses.add().response_put.SetInParent()
@@ -241,35 +241,35 @@ def test_a_lost_race_takes_along_nothing_that_its_session_wrote_before() -> None
         async with bridge_on(etcd, sink) as store:
             store.submit(a_write(b"/zk/a", 1))
             store.submit(a_write(b"/zk/b", 1))
-            assert [await sink.fates.get(), await sink.fates.get()] == ["applied", "refused"]
+            assert [await sink.outcomes.get(), await sink.outcomes.get()] == ["applied", "refused"]
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
-def test_a_write_is_tried_again_while_somebody_changes_users_and_roles() -> None:
-    async def story() -> None:
-        etcd, sink = Etcd(), Fates()
+def test_a_write_is_retried_while_users_and_roles_change() -> None:
+    async def scenario() -> None:
+        etcd, sink = Etcd(), Outcomes()
         etcd.errors = [EtcdError(AuthRevisionOld.grpc_code, AuthRevisionOld.text)]
         async with bridge_on(etcd, sink) as store:
             store.submit(a_write(b"/zk/a"))
-            assert await sink.fates.get() == "refused"  # The retry has lost a race, which the client never sees.
+            assert await sink.outcomes.get() == "refused"  # The retry has lost a race, which the client never sees.
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_writes_whose_call_broke_may_have_taken_effect() -> None:
     """If the retry fails its guards, the first attempt may be the cause."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         for code in (INTERNAL, UNAVAILABLE):
-            etcd, sink = Etcd(), Fates()
+            etcd, sink = Etcd(), Outcomes()
             etcd.errors = [EtcdError(code, "the server has reset the call")]
             async with bridge_on(etcd, sink) as store:
                 store.submit(a_write(b"/zk/a"))
                 store.submit(a_write(b"/zk/b"))
-                assert [await sink.fates.get(), await sink.fates.get()] == ["unknown", "unknown"]
+                assert [await sink.outcomes.get(), await sink.outcomes.get()] == ["unknown", "unknown"]
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 @pytest.mark.parametrize(
@@ -290,31 +290,31 @@ def test_writes_whose_call_broke_may_have_taken_effect() -> None:
 def test_only_a_known_error_proves_that_a_write_was_not_applied(code: int, text: str, outcome: str) -> None:
     """The guards fail on every later attempt, as they do after a write that was applied."""
 
-    async def story() -> None:
-        etcd, sink = Etcd(), Fates()
+    async def scenario() -> None:
+        etcd, sink = Etcd(), Outcomes()
         etcd.errors = [EtcdError(code, text)]
         async with bridge_on(etcd, sink) as store:
             store.submit(a_write(b"/zk/a"))
-            assert await sink.fates.get() == outcome
+            assert await sink.outcomes.get() == outcome
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())
 
 
 def test_a_write_whose_guards_still_hold_after_a_quota_error_was_not_applied() -> None:
-    async def story() -> None:
-        etcd, sink = Etcd(), Fates()
+    async def scenario() -> None:
+        etcd, sink = Etcd(), Outcomes()
         etcd.errors = [EtcdError(NoSpace.grpc_code, NoSpace.text)]
         etcd.answers = [rpc_pb2.TxnResponse(succeeded=True)]
         async with bridge_on(etcd, sink) as store:
             store.submit(a_write(b"/zk/a"))
-            assert await sink.fates.get() == "without effect"
+            assert await sink.outcomes.get() == "without effect"
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_a_barrier_that_comes_before_the_watch_is_reached_on_a_quiet_tree() -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         etcd = Etcd()
         etcd.may_watch.clear()
         async with bridge_on(etcd, Listener()) as store:
@@ -328,13 +328,13 @@ def test_a_barrier_that_comes_before_the_watch_is_reached_on_a_quiet_tree() -> N
             etcd.may_watch.set()
             await barrier.reached.wait()
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
-def test_the_sink_hears_of_revisions_beside_the_tree_though_nobody_asks() -> None:
+def test_the_sink_advances_to_revisions_outside_the_tree_without_a_barrier() -> None:
     """Otherwise this server would refuse a client that has seen such a revision on another server."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         etcd, sink = Etcd(), Listener()
         async with bridge_on(etcd, sink) as store:
             etcd.revision = 9
@@ -342,13 +342,13 @@ def test_the_sink_hears_of_revisions_beside_the_tree_though_nobody_asks() -> Non
             assert store.revision() == 9
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())
 
 
-def test_a_watch_that_is_refused_is_tried_until_it_is_not() -> None:
+def test_a_refused_watch_is_retried_until_it_succeeds() -> None:
     """The bridge's password has changed, or a proxy has cancelled the call."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         etcd = Etcd()
         refusal = "etcdserver: authentication failed, invalid user ID or password"
         etcd.watch_errors = [EtcdError(CANCELED, "the server has cancelled the call"), EtcdError(3, refusal)]
@@ -359,11 +359,11 @@ def test_a_watch_that_is_refused_is_tried_until_it_is_not() -> None:
             await barrier.reached.wait()
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())
 
 
 def test_a_watch_leaves_a_member_that_lags_behind() -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         etcd = EtcdWithLaggard()
         async with bridge_on(etcd, Listener()) as store:
             etcd.revision = 9
@@ -373,7 +373,7 @@ def test_a_watch_leaves_a_member_that_lags_behind() -> None:
             assert asyncio.get_running_loop().time() < UNREACHABLE_AFTER_S
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())
 
 
 class Reloads(Listener):
@@ -384,7 +384,7 @@ class Reloads(Listener):
         self.revisions: asyncio.Queue[int] = asyncio.Queue()
 
     def state_read(self, pairs) -> None:
-        self.told.append("page")
+        self.calls.append("page")
 
     def state_replaced(self, revision: int) -> None:
         self.revisions.put_nowait(revision)
@@ -393,7 +393,7 @@ class Reloads(Listener):
 def test_events_that_progress_has_overtaken_cause_a_reload_and_an_error_in_the_log() -> None:
     """etcd before 3.4.25 and 3.5.8 does this to a watch that is catching up."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         etcd, sink = Etcd(), Reloads()
         async with bridge_on(etcd, sink) as store:
             for revision in (9, 12):
@@ -401,16 +401,16 @@ def test_events_that_progress_has_overtaken_cause_a_reload_and_an_error_in_the_l
                 barrier = Barrier()
                 store.request_barrier(barrier)
                 await barrier.reached.wait()
-                etcd.watched.tell_put(b"/zk/n/a", revision - 1)
+                etcd.watched.send_put(b"/zk/n/a", revision - 1)
                 assert await sink.revisions.get() == revision
 
     with capture_logs() as lines, asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())
     assert [line["event"] for line in lines].count("replica_out_of_step") == 2
 
 
 def test_a_write_and_a_barrier_wait_for_the_reload() -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         etcd, sink = Etcd(), Reloads()
         async with bridge_on(etcd, sink) as store:
             etcd.compacted = 7  # The tree cannot be read before the revision moves.
@@ -427,36 +427,36 @@ def test_a_write_and_a_barrier_wait_for_the_reload() -> None:
             assert etcd.revision == 8
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())
 
 
 def test_a_revision_that_is_compacted_while_it_is_loaded_is_gone() -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         etcd = Etcd()
         async with bridge_on(etcd, Listener()) as store:
             etcd.compacted = 8
             with pytest.raises(RevisionGone, match="revision 6"):
                 await anext(aiter(store.load(b"/zk/", 6, 100)))
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
-def test_clients_are_served_as_long_as_promised_after_the_last_sign_of_etcd_and_no_longer() -> None:
-    async def story() -> None:
-        etcd, sink = Etcd(), Reach()
+def test_etcd_is_reported_unreachable_at_the_deadline_after_the_last_contact() -> None:
+    async def scenario() -> None:
+        etcd, sink = Etcd(), Reachability()
         async with bridge_on(etcd, sink):
             etcd.is_silent = True
             await asyncio.sleep(UNREACHABLE_AFTER_S - CONTACT_INTERVAL_S / 2)
-            etcd.watched.tell()
-            heard_s = asyncio.get_running_loop().time()
+            etcd.watched.send_progress()
+            contact_s = asyncio.get_running_loop().time()
             assert await sink.changes.get()
             assert (
                 UNREACHABLE_AFTER_S
-                <= asyncio.get_running_loop().time() - heard_s
+                <= asyncio.get_running_loop().time() - contact_s
                 < UNREACHABLE_AFTER_S + CONTACT_INTERVAL_S
             )
             etcd.is_silent = False
             assert not await sink.changes.get()
 
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(story())
+        runner.run(scenario())

@@ -25,7 +25,7 @@ def test_an_old_version_is_refused_with_the_minimum_of_its_line(version: str, mi
 
 
 @pytest.mark.parametrize("version", ["", "3.6", "latest", "3.6." + "9" * 5000])
-def test_what_is_no_version_is_refused(version: str) -> None:
+def test_a_malformed_version_is_refused(version: str) -> None:
     assert "not one of etcd" in refusal_of(version)
 
 

@@ -4,7 +4,8 @@ import asyncio
 from collections.abc import Iterator, Sequence
 
 from tests.unit.etcdcore.member.fakes import on_loop
-from zkbridge.backend.interface import Ensemble, EnsembleListener, EnsembleMember, Follower, StoreEvent
+from zkbridge.backend.ensemble_interface import Ensemble, EnsembleListener, EnsembleMember, Follower
+from zkbridge.backend.interface import StoreEvent
 from zkbridge.commit.bridge_messages import NumberedMessage, OpenSession, UnderFence, decode_messages, encode_message
 from zkbridge.commit.decisions import Answer
 from zkbridge.plan.plan import Plan

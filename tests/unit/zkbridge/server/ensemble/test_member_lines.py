@@ -1,6 +1,6 @@
 """The store's members as `server.N` lines."""
 
-from zkbridge.backend.interface import EnsembleMember
+from zkbridge.backend.ensemble_interface import EnsembleMember
 from zkbridge.protocol.server_lines import parse_server_line
 from zkbridge.server.ensemble.member_lines import lines_of
 
