@@ -1,7 +1,8 @@
 """The embedded store's committer: one writer has any number of plans in flight, and the store applies them in order.
 
 Each plan is made on the overlay, which shows the replica plus all plans in flight. With a single writer, plans do not
-conflict, and clients that contend for one parent need no retries.
+conflict, and clients that contend for one parent need no retries. A plan's revision is unknown until it is applied, so
+a request that must store the revision of a plan in flight, as setACL stores mzxid, waits for that plan.
 
 Every transaction compares the writer's fence and, for a session's write, checks that the session's key exists. If that
 key is gone, the transaction puts the fence key instead. All later plans, which may depend on the refused one, then fail
