@@ -167,7 +167,7 @@ def hashes(to: Recorder) -> None:
     to.ask("HashKV", pb.HashKVRequest(revision=14), pb.HashKVResponse)
     to.put(b"new", b"1")
     to.ask("HashKV", pb.HashKVRequest(), pb.HashKVResponse)
-    to.note("the last ten compactions are remembered, with what was deleted at their very revision")
+    to.note("the hashes of the last ten compactions are kept, and include deletions at the compacted revision")
     for number in range(16, 28):
         to.put(b"n%d" % (number % 3))
         if number % 4 == 0:

@@ -127,7 +127,7 @@ def test_a_port_in_use_is_reported_in_one_line_with_cause_and_remedy(our_etcd: O
         assert ended.returncode == 1
         fatal = [json.loads(line) for line in ended.stderr.splitlines() if '"fatal"' in line]
         assert len(fatal) == 1
-        assert "Address already in use" in fatal[0]["error"] and "give --listen-" in fatal[0]["error"]
+        assert "Address already in use" in fatal[0]["error"] and "change --listen-" in fatal[0]["error"]
         assert "Traceback" not in ended.stderr
 
 
