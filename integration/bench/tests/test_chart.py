@@ -8,7 +8,7 @@ import pytest
 
 from integration.bench import chart, run
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(__file__).parents[3] / "docs"
 
 
 def texts_of(path):
