@@ -1,1 +1,6 @@
-"""Benchmarks: ours and the real servers in alternating rounds of one run; ratios, never a stored absolute figure."""
+"""The benchmarks. Each is a program, such as `python -m integration.bench.run`, and docs/benchmarks.md lists them.
+
+A comparison measures our server and the real one in alternating rounds of one run and reports their ratio, because
+absolute figures vary with the machine. Start reading at `run`. `chart`, `crowd`, `earlier`, `raw_load` and `rounds`
+support the programs, and `zkload` is the load generator, written in Go.
+"""

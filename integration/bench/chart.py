@@ -15,7 +15,7 @@ SLOWER_COLOR = "#c05621"
 
 
 def parse_path(text: str) -> Path:
-    """The argparse type of the chart's file. It refuses a bad name before the benchmark takes its minutes."""
+    """Parses the chart's file name for argparse, so that a bad name is refused before the long benchmark starts."""
     path = Path(text)
     if path.suffix not in (".svg", ".png"):
         raise argparse.ArgumentTypeError(f"expected a file name that ends in .svg or .png, got {text}")

@@ -1,6 +1,6 @@
-"""Clients for benches that look at what an event does to those who are connected: `storm` and `absence`.
+"""Lightweight ZooKeeper clients for the benchmarks that measure how a failure affects connected clients.
 
-Steady ones have one request outstanding and pause between two: they measure the servers, and not a queue of theirs.
+A steady client has one request in flight and pauses after each reply, so its latency includes no queueing of its own.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ PING: Final = struct.pack(">ii", -2, opcodes.PING)
 Address = tuple[str, int]
 
 
-def percentile(values: list[float], part: float) -> float:
-    """The values need no order; 0 without any."""
-    return sorted(values)[int(part * (len(values) - 1))] if values else 0.0
+def percentile(values: list[float], fraction: float) -> float:
+    """Returns a percentile of unsorted values, or 0 if there are none. `fraction` is 0.99 for the p99."""
+    return sorted(values)[int(fraction * (len(values) - 1))] if values else 0.0
 
 
-class _Wire(asyncio.Protocol):
-    """One connection of a client, which is told of whole frames and of the end."""
+class _Connection(asyncio.Protocol):
+    """A client's connection. It performs the handshake, then passes each complete frame to the client."""
 
     def __init__(self, client: SessionClient) -> None:
         loop = asyncio.get_running_loop()
@@ -50,7 +50,7 @@ class _Wire(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self.send(self._client.hello())
+        self.send(self._client.encode_handshake())
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
@@ -60,7 +60,7 @@ class _Wire(asyncio.Protocol):
             self.accepted.set_exception(ConnectionResetError("the server has closed the connection"))
 
     def send(self, body: bytes) -> None:
-        """One frame, if there still is a connection."""
+        """Sends one frame, or nothing if the connection has closed."""
         if self._transport is not None:
             self._transport.write(struct.pack(">i", len(body)) + body)
 
@@ -71,53 +71,53 @@ class _Wire(asyncio.Protocol):
             frame = bytes(buffer[4:end])
             del buffer[:end]
             if self.accepted.done():
-                self._client.answered(frame)
+                self._client.reply_received(frame)
             else:
                 self.accepted.set_result(ConnectResponse.decode(frame))
 
 
 class SessionClient:
-    """One session, which goes with it from server to server. `lost_count`: connections that ended unasked."""
+    """A client that keeps one session across connections. `lost_count` counts its connections that have closed."""
 
     def __init__(self) -> None:
         self.lost_count = 0
         self._session_id = 0
         self._password = bytes(PASSWORD_BYTES)
-        self._wire: _Wire | None = None
+        self._connection: _Connection | None = None
 
-    def hello(self) -> bytes:
-        """What a connection begins with."""
+    def encode_handshake(self) -> bytes:
+        """Encodes the ConnectRequest that opens or resumes the session."""
         return ConnectRequest(0, 0, TIMEOUT_MS, self._session_id, self._password, False).encode()
 
     async def attach(self, address: Address) -> None:
-        """Until a server has the session; one that refuses is asked again. Raises ExpiredError."""
+        """Opens or resumes the session on a server, retrying until the server accepts it. Raises ExpiredError."""
         while True:
             try:
-                _, wire = await asyncio.get_running_loop().create_connection(lambda: _Wire(self), *address)
-                response = await wire.accepted
+                _, connection = await asyncio.get_running_loop().create_connection(lambda: _Connection(self), *address)
+                response = await connection.accepted
             except OSError:
                 await asyncio.sleep(RETRY_S)
                 continue
             if not response.session_id:
-                raise ExpiredError(f"session {self._session_id:#x} is over")
-            self._wire, self._session_id, self._password = wire, response.session_id, response.passwd or b""
+                raise ExpiredError(f"session {self._session_id:#x} has expired")
+            self._connection, self._session_id, self._password = connection, response.session_id, response.passwd or b""
             return
 
     def send(self, body: bytes) -> None:
-        """A request, or a ping."""
-        if self._wire is not None:
-            self._wire.send(body)
+        """Sends a request or a ping on the current connection."""
+        if self._connection is not None:
+            self._connection.send(body)
 
-    def answered(self, frame: bytes) -> None:
-        """The reply to a request, or to a ping."""
+    def reply_received(self, frame: bytes) -> None:
+        """Handles the reply to a request or a ping. The base class ignores it."""
 
 
 class ExpiredError(Exception):
-    """A server says that the session is no more."""
+    """The server reported that the session has expired."""
 
 
 class SteadyClient(SessionClient):
-    """Reads and writes a node of its own by turns; `times_ms` has how long each answer took."""
+    """A client that alternately reads and writes its own znode, and records each request's latency in `times_ms`."""
 
     def __init__(self, path: str) -> None:
         super().__init__()
@@ -126,8 +126,8 @@ class SteadyClient(SessionClient):
         self._xid = 0
         self._sent_s = 0.0
 
-    def ask(self) -> None:
-        """The next request; each answer leads to another one."""
+    def send_next(self) -> None:
+        """Sends the next request. The first one creates the znode."""
         self._xid += 1
         self._sent_s = time.monotonic()  # uvloop's own clock counts whole milliseconds.
         if self._xid == 1:
@@ -138,41 +138,41 @@ class SteadyClient(SessionClient):
             opcode, record = opcodes.GET_DATA, GetDataRequest(self._path, False).encode()
         self.send(struct.pack(">ii", self._xid, opcode) + record)
 
-    def answered(self, frame: bytes) -> None:
+    def reply_received(self, frame: bytes) -> None:
         xid, _, code = struct.unpack_from(">iqi", frame)
-        assert (xid, code) == (self._xid, 0), f"expected the answer to {self._xid}, got {xid} with error {code}"
+        assert (xid, code) == (self._xid, 0), f"expected the reply to {self._xid}, got {xid} with error {code}"
         self.times_ms.append((time.monotonic() - self._sent_s) * 1000)
-        asyncio.get_running_loop().call_later(PAUSE_S, self.ask)
+        asyncio.get_running_loop().call_later(PAUSE_S, self.send_next)
 
 
-class SteadyCrowd:
-    """Steady clients on several servers, and what they saw: `row` tells of the time since the last one."""
+class SteadyClients:
+    """A group of steady clients, spread over several servers."""
 
     def __init__(self, count: int) -> None:
         self.clients: Final = [SteadyClient(f"/steady-{number}") for number in range(count)]
 
-    async def begin(self, addresses: Sequence[Address]) -> None:
-        """All connect and begin to ask."""
+    async def start(self, addresses: Sequence[Address]) -> None:
+        """Connects the clients to the servers, round-robin, and starts their requests."""
         for number, client in enumerate(self.clients):
             await client.attach(addresses[number % len(addresses)])
-            client.ask()
+            client.send_next()
 
     def take_times_ms(self) -> list[float]:
-        """How long each answer took since the last call."""
+        """Returns and clears the latencies that all clients have recorded."""
         times = [time_ms for client in self.clients for time_ms in client.times_ms]
         for client in self.clients:
             client.times_ms.clear()
         return times
 
     def row(self, name: str) -> str:
-        """The same as a row under HEAD."""
+        """Formats the recorded latencies as a row of the table that `HEAD` begins, and clears them."""
         times = self.take_times_ms()
         p50, p99 = percentile(times, 0.5), percentile(times, 0.99)
         return f"| {name} | {len(times):,} | {p50:.1f} | {p99:.1f} | {max(times, default=0.0):.0f} |"
 
     @property
     def lost_count(self) -> int:
-        """Connections that ended."""
+        """The number of connections that the clients have lost."""
         return sum([client.lost_count for client in self.clients])
 
 

@@ -1,7 +1,7 @@
-"""`--against DIR`: another build of ours, as a rule the head before a change, in the same alternating rounds.
+"""Implements `--against DIR`, which adds an earlier build of ours to a benchmark's alternating rounds.
 
-Its ratio is the median of the rounds' own ratios: what slows the machine for a minute slows both sides of a round, and
-so takes part in neither. A row below `LEAST` is a slowdown that the change has to answer for.
+The reported ratio is the median of the ratios of the single rounds. A temporary slowdown of the machine affects both
+builds in a round, so it cancels out. A ratio below `RATIO_MIN` is reported as a regression.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from integration.peers.build import build_name, earlier_python
 from integration.peers.etcd import OurEtcd
 from integration.peers.servers import Bridge
 
-LEAST: Final = 0.97
-"""The part of the earlier build's figure that must be reached, as the median over the rounds."""
+RATIO_MIN: Final = 0.97
+"""The fraction of the earlier build's speed that the current build must reach in the median round."""
 
 
 class EarlierBridge(Bridge):
-    """The bridge of the other build."""
+    """A zkbridge server of the earlier build."""
 
     def __init__(self, folder: Path, python: list[str]) -> None:
-        self._python = python  # first: the base class asks for the command
+        self._python = python  # The base constructor calls `program`, which needs this.
         super().__init__(folder)
 
     def program(self) -> list[str]:
@@ -33,12 +33,12 @@ class EarlierBridge(Bridge):
 
 
 class EarlierEtcd(OurEtcd):
-    """The core of the other build."""
+    """An etcdcore server of the earlier build."""
 
     kind = "earlier build"
 
     def __init__(self, folder: Path, python: list[str]) -> None:
-        self._python = python  # first: the base class asks for the command
+        self._python = python  # The base constructor calls `program`, which needs this.
         super().__init__(folder)
 
     def program(self) -> list[str]:
@@ -46,12 +46,12 @@ class EarlierEtcd(OurEtcd):
 
 
 def add_option(parser: argparse.ArgumentParser) -> None:
-    """--against, whose value is the first words of the other build's commands."""
+    """Adds `--against` to the parser. Its parsed value is the command that starts the earlier build's interpreter."""
     parser.add_argument(
         "--against",
         type=_python_of,
         metavar="DIR",
-        help="also measure the build of ours in this checkout (`make run-venv` ran there) or virtual environment",
+        help="also measure the build in DIR: a virtual environment, or a checkout in which `make run-venv` has run",
     )
 
 
@@ -65,12 +65,12 @@ def _python_of(folder: str) -> list[str]:
 
 
 def round_ratio(ours: Sequence[float], earlier: Sequence[float], is_latency: bool = False) -> float:
-    """The median over the rounds of ours divided by the earlier build's, or of the inverse for latencies."""
+    """Returns the median of the per-round ratios of the two builds. Above 1, the current build is faster."""
     pairs = list(zip(ours, earlier, strict=True))
     return statistics.median((before / now if is_latency else now / before) for now, before in pairs)
 
 
 def verdict(ratios: dict[str, float]) -> str:
-    """The line under the table: the rows that the change has made slower."""
-    slower = [f"{name} {ratio:.2f}" for name, ratio in ratios.items() if ratio < LEAST]
-    return f"below {LEAST} of the earlier build: {', '.join(slower) or 'none'}"
+    """Returns the summary line that names the scenarios in which the current build is slower than the earlier one."""
+    slower = [f"{name} {ratio:.2f}" for name, ratio in ratios.items() if ratio < RATIO_MIN]
+    return f"below {RATIO_MIN} of the earlier build: {', '.join(slower) or 'none'}"

@@ -1,14 +1,15 @@
-"""`make bench-etcd`: etcdcore beside etcd, both durable on the same disk, driven by etcd's own benchmark tool.
+"""`make bench-etcd`: measures etcdcore and etcd with etcd's own benchmark tool. Both sync to the same disk.
 
 python -m integration.bench.etcd_run [--rounds N] [--total N] [--scenario a;b] [--check-perf s;m]
     [--members N] [--against DIR]
 
-100 clients on 20 connections, 256-byte values, alternating rounds. Prints a table of medians and ratios: ours divided
-by etcd's for rates, etcd's divided by ours for latencies, so that more is better in every row. The two kinds of range
-take turns within a round, so that the one can be held against the other. Then `etcdctl check perf`, a minute for each
-load and server, whose verdicts are bound to time and so are asked for here and not in the tests. `--members` makes
-clusters of both, with the load over all members, and has ranges on the followers alone, too. `--against` also measures
-another build of ours, of which the last columns tell.
+The load is 100 clients on 20 connections with 256-byte values, in alternating rounds. The table shows medians and
+ratios, and a ratio above 1 means that etcdcore is faster. Serializable and linearizable ranges alternate within a
+round, so that their rates are comparable.
+
+`etcdctl check perf` runs afterwards, for a minute per load and server. Its result depends on speed, so it is not a
+test. `--members` starts clusters, spreads the load over all members, and adds rows for ranges on the followers only.
+`--against` adds columns for an earlier build of ours.
 """
 
 from __future__ import annotations
@@ -42,16 +43,21 @@ _TOTAL = re.compile(rf"Total:\s+{_NUMBER}")
 _AVERAGE = re.compile(rf"Average:\s+{_NUMBER}")
 _P99 = re.compile(rf"99% in {_NUMBER}")
 WATCH_EVENTS: Final = "Watch events summary:"
-"""Its watch latency prints a summary of the puts first; an event's latency counts from its put's answer."""
+"""The heading of the events' summary, which follows that of the puts. An event's latency counts from its put's
+response.
+"""
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """One row: the tool's words, what part of `--total` it does, and the least ratio that the project promises."""
+    """One row of the table: the benchmark tool's arguments, the number of requests, and the target ratio.
+
+    The scenario sends `total_factor` times `--total` requests. A factor of 0 leaves the number to the arguments.
+    """
 
     name: str
-    words: tuple[str, ...]
-    share: float
+    arguments: tuple[str, ...]
+    total_factor: float
     ratio_min: float
     is_latency: bool = False
     is_on_followers: bool = False
@@ -65,9 +71,11 @@ FOLLOWERS_SERIALIZABLE = replace(
 FOLLOWERS_LINEARIZABLE = replace(
     LINEARIZABLE, name="range on followers, linearizable", ratio_min=1.0, is_on_followers=True
 )
-PARTS = ((LINEARIZABLE, SERIALIZABLE, 0.9), (FOLLOWERS_LINEARIZABLE, FOLLOWERS_SERIALIZABLE, 0.75))
-"""Linearizable ranges, and the part of the serializable one's rate that each must reach: on a member that is alone,
-and on followers, which ask the leader."""
+LINEARIZABLE_TARGETS = ((LINEARIZABLE, SERIALIZABLE, 0.9), (FOLLOWERS_LINEARIZABLE, FOLLOWERS_SERIALIZABLE, 0.75))
+"""Each linearizable scenario, its serializable counterpart, and the fraction of that rate which it must reach.
+
+The first pair applies to a single member. The second applies to followers, which need a read index from the leader.
+"""
 GROUPS = (
     (Scenario("put", ("put", *VALUES, f"--key-space-size={KEYS}"), 1.0, 1.0),),
     (Scenario("txn-put", ("txn-put", *VALUES, f"--key-space-size={KEYS}"), 1.0, 1.0),),
@@ -88,18 +96,18 @@ GROUPS = (
 
 @dataclass(frozen=True)
 class Sample:
-    """Requests a second, or the average latency in milliseconds; and the 99th percentile in milliseconds."""
+    """The result of one run. `figure` is the requests per second or, in a latency scenario, the mean latency in ms."""
 
     figure: float
     p99_ms: float
 
 
-def sample(binary: Path, scenario: Scenario, server: Target, total: int) -> Sample:
-    """One run of the tool."""
+def sample(binary: Path, scenario: Scenario, server: Deployment, total: int) -> Sample:
+    """Runs the benchmark tool once and parses its summary. Exits if the tool fails or the run is too short."""
     endpoints = server.followers if scenario.is_on_followers else server.endpoints
-    command = [str(binary), f"--endpoints={endpoints}", "--precise", *CLIENTS, *scenario.words]
-    if scenario.share:
-        command.append(f"--total={int(total * scenario.share)}")
+    command = [str(binary), f"--endpoints={endpoints}", "--precise", *CLIENTS, *scenario.arguments]
+    if scenario.total_factor:
+        command.append(f"--total={int(total * scenario.total_factor)}")
     done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
     summary = done.stdout[done.stdout.find(WATCH_EVENTS) :] if scenario.is_latency else done.stdout
     figure = (_AVERAGE if scenario.is_latency else _RATE).search(summary)
@@ -112,8 +120,8 @@ def sample(binary: Path, scenario: Scenario, server: Target, total: int) -> Samp
 
 
 @dataclass(frozen=True)
-class Target:
-    """A server or a cluster: its kind and its endpoints, separated by commas; those of the followers if it has any."""
+class Deployment:
+    """The server or cluster under test, with the comma-separated endpoints of all its members and of its followers."""
 
     kind: str
     endpoints: str
@@ -121,11 +129,13 @@ class Target:
 
 
 Samples = dict[tuple[Scenario, str], list[Sample]]
-"""By scenario and kind of server, one of each round."""
+"""The samples of all rounds, by scenario and kind of server."""
 
 
-def measure(binary: Path, scenarios: Sequence[Scenario], servers: Sequence[Target], rounds: int, total: int) -> Samples:
-    """The scenarios on all servers, in alternating rounds."""
+def measure(
+    binary: Path, scenarios: Sequence[Scenario], servers: Sequence[Deployment], rounds: int, total: int
+) -> Samples:
+    """Runs the scenarios on all servers, reversing the order in every other round."""
     samples: Samples = {(scenario, server.kind): [] for scenario in scenarios for server in servers}
     runs = [(scenario, server) for scenario in scenarios for server in servers]
     for number in range(rounds):
@@ -134,65 +144,72 @@ def measure(binary: Path, scenarios: Sequence[Scenario], servers: Sequence[Targe
     return samples
 
 
-def rate(samples: Samples, scenario: Scenario, server: Target) -> float:
-    """The median."""
+def rate(samples: Samples, scenario: Scenario, server: Deployment) -> float:
+    """Returns the median over the rounds of a server's figure in a scenario."""
     return statistics.median(each.figure for each in samples[scenario, server.kind])
 
 
-def report(samples: Samples, scenario: Scenario, servers: Sequence[Target]) -> tuple[float, float | None]:
-    """Prints the row of ours, etcd and, if it is among the servers, the earlier build; the ratios to the two others."""
+def report(samples: Samples, scenario: Scenario, servers: Sequence[Deployment]) -> tuple[float, float | None]:
+    """Prints a scenario's row. Returns our ratio to etcd, and to the earlier build if that was measured.
+
+    `servers` holds etcdcore, etcd and optionally the earlier build, in this order.
+    """
     figures = [rate(samples, scenario, each) for each in servers]
-    late = [statistics.median(sample.p99_ms for sample in samples[scenario, each.kind]) for each in servers]
+    p99s_ms = [statistics.median(sample.p99_ms for sample in samples[scenario, each.kind]) for each in servers]
     ratio = figures[1] / figures[0] if scenario.is_latency else figures[0] / figures[1]
     digits = 2 if scenario.is_latency else 0
     text = (
         f"| {scenario.name} | {figures[0]:,.{digits}f} | {figures[1]:,.{digits}f} | **{ratio:.2f}** "
-        f"| {scenario.ratio_min:.1f} | {late[0]:.1f} | {late[1]:.1f} |"
+        f"| {scenario.ratio_min:.1f} | {p99s_ms[0]:.1f} | {p99s_ms[1]:.1f} |"
     )
     earlier_ratio: float | None = None
     if len(servers) > 2:
         now, before = ([each.figure for each in samples[scenario, one.kind]] for one in (servers[0], servers[2]))
         earlier_ratio = earlier.round_ratio(now, before, scenario.is_latency)
-        text += f" {figures[2]:,.{digits}f} | **{earlier_ratio:.2f}** | {late[2]:.1f} |"
+        text += f" {figures[2]:,.{digits}f} | **{earlier_ratio:.2f}** | {p99s_ms[2]:.1f} |"
     print(text, flush=True)
     return ratio, earlier_ratio
 
 
-def report_parts(samples: Samples, ours: Target, theirs: Target) -> list[str]:
-    """Prints what linearizable ranges reach of the rate of serializable ones; returns the names of those that miss."""
+def report_linearizable(samples: Samples, ours: Deployment, theirs: Deployment) -> list[str]:
+    """Prints the ratio of the linearizable to the serializable range rate. Returns the names of missed targets."""
     missed: list[str] = []
-    for scenario, whole, part_min in PARTS:
-        is_promised = scenario.is_on_followers == bool(ours.followers)
-        if is_promised and (scenario, ours.kind) in samples and (whole, ours.kind) in samples:
-            parts = [rate(samples, scenario, server) / rate(samples, whole, server) for server in (ours, theirs)]
-            text = f"{parts[0]:.2f}, promised {part_min}; etcd's {parts[1]:.2f}"
+    for scenario, serializable, fraction_min in LINEARIZABLE_TARGETS:
+        has_target = scenario.is_on_followers == bool(ours.followers)
+        if has_target and (scenario, ours.kind) in samples and (serializable, ours.kind) in samples:
+            fractions = [
+                rate(samples, scenario, server) / rate(samples, serializable, server) for server in (ours, theirs)
+            ]
+            text = f"{fractions[0]:.2f}, target {fraction_min}; etcd's {fractions[1]:.2f}"
             print(f"\n{scenario.name} divided by serializable: {text}")
-            if parts[0] < part_min:
+            if fractions[0] < fraction_min:
                 missed.append(f"{scenario.name} divided by serializable")
     return missed
 
 
-def start(stack: ExitStack, kind: type[EtcdServer], folder: Path, members: int) -> Target:
-    """One server, or a cluster of so many members."""
+def start(stack: ExitStack, kind: type[EtcdServer], folder: Path, members: int) -> Deployment:
+    """Starts one server or a cluster of `members` members, which runs until `stack` closes."""
     if members == 1:
         server = stack.enter_context(kind(folder / kind.kind))
-        return Target(kind.kind, server.address)
+        return Deployment(kind.kind, server.address)
     cluster = stack.enter_context(EtcdCluster(kind, folder / kind.kind, members))
     addresses = [",".join(member.address for member in some) for some in (cluster.members, cluster.followers())]
-    return Target(kind.kind, *addresses)
+    return Deployment(kind.kind, *addresses)
 
 
 def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m integration.bench.etcd_run")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--total", type=int, default=70_000, help="requests in a round; reads take a multiple")
-    parser.add_argument("--scenario", default="", help="rows, separated by semicolons; all without")
+    parser.add_argument(
+        "--total", type=int, default=70_000, help="requests per round; ranges and keepalives send a multiple"
+    )
+    parser.add_argument("--scenario", default="", help="the scenarios to run, separated by semicolons (default: all)")
     parser.add_argument("--check-perf", default="s;m", help="loads of `etcdctl check perf`, separated by semicolons")
-    parser.add_argument("--members", type=int, default=1, help="of each cluster")
+    parser.add_argument("--members", type=int, default=1, help="the size of each cluster")
     earlier.add_option(parser)
     options = parser.parse_args(arguments)
     if options.members > 1 and options.against:
-        parser.error("--against measures one member of each build")
+        parser.error("--against works only with --members 1")
     wanted = [name.strip() for name in options.scenario.split(";") if name.strip()]
     binary = golang.install(golang.BENCHMARK)
     missed: list[str] = []
@@ -203,10 +220,10 @@ def main(arguments: Sequence[str]) -> int:
             servers = [start(stack, kind, folder, options.members) for kind in (OurEtcd, RealEtcd)]
             ours, theirs = servers
             print(f"etcdcore: {build_name()}; members: {options.members}")
-            head = "| scenario | etcdcore/s | etcd/s | ratio | promised | p99 ms | etcd's p99 ms |"
+            head = "| scenario | etcdcore/s | etcd/s | ratio | target | p99 ms | etcd's p99 ms |"
             if options.against:
                 before = stack.enter_context(earlier.EarlierEtcd(folder / "earlier", options.against))
-                servers.append(Target(before.kind, before.address))
+                servers.append(Deployment(before.kind, before.address))
                 print(f"earlier build: {build_name(options.against)}")
                 head += " earlier build/s | ratio | its p99 ms |"
             print(f"\n{head}\n{'|---' * (head.count('|') - 1)}|", flush=True)
@@ -225,12 +242,12 @@ def main(arguments: Sequence[str]) -> int:
                         missed.append(scenario.name)
                     if earlier_ratio is not None:
                         earlier_ratios[scenario.name] = earlier_ratio
-            missed += report_parts(all_samples, ours, theirs)
+            missed += report_linearizable(all_samples, ours, theirs)
             for load in filter(None, options.check_perf.split(";")):
                 for server in servers:
                     verdicts = "; ".join(Etcdctl(server.endpoints).check_perf(load))
                     print(f"\ncheck perf --load={load}, {server.kind}: {verdicts}", flush=True)
-    print(f"\nratio below the promise: {', '.join(missed) or 'none'}")
+    print(f"\nratio below the target: {', '.join(missed) or 'none'}")
     if options.against:
         print(earlier.verdict(earlier_ratios))
     return 0

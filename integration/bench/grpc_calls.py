@@ -1,8 +1,7 @@
 """Measures empty unary gRPC calls on our HTTP/2 server and on grpcio's: `python -m integration.bench.grpc_calls`.
 
-Go's client has 100 callers on 20 connections, each with one call in flight. The client takes more of the machine than
-the server does, so the figure to compare is the server's processor time for each call. The exit status is 1 if ours
-misses a target.
+The Go client has 100 callers on 20 connections, each with one call in flight. The client uses more CPU than the server,
+so the figure to compare is the server's CPU time per call. The exit status is 1 if our server misses a target.
 """
 
 from __future__ import annotations
@@ -21,14 +20,15 @@ from integration.peers import golang
 
 SERVERS: Final = ("ours", "grpcio")
 LOADS: Final = {"plain": ((), 4), "with deadlines": (("-deadline",), 2)}
-"""echoload's options and the target ratio. A deadline makes each header block differ, so no cache has it."""
+"""echoload's options and the target ratio of each load. Deadlines make all header blocks differ, which defeats caching.
+"""
 WARM_UP_S: Final = 1.0
 _RESULT: Final = re.compile(r"calls=(\d+) per_second=(\d+) p50_us=(\d+) p99_us=(\d+)")
 
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """What one run came to."""
+    """The results of one run of the load on one server."""
 
     calls_per_s: int
     p50_us: int
@@ -37,7 +37,7 @@ class Figures:
 
 
 def measure(implementation: str, seconds: float, *options: str) -> Figures:
-    """One fresh server, warmed up, then loaded for so long. `options` are echoload's."""
+    """Starts a server, warms it up, and measures it under load for `seconds`. `options` are passed to echoload."""
     program = golang.build_module(golang.ECHOLOAD)
     with tempfile.TemporaryDirectory(prefix="echo-") as folder, EchoProcess(implementation, Path(folder)) as server:
         command = [str(program), "-address", f"127.0.0.1:{server.port}", *options, "-seconds"]
@@ -60,19 +60,19 @@ def compare(load: str, rounds: int, seconds: float) -> bool:
         for server, figures in found.items():
             print(
                 f"{load:14} {server:7} {figures.calls_per_s:6} calls/s, p50 {figures.p50_us} us, "
-                f"p99 {figures.p99_us} us, {figures.server_us_per_call:.1f} us of processor time a call",
+                f"p99 {figures.p99_us} us, {figures.server_us_per_call:.1f} us of CPU time per call",
                 flush=True,
             )
         ratios.append(found["grpcio"].server_us_per_call / found["ours"].server_us_per_call)
     ratio = statistics.median(ratios)
-    print(f"{load}: a call costs grpcio {ratio:.1f} times what it costs ours; the target is {ratio_min}")
+    print(f"{load}: grpcio needs {ratio:.1f} times our CPU time per call; the target is {ratio_min}")
     return ratio >= ratio_min
 
 
 def main() -> int:
-    """Returns the exit status."""
+    """Runs all loads and returns the exit status."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=float, default=5.0)
+    parser.add_argument("--seconds", type=float, default=5.0, help="the length of a round")
     parser.add_argument("--rounds", type=int, default=3)
     arguments = parser.parse_args()
     results = [compare(load, arguments.rounds, arguments.seconds) for load in LOADS]

@@ -1,8 +1,8 @@
-"""The container image's size, and the time from `docker run` to kazoo's first answer.
+"""Measures the container image's size, and the time from `docker run` to the first reply to a kazoo client.
 
-python -m integration.bench.image [--image zkbridge:dev] [--rounds 5]     DOCKER_HOST says which engine has the image
+python -m integration.bench.image [--image zkbridge:dev] [--rounds 5]
 
-With ZooKeeper's own image beside it: --image zookeeper:3.9.
+DOCKER_HOST selects the engine that has the image. `--image zookeeper:3.9` measures ZooKeeper's image for comparison.
 """
 
 from __future__ import annotations
@@ -22,25 +22,26 @@ ADDRESS = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
 
 
 def docker(*arguments: str) -> str:
-    """What the command printed."""
+    """Runs a docker command and returns its output."""
     done = subprocess.run(["docker", *arguments], capture_output=True, text=True, check=True)
     return done.stdout.strip()
 
 
 def time_to_answer(image: str) -> float:
-    """Seconds from the command to the first answer of a new session, on a fresh volume."""
+    """Starts a container on a fresh volume, and returns the seconds until a new session gets its first reply."""
     began_s = time.monotonic()
     container = docker("run", "--detach", "--rm", image)
     try:
         host = docker("inspect", "--format", ADDRESS, container)
         while time.monotonic() - began_s < ANSWER_LIMIT_S:
             try:
-                # The port first: kazoo's own retries would be measured otherwise.
+                # Wait for the port first, or the measurement would include kazoo's retry delays.
                 socket.create_connection((host, 2181), timeout=1).close()
             except OSError:
                 time.sleep(POLL_S)
                 continue
-            # A server that ends its first connections is asked again at once: kazoo would give up, and `start` wait.
+            # A starting server may close its first connections. By default kazoo would then give up, and `start` would
+            # wait for its timeout.
             retry = {"max_tries": -1, "delay": POLL_S, "backoff": 1}
             client = KazooClient(f"{host}:2181", connection_retry=retry)
             try:
@@ -58,7 +59,7 @@ def time_to_answer(image: str) -> float:
 
 
 def main() -> int:
-    """Prints one line a figure."""
+    """Prints the image's size and its median startup time."""
     parser = argparse.ArgumentParser(prog="python -m integration.bench.image")
     parser.add_argument("--image", default="zkbridge:dev")
     parser.add_argument("--rounds", type=int, default=5)
@@ -67,7 +68,7 @@ def main() -> int:
     print(f"{options.image}: {size / 1e6:.0f} MB")
     times = [time_to_answer(options.image) for _ in range(options.rounds)]
     shown = ", ".join(f"{seconds:.2f}" for seconds in times)
-    print(f"from docker run to kazoo's first answer: {statistics.median(times):.2f} s in the median of {shown}")
+    print(f"from docker run to the first reply: {statistics.median(times):.2f} s, the median of {shown}")
     return 0
 
 

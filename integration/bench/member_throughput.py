@@ -1,9 +1,9 @@
-"""How many puts a second one member decides, with the real log and real syncs; run by hand.
+"""Measures how many puts per second a single member commits and applies, with a real WAL and real syncs.
 
 python -m integration.bench.member_throughput DATA_DIR [--seconds 5] [--in-flight 1000] [--value-bytes 256]
     [--known] [--profile]
 
-`--known`: as the bridge, who knows what its writes change, so that no events are built.
+`--known` submits the puts as zkbridge does: the caller knows their changes, so the member builds no events.
 """
 
 import argparse
@@ -28,17 +28,17 @@ class Load:
         self.value = bytes(value_bytes)
         self.is_known = is_known
         self.keys = [b"/zk/n/bench/%06d" % number for number in range(KEYS)]
-        self.answered = 0
-        self.is_over = False
-        self.put = OnePut(self)
+        self.applied_count = 0
+        self.is_stopped = False
+        self.put = PutProposal(self)
 
     def submit_next(self) -> None:
-        self.member.submit(Put(self.keys[self.answered % KEYS], self.value), self.put)
+        self.member.submit(Put(self.keys[self.applied_count % KEYS], self.value), self.put)
 
 
 @final
-class OnePut(Proposal):
-    """Answered: the next one goes out. One object serves all, as it holds nothing of its own."""
+class PutProposal(Proposal):
+    """Submits the next put whenever one is applied. It has no state per put, so all puts share one instance."""
 
     def __init__(self, load: Load) -> None:
         self.load = load
@@ -48,8 +48,8 @@ class OnePut(Proposal):
 
     def applied(self, result: Outcome | int) -> None:
         load = self.load
-        load.answered += 1
-        if not load.is_over:
+        load.applied_count += 1
+        if not load.is_stopped:
             load.submit_next()
 
     def dropped(self, error: CoreError, is_decided: bool) -> None:
@@ -69,18 +69,17 @@ async def measure(arguments: argparse.Namespace) -> None:
         for _ in range(arguments.in_flight):
             load.submit_next()
         for _ in range(arguments.seconds):
-            before = load.answered
+            before = load.applied_count
             await asyncio.sleep(1)
-            print(f"{load.answered - before} puts in a second")
-        load.is_over = True
+            print(f"{load.applied_count - before} puts in a second")
+        load.is_stopped = True
         elapsed, cpu = time.monotonic() - started, time.thread_time() - cpu
         if profile is not None:
             profile.disable()
             pstats.Stats(profile).sort_stats("tottime").print_stats(25)
-        rate = load.answered / elapsed
-        print(
-            f"{rate:.0f} puts/s of {arguments.value_bytes} bytes, {cpu / load.answered * 1e6:.2f} us of loop CPU each"
-        )
+        rate = load.applied_count / elapsed
+        cpu_us = cpu / load.applied_count * 1e6
+        print(f"{rate:.0f} puts/s of {arguments.value_bytes} bytes, {cpu_us:.2f} us of event-loop CPU each")
         await member.stop()
 
 

@@ -1,8 +1,9 @@
-"""Measures the latency of a put beside loops of 5 MB ranges, on etcdcore and on etcd in alternating rounds.
+"""Measures the latency of a put while other clients read 5 MB ranges in a loop, on etcdcore and on etcd.
 
 python -m integration.bench.ranges [--rounds N] [--seconds S] [--loops N] [--value-bytes N]
 
-The loops run in a process of their own, each on its own connection. The table has the medians over the rounds.
+The range loops run in a separate process, each on its own connection. The table shows the medians of alternating
+rounds.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ RANGE_BYTES = 5_000_000
 TIMEOUT_S = 60
 PUT_PAUSE_S = 0.01
 LEAD_S = 0.5
-"""The loops run for this long before the first put and after the last."""
+"""The range loops run for this long before the first put and after the last."""
 
 
 def fill(server: EtcdServer, value_bytes: int) -> None:
@@ -45,7 +46,7 @@ def fill(server: EtcdServer, value_bytes: int) -> None:
 
 
 def run_loops(address: str, loop_count: int, seconds: float) -> float:
-    """Returns the ranges per second of all loops together."""
+    """Reads the range on `loop_count` connections for `seconds`, and returns the total ranges per second."""
     request = pb.RangeRequest(key=b"k", range_end=b"l").SerializeToString()
     options = [("grpc.use_local_subchannel_pool", 1), ("grpc.max_receive_message_length", -1)]
     started_s = time.monotonic()
@@ -63,7 +64,7 @@ def run_loops(address: str, loop_count: int, seconds: float) -> float:
 
 
 def measure(server: EtcdServer, process: ProcessPoolExecutor, options: argparse.Namespace) -> list[float]:
-    """The median and the longest put in milliseconds, and the ranges per second."""
+    """Runs one round. Returns the median and the longest put latency in milliseconds, and the ranges per second."""
     request = pb.PutRequest(key=b"put", value=b"value").SerializeToString()
     waits_ms = []
     with server.channel() as channel:
@@ -82,9 +83,9 @@ def measure(server: EtcdServer, process: ProcessPoolExecutor, options: argparse.
 def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m integration.bench.ranges")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=parse_seconds, default=3.0, help="of one round")
-    parser.add_argument("--loops", type=int, default=10)
-    parser.add_argument("--value-bytes", type=int, default=1000, help="of each pair in the 5 MB")
+    parser.add_argument("--seconds", type=parse_seconds, default=3.0, help="the length of a round")
+    parser.add_argument("--loops", type=int, default=10, help="the number of clients that read ranges")
+    parser.add_argument("--value-bytes", type=int, default=1000, help="the size of each value in the range")
     options = parser.parse_args(arguments)
     with (
         tempfile.TemporaryDirectory(prefix="etcdcore-bench-") as folder,

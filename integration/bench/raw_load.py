@@ -1,4 +1,4 @@
-"""Fills a ZooKeeper-protocol server with nodes, many creates outstanding, frames built here."""
+"""Fills a ZooKeeper server with znodes quickly, by pipelining creates over a plain socket."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ import struct
 from typing import BinaryIO
 
 _ACL = struct.pack(">ii", 1, 31) + b"".join(struct.pack(">i", len(word)) + word for word in (b"world", b"anyone"))
-_FAN = 1000
-"""Nodes under one parent."""
+_CHILDREN_PER_PARENT = 1000
+"""The number of znodes under each parent."""
 
 
-def load_nodes(host: str, port: int, count: int, size: int, window: int = 1000, turns: int = 1) -> None:
-    """Creates `count` nodes of `size` bytes; so many parents take turns. Raises AssertionError at the first refusal."""
+def load_nodes(host: str, port: int, count: int, size: int, window: int = 1000, interleaved_parents: int = 1) -> None:
+    """Creates `count` znodes of `size` bytes, in batches of `window`. Raises AssertionError if a create fails.
+
+    Consecutive creates rotate through `interleaved_parents` parents.
+    """
     with socket.create_connection((host, port), timeout=60) as connection:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         stream = connection.makefile("rb")
@@ -23,8 +26,9 @@ def load_nodes(host: str, port: int, count: int, size: int, window: int = 1000, 
         frames: list[bytes] = []
         sent = answered = 0
         for index in range(count):
-            parent = f"/load{index // (_FAN * turns) * turns + index % turns}"
-            if index % (_FAN * turns) < turns:
+            group, offset = divmod(index, _CHILDREN_PER_PARENT * interleaved_parents)
+            parent = f"/load{group * interleaved_parents + offset % interleaved_parents}"
+            if offset < interleaved_parents:
                 frames.append(_create(parent, b""))
             frames.append(_create(f"{parent}/node-{index:08d}", data))
             if len(frames) >= window:

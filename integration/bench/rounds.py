@@ -1,4 +1,4 @@
-"""What makes a round of a benchmark count: its length, and a JVM that has warmed up."""
+"""The rules for a valid benchmark round: a minimum length, and a warmed-up JVM."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ WARM_UP_ROUNDS_MAX = 40
 
 
 def parse_seconds(text: str) -> float:
-    """The argparse type of a round's length."""
+    """Parses a round's length for argparse, and refuses one below `ROUND_S_MIN`."""
     seconds = float(text)
     if not seconds >= ROUND_S_MIN:
         raise argparse.ArgumentTypeError(f"a round must last at least {ROUND_S_MIN:g} s, got {text}")

@@ -32,7 +32,7 @@ from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
 
 @dataclass(frozen=True)
 class Scenario:
-    """One row: zkload's scenario, its load, and the ratio that the project aims for."""
+    """One row of the table: zkload's scenario, its load, and the target ratio to ZooKeeper."""
 
     name: str
     kind: str
@@ -40,7 +40,7 @@ class Scenario:
     window: int
     ratio_min: float
     parents: int = 16
-    """Under which `create` makes its nodes."""
+    """The number of parents over which the `create` scenario spreads its znodes."""
 
 
 SCENARIOS = (
@@ -70,23 +70,23 @@ def for_ensemble(scenario: Scenario) -> Scenario:
 
 
 OURS, THEIRS, EARLIER = "zkbridge", "zookeeper", "earlier"
-"""Names of the targets, as zkload repeats them in its results."""
+"""The names of the measured servers in zkload's `-targets` option and in its results."""
 
 
 @dataclass(frozen=True)
 class Row:
-    """What one scenario gave, a list of rounds for each target: operations a second, and p99 in milliseconds."""
+    """One scenario's results: each server's operations per second and p99 latency in milliseconds, round by round."""
 
     scenario: Scenario
     rates: dict[str, list[float]]
     p99s: dict[str, list[float]]
 
     def rate(self, target: str) -> float:
-        """The median over the rounds."""
+        """Returns a server's median rate over the rounds."""
         return statistics.median(self.rates[target])
 
     def p99(self, target: str) -> float:
-        """The median over the rounds, in milliseconds."""
+        """Returns a server's median p99 latency over the rounds, in milliseconds."""
         return statistics.median(self.p99s[target])
 
     @property
@@ -95,13 +95,13 @@ class Row:
 
     @property
     def earlier_ratio(self) -> float | None:
-        """Ours divided by the earlier build's; None if that was not asked for."""
+        """The ratio of our rate to the earlier build's, or None without `--against`."""
         if EARLIER not in self.rates:
             return None
         return earlier.round_ratio(self.rates[OURS], self.rates[EARLIER])
 
     def with_rounds(self, other: Row) -> Row:
-        """This row and the rounds of another one."""
+        """Returns a row that pools the rounds of this row and `other`."""
         rates = {target: own + other.rates[target] for target, own in self.rates.items()}
         return Row(self.scenario, rates, {target: own + other.p99s[target] for target, own in self.p99s.items()})
 
@@ -118,7 +118,7 @@ class Row:
 def measure(
     binary: Path, scenario: Scenario, addresses: dict[str, str], count: int, seconds: float, lead_s: float = 1.0
 ) -> Row:
-    """One scenario on the servers, by the names of their targets, in `count` alternating rounds.
+    """Runs one scenario in `count` alternating rounds on the servers in `addresses`, which maps names to addresses.
 
     Each round begins with `lead_s` seconds of load that are not counted.
     """
@@ -148,16 +148,18 @@ def warm_up(binary: Path, scenario: Scenario, address: str) -> None:
 
 
 def resident_mib(server: ZooKeeperServer) -> float:
-    """Resident memory of the server's process."""
+    """Returns the resident memory of the server's process, in MiB."""
     resident: int = psutil.Process(server.child.pid).memory_info().rss
     return resident / 2**20
 
 
-def measure_nodes(server: ZooKeeperServer, count: int, turns: int = 1) -> tuple[float, float, float]:
-    """(seconds to load, seconds to restart until it serves, MiB resident after the restart). `turns`: as `load_nodes`
-    has it."""
+def measure_nodes(server: ZooKeeperServer, count: int, interleaved_parents: int = 1) -> tuple[float, float, float]:
+    """Loads `count` znodes and restarts the server.
+
+    Returns the seconds of the load, the seconds of the restart, and the resident MiB after the restart.
+    """
     started = time.monotonic()
-    load_nodes("127.0.0.1", server.port, count, 100, turns=turns)
+    load_nodes("127.0.0.1", server.port, count, 100, interleaved_parents=interleaved_parents)
     loaded = time.monotonic()
     server.stop()
     restarting = time.monotonic()
@@ -168,7 +170,7 @@ def measure_nodes(server: ZooKeeperServer, count: int, turns: int = 1) -> tuple[
 
 @contextmanager
 def running(folder: Path, members: int, against: list[str] | None) -> Iterator[dict[str, str]]:
-    """The addresses of all targets, which end with the block."""
+    """Runs all measured servers for the duration of the block, and yields their addresses by name."""
     with ExitStack() as stack:
         if members > 1:
             our_members = stack.enter_context(Quorum(OurMember, folder / "ours", members))
@@ -184,7 +186,7 @@ def running(folder: Path, members: int, against: list[str] | None) -> Iterator[d
 
 
 def compare(options: argparse.Namespace, folder: Path, scenarios: Sequence[Scenario]) -> list[Row]:
-    """Prints the table; with the last start each row is whole."""
+    """Measures the scenarios and returns their rows. Prints each row during the last of the `--starts` runs."""
     binary = golang.build_module(golang.ZKLOAD)
     rows: dict[str, Row] = {}
     for start in range(options.starts):
@@ -203,16 +205,16 @@ def compare(options: argparse.Namespace, folder: Path, scenarios: Sequence[Scena
 def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m integration.bench.run")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--starts", type=int, default=1, help="of all servers, each with so many rounds")
-    parser.add_argument("--seconds", type=rounds.parse_seconds, default=2.5, help="of one round")
-    parser.add_argument("--scenario", default="", help="rows, separated by semicolons; all without")
-    parser.add_argument("--nodes", type=int, default=0, help="also compare with so many 100-byte nodes")
-    parser.add_argument("--members", type=int, default=1, help="of each ensemble")
+    parser.add_argument("--starts", type=int, default=1, help="start all servers this many times and pool the rounds")
+    parser.add_argument("--seconds", type=rounds.parse_seconds, default=2.5, help="the length of a round")
+    parser.add_argument("--scenario", default="", help="the scenarios to run, separated by semicolons (default: all)")
+    parser.add_argument("--nodes", type=int, default=0, help="also load this many 100-byte znodes and restart")
+    parser.add_argument("--members", type=int, default=1, help="the size of each ensemble")
     parser.add_argument("--chart", type=chart.parse_path, metavar="FILE", help="draw the ratios into this .svg or .png")
     earlier.add_option(parser)
     options = parser.parse_args(arguments)
     if options.members > 1 and options.against:
-        parser.error("--against measures one member of each build")
+        parser.error("--against works only with --members 1")
     wanted = [name.strip() for name in options.scenario.split(";") if name.strip()]
     scenarios = [scenario for scenario in SCENARIOS if not wanted or scenario.name in wanted]
     if options.members > 1:
@@ -236,8 +238,8 @@ def main(arguments: Sequence[str]) -> int:
                     load_s, restart_s, mib = measure_nodes(server, options.nodes)
                     print(f"| {label} | {load_s:.1f} | {restart_s:.1f} | {mib:,.0f} |", flush=True)
     missed = [row.scenario.name for row in rows if row.ratio < row.scenario.ratio_min]
-    late = [row.scenario.name for row in rows if row.p99(OURS) > row.p99(THEIRS)]
-    print(f"\nratio below the target: {', '.join(missed) or 'none'}; p99 worse: {', '.join(late) or 'none'}")
+    worse_p99 = [row.scenario.name for row in rows if row.p99(OURS) > row.p99(THEIRS)]
+    print(f"\nratio below the target: {', '.join(missed) or 'none'}; p99 worse: {', '.join(worse_p99) or 'none'}")
     if options.against:
         ratios = {row.scenario.name: row.earlier_ratio for row in rows if row.earlier_ratio is not None}
         print(earlier.verdict(ratios))

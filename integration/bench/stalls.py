@@ -21,28 +21,33 @@ from integration.abuse.probe import probing
 from integration.peers.build import build_name
 from integration.peers.quorum import OurMember, Quorum, RealMember
 
-AFTERMATH_S = 2.0
-"""The other client goes on for so long after the last reply, because a server cleans up after closed connections."""
+CLEANUP_S = 2.0
+"""The other client continues for this long after the last reply, because a server cleans up after closed connections.
+"""
 
 
 def measure(quorum: Quorum, load: str, options: argparse.Namespace) -> tuple[str, bool]:
-    """The cells of one ensemble, and whether its leader and the other client's connection lasted."""
+    """Runs one load. Returns the table cells, and True if the leader stayed and the other client saw no error."""
     leader = quorum.leader()
     with probing(leader.port) as reports:
         started_s = time.monotonic()
         long_requests.LOADS[load](quorum.with_mode(options.via).port, options.children)
         took_s = time.monotonic() - started_s
-        time.sleep(AFTERMATH_S)
+        time.sleep(CLEANUP_S)
     is_kept = quorum.leader() is leader and not reports[0].errors
     return f" {took_s:.1f} | {reports[0].max_ms:.0f} | {'yes' if is_kept else 'NO'} |", is_kept
 
 
 def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m integration.bench.stalls")
-    parser.add_argument("--children", type=int, default=200_000, help="of one znode; the loads grow with it")
-    parser.add_argument("--via", choices=["leader", "follower"], default="leader", help="who gets the long requests")
-    parser.add_argument("--load", default="", help="rows, separated by semicolons; all without")
-    parser.add_argument("--only-ours", action="store_true", help="leave ZooKeeper out")
+    parser.add_argument(
+        "--children", type=int, default=200_000, help="children of the large znode; the loads scale with it"
+    )
+    parser.add_argument(
+        "--via", choices=["leader", "follower"], default="leader", help="the member that receives the long requests"
+    )
+    parser.add_argument("--load", default="", help="the loads to run, separated by semicolons (default: all)")
+    parser.add_argument("--only-ours", action="store_true", help="do not measure ZooKeeper")
     options = parser.parse_args(arguments)
     kinds = [OurMember] if options.only_ours else [OurMember, RealMember]
     head = "| load | s | longest wait ms | leader kept |"

@@ -1,10 +1,9 @@
-"""How long a start takes, from exec to the first answer, beside etcd and ZooKeeper, in alternating rounds.
+"""Measures the time from exec to the first reply of etcdcore, etcd, zkbridge and ZooKeeper, in alternating rounds.
 
 python -m integration.bench.start [--rounds N] [--busy N]
 
-`--busy` keeps so many processes computing meanwhile, as on a loaded machine. Prints medians and ratios (ours divided by
-the real one's; below 1 is faster), for an empty directory and for one that was stopped. Then what `--version` and
-`--help` cost.
+The table shows the medians for a start on an empty directory and for a restart after a clean stop. A ratio below 1
+means that our server is faster. The run times of `--version` and `--help` follow. `--busy` simulates a loaded machine.
 """
 
 from __future__ import annotations
@@ -26,15 +25,15 @@ from integration.peers.etcd import EtcdServer, OurEtcd, RealEtcd
 from integration.peers.servers import Bridge, RealZooKeeper, ZooKeeperServer
 
 BUSY = "while True: pass"
-QUESTIONS = (("etcdcore", "--version"), ("etcdcore", "--help"), ("zkbridge", "--version"), ("zkbridge", "--help"))
+COMMANDS = (("etcdcore", "--version"), ("etcdcore", "--help"), ("zkbridge", "--version"), ("zkbridge", "--help"))
 
 
 @dataclass(frozen=True)
 class Times:
-    """Seconds of one server's starts."""
+    """The durations of one server's starts in seconds, on an empty directory and on existing data."""
 
     empty: list[float] = field(default_factory=list)
-    again: list[float] = field(default_factory=list)
+    restart: list[float] = field(default_factory=list)
 
 
 def _seconds(work: Callable[[], object]) -> float:
@@ -44,7 +43,7 @@ def _seconds(work: Callable[[], object]) -> float:
 
 
 def _start(server: EtcdServer | ZooKeeperServer) -> None:
-    """To the first answer, and no further."""
+    """Starts the server and returns at its first reply."""
     server.child.spawn()
     if isinstance(server, EtcdServer):
         server.wait_answering()
@@ -53,17 +52,17 @@ def _start(server: EtcdServer | ZooKeeperServer) -> None:
 
 
 def start_twice(server: EtcdServer | ZooKeeperServer, times: Times) -> None:
-    """On an empty directory, and on the same once it was stopped."""
+    """Times a start on an empty directory, then stops the server and times its restart."""
     try:
         times.empty.append(_seconds(lambda: _start(server)))
         server.stop()
-        times.again.append(_seconds(lambda: _start(server)))
+        times.restart.append(_seconds(lambda: _start(server)))
     finally:
         server.kill()
 
 
-def _ask(words: Sequence[str]) -> float:
-    command = [*our_python(), "-m", *words]
+def _time_command(arguments: Sequence[str]) -> float:
+    command = [*our_python(), "-m", *arguments]
     return _seconds(lambda: subprocess.run(command, capture_output=True, check=True))
 
 
@@ -73,12 +72,11 @@ def _row(name: str, ours: list[float], theirs: list[float]) -> str:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Measures and prints."""
-    parser = argparse.ArgumentParser(prog="integration.bench.start")
+    parser = argparse.ArgumentParser(prog="python -m integration.bench.start")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--busy", type=int, default=0)
+    parser.add_argument("--busy", type=int, default=0, help="the number of CPU-bound processes to run meanwhile")
     options = parser.parse_args(arguments)
-    # A server that a user installed has its modules compiled to bytecode; the first round leaves that behind.
+    # An installed server has cached bytecode. The first round writes that cache.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     found = {kind: Times() for kind in ("etcdcore", "etcd", "zkbridge", "zookeeper")}
     with ExitStack() as stack:
@@ -93,15 +91,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 start_twice(RealEtcd(folder / "etcd"), found["etcd"])
                 start_twice(Bridge(folder / "zkbridge"), found["zkbridge"])
                 start_twice(RealZooKeeper(folder / "zookeeper"), found["zookeeper"])
-        asked = [statistics.median(_ask(words) for _ in range(options.rounds)) for words in QUESTIONS]
-    print(f"{build_name()} build, {options.busy} busy processes beside, medians of {options.rounds} rounds, seconds\n")
+        command_times_s = [
+            statistics.median(_time_command(command) for _ in range(options.rounds)) for command in COMMANDS
+        ]
+    print(f"{build_name()} build, {options.busy} busy processes, medians of {options.rounds} rounds, seconds\n")
     print("| start | ours | real | ratio |\n|---|---|---|---|")
     for ours, real in (("etcdcore", "etcd"), ("zkbridge", "zookeeper")):
-        print(_row(f"{ours} beside {real}, empty directory", found[ours].empty, found[real].empty))
-        print(_row(f"{ours} beside {real}, again", found[ours].again, found[real].again))
+        print(_row(f"{ours} and {real}, empty directory", found[ours].empty, found[real].empty))
+        print(_row(f"{ours} and {real}, restart", found[ours].restart, found[real].restart))
     print()
-    for words, seconds in zip(QUESTIONS, asked, strict=True):
-        print(f"{' '.join(words)}: {seconds:.2f} s")
+    for command, seconds in zip(COMMANDS, command_times_s, strict=True):
+        print(f"{' '.join(command)}: {seconds:.2f} s")
     return 0
 
 

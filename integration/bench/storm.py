@@ -1,8 +1,8 @@
-"""A member dies, and all its clients come to the others at once: what do those see who are connected there?
+"""Measures the latency that connected clients see while all clients of a killed member reconnect at once.
 
 python -m integration.bench.storm [--clients N] [--steady N] [--seconds S] [--real]
 
-Run by hand. Exits with 1 if a connected client loses its connection. `--real` asks the same of ZooKeeper.
+The exit status is 1 if a client of a surviving member loses its connection. `--real` measures ZooKeeper instead.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from typing import Final
 
 import uvloop
 
-from integration.bench.crowd import HEAD, PING, TIMEOUT_MS, Address, SessionClient, SteadyCrowd
+from integration.bench.crowd import HEAD, PING, TIMEOUT_MS, Address, SessionClient, SteadyClients
 from integration.peers.build import build_name
 from integration.peers.quorum import OurMember, Quorum, QuorumMember, RealMember
 
 DIALING_MAX: Final = 100
-"""So many open their sessions at a time, before the storm."""
+"""The number of clients that open their sessions concurrently, before the member is killed."""
 
 
 async def open_sessions(clients: Sequence[SessionClient], address: Address) -> None:
-    """In turn, as clients come on a common day."""
+    """Opens the clients' sessions gradually, as in normal operation."""
     waiting = list(reversed(clients))
 
     async def dial() -> None:
@@ -42,66 +42,71 @@ async def open_sessions(clients: Sequence[SessionClient], address: Address) -> N
 
 
 async def keep_alive(clients: Sequence[SessionClient]) -> None:
-    """Pings for all of them, until it is cancelled."""
+    """Pings on every client's connection periodically, until cancelled."""
     while True:
         await asyncio.sleep(TIMEOUT_MS / 4000)
         for client in clients:
             client.send(PING)
 
 
-async def be_crowd(count: int, dying: Address, others: Sequence[Address], line: Connection) -> None:
-    """The clients of the member that dies. They tell `line` when they have their sessions, and go on when it says."""
+async def reconnect_clients(count: int, dying: Address, others: Sequence[Address], pipe: Connection) -> None:
+    """Opens `count` sessions on the member that will be killed, and later moves them all to the other members.
+
+    It reports the end of each phase on `pipe`, and waits for a message there before it moves the sessions.
+    """
     clients = [SessionClient() for _ in range(count)]
     async with asyncio.TaskGroup() as group:
         group.create_task(keep_alive(clients), name="keep alive")
         await open_sessions(clients, dying)
-        line.send("opened")
-        await asyncio.to_thread(line.recv)
+        pipe.send("opened")
+        await asyncio.to_thread(pipe.recv)
         async with asyncio.TaskGroup() as storm:
             for number, client in enumerate(clients):
                 storm.create_task(client.attach(others[number % len(others)]), name="attach")
-        line.send("attached")
+        pipe.send("attached")
 
 
-def run_crowd(count: int, dying: Address, others: Sequence[Address], line: Connection) -> None:
-    """A process of its own, until it is ended. On the steady clients' loop these would be all that is measured."""
-    uvloop.run(be_crowd(count, dying, others, line))
+def run_reconnecting_clients(count: int, dying: Address, others: Sequence[Address], pipe: Connection) -> None:
+    """Runs the reconnecting clients in a separate process, so that they do not delay the steady clients' event loop."""
+    uvloop.run(reconnect_clients(count, dying, others, pipe))
 
 
 async def measure(quorum: Quorum, options: argparse.Namespace) -> int:
-    """Prints what was seen; returns how many connections were lost."""
+    """Kills a follower and prints the steady clients' latencies. Returns the number of connections that they lost."""
     dying: QuorumMember = quorum.with_mode("follower")
     others: list[Address] = [("127.0.0.1", member.port) for member in quorum.members if member is not dying]
-    steady = SteadyCrowd(options.steady)
-    line, crowds_end = Pipe()
-    with crowds_end:
-        told = (options.clients, ("127.0.0.1", dying.port), others, crowds_end)
-        get_context("spawn").Process(target=run_crowd, args=told, daemon=True).start()
-    await asyncio.to_thread(line.recv)
-    await steady.begin(others)
+    steady = SteadyClients(options.steady)
+    pipe, child_pipe = Pipe()
+    with child_pipe:
+        child_arguments = (options.clients, ("127.0.0.1", dying.port), others, child_pipe)
+        get_context("spawn").Process(target=run_reconnecting_clients, args=child_arguments, daemon=True).start()
+    await asyncio.to_thread(pipe.recv)
+    await steady.start(others)
     await asyncio.sleep(1)
-    steady.row("while they begin")
+    steady.row("warm-up")
     await asyncio.sleep(options.seconds)
     print(f"{HEAD}\n{steady.row('before')}", flush=True)
     await asyncio.to_thread(dying.child.kill)
     began = time.monotonic()
-    line.send("dead")
-    await asyncio.to_thread(line.recv)
+    pipe.send("dead")
+    await asyncio.to_thread(pipe.recv)
     took_s = time.monotonic() - began
-    print(steady.row(f"while {options.clients:,} come"))
+    print(steady.row(f"while {options.clients:,} clients reconnect"))
     await asyncio.sleep(options.seconds)
     print(steady.row("after"))
     lost = steady.lost_count
-    print(f"\nall have their sessions after {took_s:.1f} s; connections lost of those who were connected: {lost}")
+    print(f"\nall sessions were resumed after {took_s:.1f} s; connections lost by the steady clients: {lost}")
     return lost
 
 
 def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m integration.bench.storm")
-    parser.add_argument("--clients", type=int, default=10_000, help="of the member that dies")
-    parser.add_argument("--steady", type=int, default=50, help="clients of the other members")
-    parser.add_argument("--seconds", type=float, default=5.0, help="to measure before and after")
-    parser.add_argument("--real", action="store_true", help="ask ZooKeeper")
+    parser.add_argument("--clients", type=int, default=10_000, help="the number of clients of the killed member")
+    parser.add_argument("--steady", type=int, default=50, help="the number of clients whose latency is measured")
+    parser.add_argument(
+        "--seconds", type=float, default=5.0, help="how long to measure before and after the reconnects"
+    )
+    parser.add_argument("--real", action="store_true", help="measure ZooKeeper instead of zkbridge")
     options = parser.parse_args(arguments)
     kind = RealMember if options.real else OurMember
     print(f"{'ZooKeeper' if options.real else 'zkbridge: ' + build_name()}; members: 3\n")

@@ -1,4 +1,4 @@
-"""Tests the chart of a benchmark run, and that the manual's chart shows the manual's table."""
+"""Tests the chart of a benchmark run, and that the chart in docs/benchmarks.md matches the table there."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The order and the length of a benchmark's rounds, and the warm-up before them."""
+"""Tests the order and the length of a benchmark's rounds, and the warm-up before them."""
 
 import json
 import subprocess
@@ -11,12 +11,25 @@ from integration.peers import golang
 from integration.peers.servers import Bridge
 
 
-def test_the_rounds_go_there_and_back(tmp_path: Path) -> None:
-    """Whoever always came behind the same one would always pay for what that one left unwritten."""
+def test_every_other_round_reverses_the_order_of_the_servers(tmp_path: Path) -> None:
+    """In a fixed order, the same server would always be slowed by its predecessor's unflushed writes."""
     with Bridge(tmp_path / "bridge") as bridge:
         targets = [word for name in "abc" for word in ("-targets", f"{name}={bridge.address}")]
-        words = ["-rounds", "3", "-scenario", "get", "-duration", "10ms", "-warm", "0s", "-keys", "1", "-conns", "1"]
-        command = [str(golang.build_module(golang.ZKLOAD)), *targets, *words]
+        arguments = [
+            "-rounds",
+            "3",
+            "-scenario",
+            "get",
+            "-duration",
+            "10ms",
+            "-warm",
+            "0s",
+            "-keys",
+            "1",
+            "-conns",
+            "1",
+        ]
+        command = [str(golang.build_module(golang.ZKLOAD)), *targets, *arguments]
         printed = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
     results = [json.loads(line) for line in printed.splitlines() if line.startswith("{")]
     assert [result["target"] for result in results] == list("abccbaabc")
