@@ -29,6 +29,14 @@ The same transaction put the fence key, so all later writes under the old fence 
 revision that comes with the refusal is the new fence.
 """
 
+BRIDGES_MAX: Final = 127
+"""The highest server number. It is the top byte of a session id, which is an etcd lease id and must be positive."""
+
+
+def is_bridge_name(name: bytes) -> bool:
+    """Returns True if a key's suffix has the form of a server number. etcd clients' keys may share the prefix."""
+    return len(name) <= len(str(BRIDGES_MAX)) and name.isdigit()
+
 
 class BackendError(Exception):
     """The store cannot be opened, has failed, or refused to read at a revision that it handed out."""

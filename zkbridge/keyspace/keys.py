@@ -10,7 +10,7 @@
 
 from typing import Final, final
 
-from zkbridge.backend.external.interface import is_bridge_name
+from zkbridge.backend.interface import is_bridge_name
 
 FORMAT_VERSION: Final = 1
 PREFIX_DEFAULT: Final = b"/zk/"

@@ -23,11 +23,6 @@ from mypy_extensions import mypyc_attr
 
 from zkbridge.backend.interface import Backend, RevisionSink, WriteToken
 
-BRIDGES_MAX: Final = 127
-"""The limit on servers for one tree. A server's number is the top byte of its session ids, and these are lease ids,
-which must be positive.
-"""
-
 REFUSED_RACE: Final = "race"
 """A write was refused because one of its guards did not hold."""
 REFUSED_BEHIND: Final = "behind"
@@ -51,11 +46,6 @@ class ViewToken(WriteToken):
     @abstractmethod
     def view_lost(self, reason: str, is_refused: bool) -> None:
         """Called if etcd rejected the check (`is_refused`) or did not respond in time."""
-
-
-def is_bridge_name(name: bytes) -> bool:
-    """Returns True if `name` has the form of a server's number. Other etcd clients may use the same key prefix."""
-    return len(name) <= len(str(BRIDGES_MAX)) and name.isdigit()
 
 
 @final

@@ -20,8 +20,8 @@ import zkbridge
 from etcdcore import prefix_end
 from etcdcore.client import Client, EtcdError
 from etcdcore.client.requests import create_revision, get, put
-from zkbridge.backend.external.interface import BRIDGES_MAX, ExternalStoreListener, is_bridge_name
-from zkbridge.backend.interface import BackendError
+from zkbridge.backend.external.interface import ExternalStoreListener
+from zkbridge.backend.interface import BRIDGES_MAX, BackendError, is_bridge_name
 
 _log = structlog.get_logger()
 
