@@ -28,8 +28,7 @@ class Summary:
     """Accumulates integer observations, such as latencies in milliseconds.
 
     `count` and `total` survive a reset, because Prometheus treats them as counters. Most values equal the previous one,
-    so
-    they are run-length encoded, and a repeated value costs one addition.
+    so they are run-length encoded, and a repeated value costs one addition.
     """
 
     __slots__ = (

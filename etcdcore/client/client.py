@@ -95,8 +95,7 @@ class Client:
         """Watches one key or a key range, from now or from `start_revision`. The watch resumes after a lost connection.
 
         Use it as `async with client.watch("k", prefix=True) as watch: async for response in watch: ...`. It reports
-        every
-        change that happens after the block is entered.
+        every change that happens after the block is entered.
         """
         return Watch(self._caller, requests.watch(key, **options), needs_leader)
 
@@ -153,8 +152,7 @@ class Client:
         """Holds a distributed lock during the `async with` block.
 
         Yields a key that exists while the lock is held, so transactions can compare it. If the lock is lost, the block
-        is
-        cancelled and LeaseLost is raised.
+        is cancelled and LeaseLost is raised.
         """
         async with self.lease(ttl_s) as lease, held_lock(self._caller, name, lease.lease_id) as key:
             yield key

@@ -116,8 +116,7 @@ class PeerPort:
         """Runs the member, the peer port and the corruption checks until the member is stopped.
 
         Raises OSError if the port cannot be opened, DataDirUnusable if this member was removed from the cluster, and
-        the
-        member's own error if it fails.
+        the member's own error if it fails.
         """
         own_urls = self._config.initial_advertise_peer_urls
         is_guessed = self._roster is not None and self._roster.is_own_url_guessed

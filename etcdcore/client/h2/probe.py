@@ -97,8 +97,7 @@ class Probe:
         """Returns the server's version, or None if the server does not reveal it to this user.
 
         Some etcd releases, such as 3.6.4, allow Status only to root. The fallback is their /version page, which needs
-        no
-        login but may be served on another port (`--listen-client-http-urls`).
+        no login but may be served on another port (`--listen-client-http-urls`).
         """
         try:
             status = await self._as_user(self._status)

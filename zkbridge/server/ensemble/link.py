@@ -36,8 +36,7 @@ class ForwardedRequest(ABC):
     """A request that waits for the writer's decision. A subclass encodes it and handles its outcome.
 
     The link sets the fields: `data` is the encoded message, `number` identifies it, and `was_sent` means that a writer
-    may
-    have received it.
+    may have received it.
     """
 
     __slots__ = ("data", "number", "queued_ms", "was_sent")
