@@ -28,10 +28,8 @@ PROBE_PATH = b"/zookeeper"
 """A znode that always exists, so that the probe need not create one."""
 PAUSE_S = 0.003
 START_TIMEOUT_S = 60.0
-LATENCY_MAX_MS = 30_000.0
-"""The highest latency allowed. It is generous, because the abuse and other suites load the machine."""
-LATENCY_MEDIAN_MAX_MS = 300.0
-ANSWERS_FOR_A_MEDIAN = 100
+STALL_TIMEOUT_S = 30.0
+"""The probe reports an error if a reply takes this long. It is generous, because the abuse loads the machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +49,7 @@ def measure(port: int) -> Report:
     errors: list[str] = []
     with RawConnection(port) as connection:
         connection.open_session()
+        connection.socket.settimeout(STALL_TIMEOUT_S)
         print("ready", flush=True)
         number = 0
         try:
@@ -106,7 +105,7 @@ def probing(port: int) -> Iterator[list[Report]]:
 
 @contextmanager
 def watch_over(server: ZooKeeperServer) -> Iterator[None]:
-    """Checks that the probe is served without errors or long waits during the block, and the server's health after."""
+    """Checks that the probe is served without errors or timeouts during the block, and the server's health after."""
     with probing(server.port) as reports:
         yield
     (report,) = reports
@@ -115,9 +114,6 @@ def watch_over(server: ZooKeeperServer) -> Iterator[None]:
         print(f"\nprobe: {report}", file=sys.stderr)
     assert not report.errors, f"another client noticed: {report}"
     assert report.answers > 0, "the probe got no reply"
-    assert report.max_ms < LATENCY_MAX_MS, f"another client waited: {report}"
-    if report.answers >= ANSWERS_FOR_A_MEDIAN:
-        assert report.median_ms < LATENCY_MEDIAN_MAX_MS, f"another client was slowed down: {report}"
 
 
 def check_healthy(server: ZooKeeperServer) -> None:

@@ -1,13 +1,15 @@
-"""Seeded mutation of valid bytes against every decoder: a record or a JuteError, in bounded time and memory.
+"""Seeded mutation of valid bytes against every decoder: a record or a JuteError, in bounded steps and memory.
 
 The seed is printed on failure; ZKBRIDGE_FUZZ_SEED replays it.
 """
 
+import gc
 import os
 import random
-import time
+import sys
 import tracemalloc
 from collections.abc import Callable
+from contextlib import contextmanager
 from typing import Final
 
 from tests.scale import scaled
@@ -15,7 +17,9 @@ from zkbridge.jute import generate, multi, records, schema
 from zkbridge.jute.frames import FrameSplitter, encode_frame
 from zkbridge.jute.wire import JuteError
 
-SECONDS: Final = scaled(4)
+EXAMPLES: Final = scaled(20_000)
+LINES_PER_BYTE_MAX: Final = 10
+LINES_FIXED_MAX: Final = 100
 SEED: Final = int(os.environ.get("ZKBRIDGE_FUZZ_SEED", "20240607"))
 SCHEMA: Final = schema.parse_schema(generate.SCHEMA_PATH.read_text(encoding="utf-8"))
 Decoder = Callable[[bytes], object]
@@ -98,26 +102,51 @@ def test_mutated_records_give_a_record_or_a_jute_error() -> None:
     table = decoders()
     bodies = corpus()
     decoded_count = 0
-    slowest_s = 0.0
-    deadline = time.monotonic() + SECONDS
-    while time.monotonic() < deadline:
+    for _ in range(EXAMPLES):
         raw = mutated(source.choice(bodies), source.choice(bodies), source)
         for name, decode in table.items():
-            started = time.thread_time()
             if decode_or_refuse(name, decode, raw, str(SEED)) is not None:
                 decoded_count += 1
-            slowest_s = max(slowest_s, time.thread_time() - started)
     assert decoded_count > 0, "no mutation survived: the corpus does not reach into the records"
-    # A few hundred bytes take microseconds; a decoder that loops over a declared count takes seconds.
-    assert slowest_s < 0.5
+
+
+@contextmanager
+def line_budget(lines_max):
+    """Fails the block as soon as the functions that it calls have executed more than `lines_max` lines of Python."""
+    line_count = 0
+
+    def trace(frame, event, argument):
+        nonlocal line_count
+        line_count += event == "line"
+        assert line_count <= lines_max, f"more than {lines_max} lines were executed"
+        return trace
+
+    previous = sys.gettrace()
+    gc.disable()  # A collection could run finalizers, whose lines would count.
+    sys.settrace(trace)
+    try:
+        yield
+    finally:
+        sys.settrace(previous)
+        gc.enable()
+
+
+def test_the_work_of_a_decoder_is_linear_in_its_input_whatever_counts_it_declares() -> None:
+    source = random.Random(SEED)
+    table = decoders()
+    bodies = corpus()
+    for _ in range(EXAMPLES // 5):
+        raw = mutated(source.choice(bodies), source.choice(bodies), source)
+        for name, decode in table.items():
+            with line_budget(LINES_FIXED_MAX + LINES_PER_BYTE_MAX * len(raw)):
+                decode_or_refuse(name, decode, raw, str(SEED))
 
 
 def test_mutated_streams_give_frames_or_a_jute_error() -> None:
     source = random.Random(SEED)
     table = decoders()
     bodies = corpus()
-    deadline = time.monotonic() + SECONDS / 2
-    while time.monotonic() < deadline:
+    for _ in range(EXAMPLES):
         stream = mutated(b"".join(encode_frame(source.choice(bodies)) for _ in range(5)), bodies[0], source)
         splitter = FrameSplitter(frame_bytes_max=4096)
         position = 0

@@ -3,8 +3,8 @@
 import ctypes
 import errno
 import sys
-import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -28,16 +28,20 @@ def test_every_piece_of_the_file_is_written_in_order(tmp_path: Path) -> None:
     assert offsets == [(0, PIECE_BYTES), (PIECE_BYTES, PIECE_BYTES), (2 * PIECE_BYTES, PIECE_BYTES)]
 
 
-def test_each_piece_is_followed_by_a_pause_as_long_as_its_write(tmp_path: Path) -> None:
-    begun: list[float] = []
+def test_each_dirty_piece_is_followed_by_a_pause_as_long_as_its_write_up_to_a_limit(tmp_path, monkeypatch):
+    durations_s = [0.01, 0.0, 0.005, 1.0]
+    now_s = 0.0
+    pauses_s = []
 
-    def write_range(descriptor: int, offset: int, length: int, flags: int) -> int:
-        begun.append(time.perf_counter())
-        time.sleep(0.01)
+    def write_range(descriptor, offset, length, flags):
+        nonlocal now_s
+        now_s += durations_s[offset // PIECE_BYTES]
         return 0
 
-    write_back(make_file(tmp_path, 2 * PIECE_BYTES), write_range)
-    assert begun[1] - begun[0] >= 0.02
+    clock = SimpleNamespace(perf_counter=lambda: now_s, sleep=pauses_s.append)
+    monkeypatch.setattr("etcdcore.storage.write_back.time", clock)
+    write_back(make_file(tmp_path, len(durations_s) * PIECE_BYTES), write_range)
+    assert pauses_s == pytest.approx([0.01, 0.005, 0.02])
 
 
 def test_a_failure_names_the_file(tmp_path: Path) -> None:
