@@ -1,1 +1,1 @@
-"""A member killed, torn, filled up and slowed down: what was acknowledged must be there. May import etcdcore's door."""
+"""Tests that acknowledged writes survive kills, torn logs, full disks and failed syncs of real processes."""

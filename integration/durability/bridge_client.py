@@ -1,11 +1,11 @@
-"""Clients that write without a pause while their server is killed under them, and check it in its next life.
+"""Clients that write continuously while their server is killed, and verify their data after each restart.
 
-One asyncio loop carries them all. A client lives from connection to connection: reattach, compare its subtree with its
-ledger, write until the connection ends.
+All clients share one event loop. On each connection a client resumes its session, compares its subtree with its ledger,
+and writes until the connection ends.
 
 Invariants:
-1. What a client holds of a session (id, password, the greatest zxid seen) is what the server has told it.
-2. Zxids never go back: in the headers of one client's answers, nor behind what any client saw in an earlier life.
+1. A client's session state (id, password, highest zxid seen) comes only from the server's replies.
+2. Zxids never decrease: neither in the replies to one client, nor below any zxid seen before a restart.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ _REPLY: Final = struct.Struct(">iqi")
 
 
 class ConnectionEnded(Exception):
-    """The server has ended the connection, or never took it."""
+    """The server closed the connection or never accepted it."""
 
 
 class KilledServer:
-    """The server over all its lives: where it is, whether it lives, and the greatest zxid that it told anybody."""
+    """Tracks the server across restarts: its port, whether it is down, and the highest zxid in any reply."""
 
     def __init__(self, port: int) -> None:
         self.port: Final = port
@@ -50,20 +50,20 @@ class KilledServer:
         self.floor = 0
 
     def started(self) -> None:
-        """A new life: whatever the former told is behind any answer to come."""
+        """Records a restart. Every later reply must have at least the highest zxid seen so far."""
         self.is_down = False
         self.floor = self.seen
 
     def take(self, zxid: int, before: int) -> int:
-        """Checks the zxid of an answer on a connection whose last one had `before`."""
+        """Checks and returns the zxid of a reply. `before` is the previous zxid on the same connection."""
         if zxid < before or zxid < self.floor:
-            raise LedgerBroken(f"zxid {zxid:#x} after {before:#x}; {self.floor:#x} was told before the restart")
+            raise LedgerBroken(f"zxid {zxid:#x} after {before:#x}; {self.floor:#x} was seen before the restart")
         self.seen = max(self.seen, zxid)
         return zxid
 
 
 class Connection:
-    """One TCP connection of whole frames."""
+    """A TCP connection that sends and receives complete frames."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader: Final = reader
@@ -71,7 +71,7 @@ class Connection:
 
     @classmethod
     async def open(cls, server: KilledServer) -> Connection:
-        """Tries until somebody listens. Raises ConnectionEnded when the server is down."""
+        """Retries until the server listens. Raises ConnectionEnded once the server is marked as down."""
         while not server.is_down:
             try:
                 reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
@@ -79,15 +79,15 @@ class Connection:
                 await asyncio.sleep(0.01)
                 continue
             return cls(reader, writer)
-        raise ConnectionEnded("nobody listens")
+        raise ConnectionEnded("the server is down")
 
     def send(self, frame: bytes) -> None:
-        """Queues it; what doesn't arrive shows when reading."""
+        """Queues a frame. A failure to send it shows in the next `receive`."""
         if not self._writer.transport.is_closing():
             self._writer.write(frame)
 
     async def receive(self) -> bytes:
-        """The next frame. Raises ConnectionEnded."""
+        """Returns the next frame. Raises ConnectionEnded."""
         try:
             size = await self._reader.readexactly(4)
             return await self._reader.readexactly(int.from_bytes(size, "big"))
@@ -95,12 +95,12 @@ class Connection:
             raise ConnectionEnded(str(error)) from error
 
     def close(self) -> None:
-        """At once."""
+        """Aborts the connection without flushing it."""
         self._writer.transport.abort()
 
 
 class SessionClient:
-    """One session over many connections, and its frames."""
+    """A ZooKeeper session that is resumed across connections."""
 
     def __init__(self, server: KilledServer, timeout_ms: int = 30_000) -> None:
         self._server: Final = server
@@ -112,7 +112,7 @@ class SessionClient:
         self.xid = 0
 
     async def attach(self) -> bool:
-        """Connects and opens or takes up the session; False if the server says that it is over."""
+        """Connects, and opens or resumes the session. Returns False if the session has ended."""
         self.connection = await Connection.open(self._server)
         seen = self._server.seen if self.session_id else 0
         self.connection.send(wire.connect_request(seen, self._timeout_ms, self.session_id, self.password))
@@ -128,14 +128,14 @@ class SessionClient:
         return True
 
     def send(self, opcode: int, body: bytes) -> int:
-        """Writes a request; its xid."""
+        """Sends a request and returns its xid."""
         assert self.connection is not None
         self.xid += 1
         self.connection.send(wire.frame(wire.i32(self.xid) + wire.i32(opcode) + body))
         return self.xid
 
     async def receive(self) -> tuple[int, int, int, wire.Cursor]:
-        """The next answer: xid, zxid, code, body."""
+        """Returns the xid, zxid, error code and body of the next reply."""
         assert self.connection is not None
         reply = await self.connection.receive()
         xid, zxid, code = _REPLY.unpack_from(reply)
@@ -145,21 +145,21 @@ class SessionClient:
         return xid, zxid, code, cursor
 
     async def call(self, opcode: int, body: bytes) -> tuple[int, wire.Cursor]:
-        """One request with nothing else on its way; code and body."""
+        """Sends a request and returns the error code and body of its reply. No other request may be in flight."""
         expected = self.send(opcode, body)
         xid, _, code, cursor = await self.receive()
         assert xid == expected, (xid, expected)
         return code, cursor
 
     def close(self) -> None:
-        """Drops the connection; the session lives on."""
+        """Drops the connection without closing the session."""
         if self.connection is not None:
             self.connection.close()
             self.connection = None
 
 
 def read_stat(cursor: wire.Cursor, data: bytes) -> tuple[Seen, int]:
-    """A Stat behind its data, and the session that owns the node."""
+    """Reads a Stat. Returns the znode with `data`, and its ephemeral owner."""
     czxid, mzxid, _, _ = cursor.i64(), cursor.i64(), cursor.i64(), cursor.i64()
     version, cversion, _ = cursor.i32(), cursor.i32(), cursor.i32()
     owner = cursor.i64()
@@ -167,7 +167,7 @@ def read_stat(cursor: wire.Cursor, data: bytes) -> tuple[Seen, int]:
 
 
 async def read_subtree(client: SessionClient, root: str) -> dict[str, Seen]:
-    """Every node below and with the root; ephemerals must belong to the client's session."""
+    """Reads `root` and its descendants. Raises LedgerBroken if an ephemeral belongs to another session."""
     seen: dict[str, Seen] = {}
     level = [root]
     while level:
@@ -196,26 +196,26 @@ async def read_subtree(client: SessionClient, root: str) -> dict[str, Seen]:
 
 
 class WritingClient:
-    """Writes to its own subtree, whatever happens to the server."""
+    """Sends random writes to its own subtree and records them in its ledger."""
 
     def __init__(self, number: int, server: KilledServer, seed: int) -> None:
         self.root: Final = f"/client{number}"
         self.session: Final = SessionClient(server)
         self.ledger: Final = Ledger(self.root)
         self.is_verified = asyncio.Event()
-        self.lives = 0
+        self.verified_count = 0
         self.sequential_names: Final[set[str]] = set()
         self._rng: Final = random.Random(seed * 1000 + number)
         self._value = 0
 
-    async def live(self) -> None:
-        """From one connection to its end."""
+    async def run(self) -> None:
+        """Resumes the session, verifies the subtree, and writes until the connection ends."""
         try:
             if not await self.session.attach():
-                raise LedgerBroken(f"{self.root}: the session is over, though its client never left it for long")
+                raise LedgerBroken(f"{self.root}: the session expired within its timeout")
             self.ledger.settle(await read_subtree(self.session, self.root))
             self.is_verified.set()
-            self.lives += 1
+            self.verified_count += 1
             await self._write()
         except ConnectionEnded:
             return
@@ -270,7 +270,7 @@ class WritingClient:
             return Request((Step(wire.SET_DATA, self.root, self._new_value()),))
         if chance < 0.70:
             return Request((Step(wire.SET_DATA, self.root, b"never", version=1_000_000),))
-        # Multis whose parts show each other: the same value in two nodes, and nodes that come and go together.
+        # A multi changes several znodes, so a partly applied one is visible.
         paths = rng.sample(self._slots(), 3)
         steps = [self._change(path, rng) for path in paths]
         steps.append(Step(wire.SET_DATA, pool, self._new_value()))
@@ -297,17 +297,17 @@ class WritingClient:
 
 
 def sent_is_multi(ledger: Ledger) -> bool:
-    """Whether the next answer is that of a multi."""
+    """Returns whether the oldest unanswered request is a multi."""
     return ledger.sent[0].request.is_multi
 
 
 def multi_code(code: int, cursor: wire.Cursor) -> int:
-    """The code of the first step refused, from the results in a multi's answer."""
+    """Returns the error code of the first refused step in a multi's reply, or OK."""
     return code or next(_result_codes(cursor), OK)
 
 
 def _result_codes(cursor: wire.Cursor) -> Iterator[int]:
-    """The codes that aren't 0: a refused multi consists of error results alone."""
+    """Yields the nonzero error codes of a multi's reply. A refused multi has only error results."""
     while True:
         opcode, is_done, _ = cursor.i32(), cursor.boolean(), cursor.i32()
         if is_done or opcode != -1:
@@ -318,10 +318,10 @@ def _result_codes(cursor: wire.Cursor) -> Iterator[int]:
 
 
 class ShortSession:
-    """Sessions with ephemerals that are closed: once that is acknowledged, nothing of them may ever be seen again.
+    """Repeatedly opens a session, creates ephemerals and closes it. No ephemeral may outlive an acknowledged close.
 
-    A close without an answer took effect or not: either the session is over and its ephemerals are gone, or it is
-    there and can be closed again.
+    An unanswered close has two legal outcomes: the session and its ephemerals are gone, or the session can be resumed
+    and closed again.
     """
 
     EPHEMERALS: Final = 5
@@ -329,13 +329,13 @@ class ShortSession:
     def __init__(self, number: int, server: KilledServer) -> None:
         self.root: Final = f"/short{number}"
         self.closed: Final[set[int]] = set()
-        self.over_count = 0
-        self.taken_up_count = 0
+        self.found_closed_count = 0
+        self.resumed_count = 0
         self._server: Final = server
         self._session: SessionClient | None = None
 
-    async def live(self) -> None:
-        """Opens and closes sessions until the connection ends."""
+    async def run(self) -> None:
+        """Opens and closes sessions until a connection fails."""
         try:
             while True:
                 session = self._session or SessionClient(self._server)
@@ -347,19 +347,19 @@ class ShortSession:
                 self._session.close()
 
     async def _run_session(self, session: SessionClient) -> None:
-        is_torn = session.session_id != 0
+        is_resumed = session.session_id != 0
         if not await session.attach():
-            assert is_torn, "a new session was refused as expired"
+            assert is_resumed, "a new session was refused as expired"
             session.close()
             self.closed.add(session.session_id)
-            self.over_count += 1
+            self.found_closed_count += 1
             self._session = None
             return
         self._session = session
-        self.taken_up_count += is_torn
+        self.resumed_count += is_resumed
         await session.call(wire.CREATE, Step(wire.CREATE, self.root).encode())
-        await self._check_left(session)
-        if not is_torn:
+        await self._check_no_ephemeral_survives(session)
+        if not is_resumed:
             for number in range(self.EPHEMERALS):
                 path = f"{self.root}/{session.session_id:x}-{number}"
                 session.send(wire.CREATE, Step(wire.CREATE, path, b"", EPHEMERAL).encode())
@@ -372,7 +372,7 @@ class ShortSession:
         self.closed.add(session.session_id)
         self._session = None
 
-    async def _check_left(self, session: SessionClient) -> None:
+    async def _check_no_ephemeral_survives(self, session: SessionClient) -> None:
         code, cursor = await session.call(wire.GET_CHILDREN, wire.buffer(self.root.encode()) + wire.flag(False))
         assert code == OK
         for _ in range(cursor.i32()):
@@ -380,4 +380,4 @@ class ShortSession:
             assert name is not None
             owner = int(name.split(b"-")[0], 16)
             if owner in self.closed:
-                raise LedgerBroken(f"session {owner:#x} is over, its ephemeral {name.decode()} is there")
+                raise LedgerBroken(f"session {owner:#x} is closed, but its ephemeral {name.decode()} exists")

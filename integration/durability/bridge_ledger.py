@@ -1,10 +1,10 @@
-"""What one client knows of its own subtree: a model that applies its requests in order, and says what must be there.
+"""A client's model of its own subtree, which predicts what the server must hold after a crash.
 
-A client is alone in its subtree, and a session's requests take effect in their order. So after any crash the subtree
-must be what the acknowledged requests and some first part of those behind them leave: nothing lost, no multi in parts,
-no hole. Names of sequential nodes, versions and children versions follow from the same model.
+Only one client writes to a subtree, and a session's requests take effect in order. So after a crash the subtree must
+equal the result of the acknowledged requests plus a prefix of the unanswered ones. That excludes lost writes, partial
+multis and gaps. The model also predicts sequential names, versions and cversions.
 
-    acknowledged: 1 2 3 4    sent: 5 6 7    after a crash one of 4, 5, 6, 7 requests must explain everything
+    acknowledged: 1 2 3 4    unanswered: 5 6 7    legal states after a crash: after request 4, 5, 6 or 7
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ ANYONE: Final = wire.acl_vector([(31, b"world", b"anyone")])
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """What a znode must show. `birth` tells two znodes of one path apart, and is known to the model alone."""
+    """The expected state of a znode. `birth` exists only in the model, and distinguishes successive znodes at one path."""
 
     data: bytes
     version: int = 0
@@ -36,7 +36,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """A znode as the server shows it."""
+    """A znode as the server returned it."""
 
     node: Node
     czxid: int
@@ -44,7 +44,7 @@ class Seen:
 
 
 class Tree:
-    """The subtree: nodes by path, and how many children each parent ever had."""
+    """The modelled subtree: znodes by path, and the number of children ever created under each parent."""
 
     def __init__(self) -> None:
         self.nodes: dict[str, Node] = {}
@@ -52,7 +52,7 @@ class Tree:
         self.births = 0
 
     def copy(self) -> Tree:
-        """Nodes are values, so two tables are all there is to copy."""
+        """Returns an independent copy. Nodes are immutable, so they are shared."""
         other = Tree()
         other.nodes = dict(self.nodes)
         other.created = dict(self.created)
@@ -67,7 +67,7 @@ class Tree:
             self.created[parent] = self.created.get(parent, 0) + created
 
     def create(self, path: str, data: bytes, flags: int) -> str:
-        """Adds a node; its path, with the number of a sequential one."""
+        """Adds a znode and returns its path, including the suffix of a sequential one."""
         if flags & SEQUENTIAL:
             path += f"{self.created.get(path.rpartition('/')[0], 0):010d}"
         self._note_child(path, 1)
@@ -76,24 +76,22 @@ class Tree:
         return path
 
     def delete(self, path: str) -> None:
-        """Takes a node away."""
         del self.nodes[path]
         self._note_child(path, 0)
 
     def set(self, path: str, data: bytes) -> None:
-        """A new value."""
         node = self.nodes[path]
         self.nodes[path] = replace(node, data=data, version=node.version + 1)
 
     def drop_ephemerals(self) -> None:
-        """What the end of the session leaves."""
+        """Deletes the ephemerals, as the end of the session does."""
         for path in [path for path, node in self.nodes.items() if node.is_ephemeral]:
             self.delete(path)
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One change: `kind` is a wire opcode (create2, delete, setData, check)."""
+    """One operation. `kind` is a wire opcode (create2, delete, setData or check)."""
 
     kind: int
     path: str
@@ -102,7 +100,7 @@ class Step:
     version: int = -1
 
     def encode(self) -> bytes:
-        """The body of the request."""
+        """Returns the request body."""
         path = wire.buffer(self.path.encode())
         if self.kind in (wire.CREATE, wire.CREATE2):
             return path + wire.buffer(self.data) + ANYONE + wire.i32(self.flags)
@@ -111,7 +109,7 @@ class Step:
         return path + wire.i32(self.version)
 
     def apply(self, tree: Tree) -> int:
-        """Changes the tree, or leaves it alone and says with which code it is refused."""
+        """Applies the step to `tree` and returns the error code. A refused step changes nothing."""
         if self.kind in (wire.CREATE, wire.CREATE2):
             if not self.flags & SEQUENTIAL and self.path in tree.nodes:
                 return NODE_EXISTS
@@ -130,27 +128,26 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """One frame: a single step, several as a multi, or none, which closes the session."""
+    """One request: a single step, or a multi of several. A request without steps closes the session."""
 
     steps: tuple[Step, ...]
     is_multi: bool = False
 
     @property
     def opcode(self) -> int:
-        """For the header."""
         if self.is_multi:
             return wire.MULTI
         return self.steps[0].kind if self.steps else wire.CLOSE_SESSION
 
     def encode(self) -> bytes:
-        """The body behind the header."""
+        """Returns the request body, without the header."""
         if not self.is_multi:
             return self.steps[0].encode() if self.steps else b""
         parts = [wire.multi_header(step.kind, False, -1) + step.encode() for step in self.steps]
         return b"".join(parts) + wire.multi_header(-1, True, -1)
 
     def apply(self, tree: Tree) -> tuple[Tree, int]:
-        """The tree behind it, and the code of the answer: that of the first step refused, then nothing has changed."""
+        """Returns the resulting tree and the error code. If a step is refused, returns `tree` and that step's code."""
         after = tree.copy()
         if not self.steps:
             after.drop_ephemerals()
@@ -164,7 +161,7 @@ class Request:
 
 @dataclass(slots=True)
 class Sent:
-    """A request on its way, and what it must come to."""
+    """A request in flight, with its expected error code and resulting tree."""
 
     xid: int
     request: Request
@@ -174,11 +171,11 @@ class Sent:
 
 
 class LedgerBroken(AssertionError):
-    """The server has lost, reordered, halved or invented a write."""
+    """The server has lost, reordered, partly applied or invented a write."""
 
 
 class Ledger:
-    """Acknowledged state, and the requests behind it in the order in which they were sent."""
+    """The acknowledged state of a subtree, and the unanswered requests in the order in which they were sent."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -192,11 +189,11 @@ class Ledger:
 
     @property
     def latest(self) -> Tree:
-        """As if everything that was sent took effect."""
+        """The tree after all sent requests have taken effect."""
         return self.sent[-1].after if self.sent else self.acknowledged
 
     def send(self, xid: int, request: Request) -> Sent:
-        """Notes a request; the caller writes it."""
+        """Records a request that the caller sends."""
         after, code = request.apply(self.latest)
         sent = Sent(xid, request, code, after)
         if code == OK and not request.is_multi and request.steps and request.steps[0].flags & SEQUENTIAL:
@@ -205,7 +202,7 @@ class Ledger:
         return sent
 
     def acknowledge(self, xid: int, code: int) -> Sent:
-        """The answer to the oldest request."""
+        """Checks a reply against the oldest unanswered request, and returns that request."""
         sent = self.sent.pop(0)
         if sent.xid != xid:
             raise LedgerBroken(f"{self.name}: expected the answer to request {sent.xid}, got {xid}")
@@ -218,12 +215,14 @@ class Ledger:
         return sent
 
     def learn_zxids(self, path: str, czxid: int, mzxid: int) -> None:
-        """The Stat in the answer that was just acknowledged."""
+        """Records the zxids from the Stat of the reply that was just acknowledged."""
         node = self.acknowledged.nodes[path]
         self.zxids[path, node.birth, node.version] = (czxid, mzxid)
 
     def settle(self, seen: dict[str, Seen]) -> None:
-        """After a restart: some first part of the unanswered requests must explain what is there."""
+        """Adopts the tree read after a restart. Raises LedgerBroken unless a prefix of the unanswered requests explains
+        it.
+        """
         nodes = {path: found.node for path, found in seen.items()}
         for count, tree in enumerate([self.acknowledged, *(sent.after for sent in self.sent)]):
             if tree.nodes == nodes:
@@ -233,7 +232,9 @@ class Ledger:
                 self.acknowledged = tree
                 self.sent = []
                 return
-        raise LedgerBroken(f"{self.name}: no first part of what was sent explains the tree{self._difference(nodes)}")
+        raise LedgerBroken(
+            f"{self.name}: no prefix of the unanswered requests explains the tree{self._difference(nodes)}"
+        )
 
     def _check_zxids(self, tree: Tree, seen: dict[str, Seen]) -> None:
         known, self.zxids = self.zxids, {}
@@ -241,7 +242,9 @@ class Ledger:
             found = (seen[path].czxid, seen[path].mzxid)
             key = (path, node.birth, node.version)
             if known.get(key, found) != found:
-                raise LedgerBroken(f"{self.name}: {path} was told with czxid and mzxid {known[key]}, now {found}")
+                raise LedgerBroken(
+                    f"{self.name}: {path} was acknowledged with czxid and mzxid {known[key]}, now {found}"
+                )
             self.zxids[key] = found
 
     def _difference(self, seen: dict[str, Node]) -> str:
@@ -249,5 +252,5 @@ class Ledger:
         for path in sorted(self.acknowledged.nodes.keys() | seen.keys()):
             expected, found = self.acknowledged.nodes.get(path), seen.get(path)
             if expected != found:
-                lines.append(f"{path}: acknowledged {expected}, there is {found}")
+                lines.append(f"{path}: acknowledged {expected}, found {found}")
         return "\n  ".join(lines)

@@ -1,9 +1,14 @@
-"""The process that gets killed: opens a member, says what it holds, then writes as fast as it is answered.
+"""The child process of the kill tests: opens a member, reports its contents, and writes until it is killed.
 
-One caller submits puts with ascending sequence numbers, number n to key n mod KEYS. So after any crash the store must
-hold a prefix of the numbers submitted, at least as long as what was acknowledged.
-frame to the parent: kind u64 | a u64 | b u64. HELD: key, number; OPENED: revision, milliseconds until writable; ACK:
-number, revision; DROPPED: number, 1 if it surely has no effect.
+The puts carry ascending sequence numbers, and number n goes to key n mod KEYS. So after a crash the store must hold a
+prefix of the submitted numbers that includes every acknowledged one.
+
+A frame to the parent is `kind u64 | a u64 | b u64`:
+
+    HELD      key, number
+    OPENED    revision, milliseconds until writable
+    ACK       number, revision
+    DROPPED   number, 1 if the put certainly had no effect
 """
 
 import asyncio
@@ -26,8 +31,8 @@ IN_FLIGHT: Final = 64
 VALUE: Final = bytes(200)
 
 
-def restless_config(data_dir: Path) -> MemberConfig:
-    """Everything that happens in seconds or megabytes happens all the time, so that kills hit it."""
+def stress_config(data_dir: Path) -> MemberConfig:
+    """Returns a configuration with very frequent commits, checkpoints and compactions, so that kills interrupt them."""
     return MemberConfig(
         data_dir=data_dir,
         commit_interval_ms=5,
@@ -51,11 +56,11 @@ class _Numbered(Proposal):
 
     def applied(self, result: Outcome | int) -> None:
         assert isinstance(result, PutResult), result
-        self.writer.tell(ACK, self.sequence, result.revision)
+        self.writer.report(ACK, self.sequence, result.revision)
         self.writer.submit_next()
 
     def dropped(self, error: CoreError, is_decided: bool) -> None:
-        self.writer.tell(DROPPED, self.sequence, int(is_decided))
+        self.writer.report(DROPPED, self.sequence, int(is_decided))
 
 
 @final
@@ -65,7 +70,7 @@ class Writer:
         self.descriptor = descriptor
         self.sequence = sequence
 
-    def tell(self, kind: int, a: int, b: int) -> None:
+    def report(self, kind: int, a: int, b: int) -> None:
         os.write(self.descriptor, FRAME.pack(kind, a, b))
 
     def submit_next(self) -> None:
@@ -74,29 +79,29 @@ class Writer:
         key = b"k%05d" % (number % KEYS)
         self.member.submit(Put(key, struct.pack("<Q", number) + VALUE), _Numbered(self, number))
 
-    def tell_held(self) -> None:
-        """Everything in the store, and take up the numbers behind it."""
+    def report_held(self) -> None:
+        """Reports every stored key, and continues the sequence after the highest stored number."""
         result = self.member.range(Range(b"k", b"l"))
         assert not isinstance(result, CoreError), result
         for kv in result.kvs:
             (number,) = struct.unpack_from("<Q", kv.value)
-            self.tell(HELD, int(kv.key[1:]), number)
+            self.report(HELD, int(kv.key[1:]), number)
             self.sequence = max(self.sequence, number)
 
 
 async def write_until_killed(data_dir: Path, descriptor: int) -> None:
     started = time.monotonic()
-    member = Member.open(restless_config(data_dir))
+    member = Member.open(stress_config(data_dir))
     async with asyncio.TaskGroup() as group:
         group.create_task(member.serve(), name="member")
         await member.wait_writable()
         writer = Writer(member, descriptor, 0)
-        writer.tell_held()
-        writer.tell(OPENED, member.revision(), int((time.monotonic() - started) * 1000))
+        writer.report_held()
+        writer.report(OPENED, member.revision(), int((time.monotonic() - started) * 1000))
         for _ in range(IN_FLIGHT):
             writer.submit_next()
 
 
 def run(data_dir: str, pipe: Connection) -> None:
-    """Entry point of the child process: never returns by itself."""
+    """The entry point of the child process. It never returns."""
     asyncio.run(write_until_killed(Path(data_dir), pipe.fileno()))

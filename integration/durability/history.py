@@ -1,4 +1,4 @@
-"""What the parent knows of a member that it kills: what was acknowledged, and whether the store still has it."""
+"""The parent's record of a killed member's acknowledged writes, which checks that each restart still has them."""
 
 from typing import Final, final
 
@@ -11,19 +11,19 @@ class PromiseBroken(AssertionError):
 
 @final
 class History:
-    """Takes the frames of one life of the member after the other."""
+    """Checks the frames of the member's successive processes."""
 
     def __init__(self) -> None:
         self.acknowledged: dict[int, int] = {}
-        """Number to revision, of everything that was ever acknowledged."""
+        """The revision of every acknowledged sequence number."""
         self.number_max = 0
         self.revision_max = 0
-        self.lives: Final[list[int]] = []
-        """Milliseconds that each life took until it was writable."""
+        self.starts_ms: Final[list[int]] = []
+        """The milliseconds that each process took to become writable."""
         self.dropped: Final[list[tuple[int, int]]] = []
 
-    def take_life(self, data: bytes) -> None:
-        """Everything one process wrote into its pipe until it ended; the last frame may be cut off."""
+    def check_process(self, data: bytes) -> None:
+        """Checks everything that one process wrote to its pipe. The last frame may be incomplete."""
         held: dict[int, int] = {}
         for offset in range(0, len(data) - FRAME.size + 1, FRAME.size):
             kind, a, b = FRAME.unpack_from(data, offset)
@@ -31,7 +31,7 @@ class History:
                 held[a] = b
             elif kind == OPENED:
                 self._check_opened(held, a)
-                self.lives.append(b)
+                self.starts_ms.append(b)
             elif kind == ACK:
                 self._check_acknowledged(a, b)
             else:
@@ -39,7 +39,7 @@ class History:
                 self.dropped.append((a, b))
 
     def _check_opened(self, held: dict[int, int], revision: int) -> None:
-        """The store holds exactly what the first so many puts leave, and no fewer than were acknowledged."""
+        """Checks that the store holds the result of a prefix of the puts, including all acknowledged ones."""
         reached = max(held.values(), default=0)
         if reached < self.number_max:
             raise PromiseBroken(f"number {self.number_max} was acknowledged, the store ends at {reached}")

@@ -1,4 +1,4 @@
-"""A small disk that really fills up, for whoever may mount one."""
+"""Small file systems that a test can fill up. Mounting them needs root."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from integration.peers.requirements import refuse
 
 @contextmanager
 def mounted(path: Path, size_mib: int) -> Iterator[Path]:
-    """A tmpfs at `path`. Where none can be mounted the test is skipped, but never in CI."""
+    """Mounts a tmpfs at `path`. If that is impossible, the test is skipped, or fails in CI."""
     path.mkdir(parents=True)
     mount = subprocess.run(
         ["mount", "-t", "tmpfs", "-o", f"size={size_mib}m", "tmpfs", str(path)], capture_output=True, text=True
@@ -56,7 +56,7 @@ class ThinDisk:
 
     def remount(self) -> None:
         """Empties the page cache. It mounts a copy: another mount namespace may keep the old file system alive."""
-        # It reports the write-backs that have failed earlier.
+        # The status is ignored because `sync` reports earlier failed write-backs.
         subprocess.run(["sync", "--file-system", self.path], check=False, capture_output=True)
         _run("umount", self.path)
         copy = self._image.with_name(self._image.name + "+")
@@ -74,7 +74,7 @@ def _run(*command: str | Path) -> None:
 
 
 def fill(ballast: Path) -> None:
-    """Takes all the room that is left, though others write meanwhile."""
+    """Grows `ballast` until its file system is full, even while other processes write."""
     with ballast.open("ab", buffering=0) as file:
         for piece in (bytes(1 << 20), bytes(1 << 12)):
             with contextlib.suppress(OSError):

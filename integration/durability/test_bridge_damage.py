@@ -1,4 +1,4 @@
-"""What the whole process does with damaged and contested directories, seen as a user sees it: status, log, data."""
+"""Tests the exit status, log and data of a bridge that starts on a damaged or locked directory."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _write_nodes(port: int) -> None:
 
 
 def _is_committed(folder: Path, value: bytes) -> bool:
-    """Whether the store has it, which commits a batch every tenth of a second."""
+    """Returns whether the engine has committed `value`. It commits every 100 ms."""
     with (
         lmdb.open(str(folder / "data" / "member" / "db"), readonly=True, max_dbs=len(TABLE_NAMES)) as environment,
         environment.begin() as view,
@@ -42,7 +42,7 @@ def _is_committed(folder: Path, value: bytes) -> bool:
 
 @pytest.fixture(scope="module")
 def image(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The folder of a bridge that was killed behind its last acknowledged write. Its store has synced all writes."""
+    """The folder of a bridge that was killed after its last acknowledged write. Its store has synced all writes."""
     folder = tmp_path_factory.mktemp("image")
     with Bridge(folder) as bridge:
         _write_nodes(bridge.port)
@@ -54,7 +54,7 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def _bridge_on_copy(image: Path, folder: Path) -> Bridge:
-    # The log is mostly a reservation: copy what is written of it, and leave the rest a hole.
+    # A log segment is mostly preallocated zeros, so the copy is sparse.
     shutil.copytree(image / "data", folder / "data", copy_function=_copy_sparse)
     return Bridge(folder)
 
@@ -78,8 +78,8 @@ def _events(bridge: Bridge, name: str) -> list[dict[str, object]]:
     return [line for line in lines if line["event"] == name]
 
 
-def _end_of_start(bridge: Bridge) -> int:
-    """Starts what is going to refuse; its exit status."""
+def _failed_start_status(bridge: Bridge) -> int:
+    """Starts a bridge that must refuse to start, and returns its exit status."""
     bridge.child.spawn()
     assert bridge.child.process is not None
     try:
@@ -90,49 +90,47 @@ def _end_of_start(bridge: Bridge) -> int:
 
 
 @pytest.mark.timeout(240)
-def test_a_log_torn_at_its_last_records_starts_with_every_node_and_says_what_it_cut(
-    image: Path, tmp_path: Path
-) -> None:
-    """Every byte of the last records is torn at in the member's own test; here, evenly, some of them."""
-    whole = _segment(image).read_bytes()
-    end = len(whole.rstrip(b"\0"))
-    first = whole.index(b"value %02d" % (NODES - 2))
+def test_a_bridge_with_a_torn_log_starts_with_every_znode_and_logs_the_truncation(image: Path, tmp_path: Path) -> None:
+    """test_damage.py tears the last records at every byte. This test samples evenly spaced offsets."""
+    intact = _segment(image).read_bytes()
+    end = len(intact.rstrip(b"\0"))
+    first = intact.index(b"value %02d" % (NODES - 2))
     step = max((end - first) // STARTS, 1)
-    said = lost = 0
-    for cut in range(first, end, step):
-        folder = tmp_path / f"torn{cut}"
+    reported = lost = 0
+    for torn_at in range(first, end, step):
+        folder = tmp_path / f"torn{torn_at}"
         folder.mkdir()
         bridge = _bridge_on_copy(image, folder)
         segment = _segment(folder)
         with segment.open("r+b") as file:
-            file.truncate(cut)
-            file.truncate(len(whole))
+            file.truncate(torn_at)
+            file.truncate(len(intact))
         with bridge, RawConnection(bridge.port) as connection:
             connection.open_session()
-            # The store had applied and synced all of them, so even the torn log of durable records costs nothing.
+            # The store has applied and synced all writes, so the torn log loses no data.
             for number in range(NODES):
                 code, body = connection.call(get_data(number + 1, b"/node%02d" % number))
-                assert code == 0 and wire.Cursor(body).buffer() == b"value %02d" % number, (cut, number)
+                assert code == 0 and wire.Cursor(body).buffer() == b"value %02d" % number, (torn_at, number)
             assert connection.call(create(99, b"/later"))[0] == 0
-        cuts = _events(bridge, "wal_tail_cut")
-        for fact in cuts:
-            assert fact["path"] == str(segment) and int(str(fact["offset"])) <= cut
-            assert int(str(fact["size_bytes"])) > 0 and fact["level"] == "warning"
-        said += len(cuts)
+        truncations = _events(bridge, "wal_tail_cut")
+        for event in truncations:
+            assert event["path"] == str(segment) and int(str(event["offset"])) <= torn_at
+            assert int(str(event["size_bytes"])) > 0 and event["level"] == "warning"
+        reported += len(truncations)
         lost += len(_events(bridge, "wal_entries_lost"))
         assert "Traceback" not in bridge.child.log_text()
         shutil.rmtree(folder)
-    assert said >= STARTS // 2 and lost >= STARTS // 2, "a cut behind the last entry only loses the commit index"
+    assert reported >= STARTS // 2 and lost >= STARTS // 2, "a tear after the last entry loses only the commit index"
 
 
 def test_a_flipped_bit_in_the_middle_ends_the_start_and_names_file_and_offset(image: Path, tmp_path: Path) -> None:
     bridge = _bridge_on_copy(image, tmp_path)
     segment = _segment(tmp_path)
-    whole = bytearray(segment.read_bytes())
-    offset = whole.index(b"value %02d" % (NODES // 2))
-    whole[offset] ^= 0x10
-    segment.write_bytes(whole)
-    assert _end_of_start(bridge) == 1
+    intact = bytearray(segment.read_bytes())
+    offset = intact.index(b"value %02d" % (NODES // 2))
+    intact[offset] ^= 0x10
+    segment.write_bytes(intact)
+    assert _failed_start_status(bridge) == 1
     log = bridge.child.log_text()
     (failed,) = _events(bridge, "server_failed")
     reason = str(failed["reason"])
@@ -140,17 +138,17 @@ def test_a_flipped_bit_in_the_middle_ends_the_start_and_names_file_and_offset(im
     named = int(reason.split("at offset ")[1].split(":")[0])
     assert offset - 256 < named <= offset
     assert "Traceback" not in log
-    assert segment.read_bytes() == whole, "nothing was cut"
+    assert segment.read_bytes() == intact, "the log is not truncated"
 
 
 def test_a_second_process_on_the_directory_is_refused_with_the_pid_of_the_first(tmp_path: Path) -> None:
     with Bridge(tmp_path) as owner:
         second = Bridge(tmp_path)
         second.child.log_path = tmp_path / "second.log"
-        assert _end_of_start(second) == 1
+        assert _failed_start_status(second) == 1
         (failed,) = _events(second, "server_failed")
         assert f"process {owner.child.pid}" in str(failed["reason"])
         assert "Traceback" not in second.child.log_text()
         with RawConnection(owner.port) as connection:
             connection.open_session()
-            assert connection.call(request(1, wire.PING))[0] == 0, "the owner never noticed"
+            assert connection.call(request(1, wire.PING))[0] == 0, "the first process is unaffected"

@@ -1,4 +1,4 @@
-"""The whole bridge on a disk that fills up: writes are refused, the rest goes on, and it recovers with everything."""
+"""Tests a bridge on a disk that fills up: it refuses writes, serves everything else, and recovers without loss."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 def _bridge(disk: Path) -> Bridge:
     bridge = Bridge(disk)
-    # Its own log is not on the full disk: that would be another test.
+    # The server's text log stays off the full disk.
     bridge.child.log_path = disk.parent / "server.log"
     bridge.child.command += ["--wal-segment-bytes", str(SEGMENT_BYTES)]
     return bridge
@@ -45,10 +45,10 @@ def _events(bridge: Bridge, name: str) -> list[dict[str, object]]:
 
 
 class Writer:
-    """Sets nodes in turn, one request after the other, and knows what was acknowledged."""
+    """Writes znodes round-robin, one request at a time, and records the acknowledged values."""
 
     def __init__(self, connection: RawConnection, idle: RawConnection | None = None) -> None:
-        """`idle`: another session, which is kept alive however long the writes take."""
+        """`idle` is a second session, which the writer keeps alive with pings."""
         self._connection: Final = connection
         self._idle: Final = idle
         self._number = 0
@@ -81,7 +81,7 @@ class Writer:
 
 
 @pytest.mark.timeout(600)
-def test_on_a_full_disk_writes_are_refused_and_all_else_goes_on_until_there_is_room(small_disk: Path) -> None:
+def test_a_full_disk_refuses_writes_and_keeps_reads_and_sessions_until_space_is_freed(small_disk: Path) -> None:
     ballast = small_disk / "ballast"
     with _bridge(small_disk) as bridge, RawConnection(bridge.port) as connection, RawConnection(bridge.port) as idle:
         connection.open_session(4000)
@@ -89,14 +89,14 @@ def test_on_a_full_disk_writes_are_refused_and_all_else_goes_on_until_there_is_r
         writer = Writer(connection, idle)
         for _ in range(SLOTS):
             assert writer.write() == 0
-        for turn in range(1, 3):
+        for round_number in range(1, 3):
             fill(ballast)
             writer.write_until_refused()
             refusals = _events(bridge, "writes_refused")
             assert refusals[-1]["level"] == "error"
             assert "no space is left on the disk" in str(refusals[-1]["reason"])
             assert "free some space" in str(refusals[-1]["cure"])
-            # Longer than the session timeout, so that a session that nobody renewed would be over.
+            # This exceeds the session timeout, so a session whose pings did not count would expire.
             deadline = time.monotonic() + 7
             while time.monotonic() < deadline:
                 assert writer.write() == SYSTEM_ERROR
@@ -105,15 +105,15 @@ def test_on_a_full_disk_writes_are_refused_and_all_else_goes_on_until_there_is_r
                     assert each.call(get_data(1, b"/slot1"))[0] == 0
                 time.sleep(0.5)
             writer.check(idle)
-            with RawConnection(bridge.port) as newcomer, pytest.raises(Closed):
-                newcomer.open_session()
-            assert len(_events(bridge, "writes_refused")) <= 2 * turn, "one line tells it, not one a write"
+            with RawConnection(bridge.port) as new_client, pytest.raises(Closed):
+                new_client.open_session()
+            assert len(_events(bridge, "writes_refused")) <= 2 * round_number, "logged once, not once per write"
             ballast.unlink()
-            wait_until(lambda: writer.write() == 0, RECOVERY_S_MAX, "writes work again with room on the disk")
+            wait_until(lambda: writer.write() == 0, RECOVERY_S_MAX, "writes work again with space on the disk")
             for _ in range(SLOTS):
                 assert writer.write() == 0
-            with RawConnection(bridge.port) as newcomer:
-                newcomer.open_session()
+            with RawConnection(bridge.port) as new_client:
+                new_client.open_session()
             assert _events(bridge, "writes_resumed")
         writer.check(idle)
         assert not _events(bridge, "session_expired")
@@ -128,7 +128,7 @@ def test_on_a_full_disk_writes_are_refused_and_all_else_goes_on_until_there_is_r
 
 @pytest.mark.timeout(300)
 def test_a_server_that_was_stopped_starts_and_serves_on_a_disk_without_a_free_byte(small_disk: Path) -> None:
-    """The start shortens the log's segment to fit the volume, and that makes room."""
+    """At the start the server shrinks the log segment to fit the volume, which frees space."""
     with _bridge(small_disk) as bridge:
         with RawConnection(bridge.port) as connection:
             connection.open_session()
@@ -143,7 +143,7 @@ def test_a_server_that_was_stopped_starts_and_serves_on_a_disk_without_a_free_by
 
 
 @pytest.mark.timeout(300)
-def test_a_start_on_a_full_disk_serves_or_says_so_and_the_next_one_has_everything(small_disk: Path) -> None:
+def test_a_start_on_a_full_disk_serves_or_logs_why_not_and_loses_no_data(small_disk: Path) -> None:
     ballast = small_disk / "ballast"
     with _bridge(small_disk) as bridge:
         with RawConnection(bridge.port) as connection:
@@ -155,13 +155,13 @@ def test_a_start_on_a_full_disk_serves_or_says_so_and_the_next_one_has_everythin
         fill(ballast)
         bridge.child.spawn()
 
-        def has_told() -> bool:
-            # It can serve if smaller segments of the log make enough room.
+        def has_started_or_failed() -> bool:
+            # The server can serve if smaller log segments free enough space.
             if not bridge.child.is_running() or len(_events(bridge, "server_started")) > 1:
                 return True
             return bool(_events(bridge, "store_not_writable") or len(_events(bridge, "writes_refused")) > 1)
 
-        wait_until(has_told, RECOVERY_S_MAX, "it serves, or the log says what hinders the start")
+        wait_until(has_started_or_failed, RECOVERY_S_MAX, "it serves, or the log names what blocks the start")
         if bridge.child.is_running():
             for event in _events(bridge, "store_not_writable"):
                 assert event["level"] == "error" and "no room" in str(event["reason"])

@@ -1,4 +1,4 @@
-"""Two hundred thousand writes leave a bounded process, and with a short retention a bounded store."""
+"""Tests that memory stays bounded over 200,000 writes, and that a short retention also bounds the store."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ WINDOW: Final = 500
 VALUE_BYTES: Final = 100
 MIB: Final = 1 << 20
 HISTORY_BYTES_MAX: Final = 400
-"""A kept revision takes so much memory at most: the whole value is on disk, an entry of the index is not."""
+"""The most memory that a retained revision may take. Its value is on disk and its index entry is in memory."""
 SHORT_RETENTION_S: Final = 1
 STORE_BYTES_MAX: Final = 20 * MIB
-"""With a short retention; with all of the history it is 34 MiB."""
+"""The bound with a short retention. With the full history the store takes 34 MiB."""
 LOG_FILES_MAX: Final = 4
 
 
@@ -32,7 +32,7 @@ def _value(number: int) -> bytes:
 
 
 def _write(connection: RawConnection, count: int) -> None:
-    """`count` setData, many at a time."""
+    """Sends `count` pipelined setData requests."""
     sent = answered = 0
     while answered < count:
         batch = min(WINDOW, count - sent)
@@ -87,7 +87,7 @@ def test_memory_after_200000_writes_is_bounded_by_the_history_that_is_kept(tmp_p
 
 
 @pytest.mark.timeout(600)
-def test_with_a_short_retention_the_store_reuses_its_room_and_memory_does_not_grow(tmp_path: Path) -> None:
+def test_with_a_short_retention_the_store_reuses_its_space_and_memory_does_not_grow(tmp_path: Path) -> None:
     bridge = Bridge(tmp_path)
     bridge.child.command += ["--compaction-retention", str(SHORT_RETENTION_S), "--wal-segment-bytes", str(8 * MIB)]
     with bridge, RawConnection(bridge.port) as connection:
@@ -100,7 +100,7 @@ def test_with_a_short_retention_the_store_reuses_its_room_and_memory_does_not_gr
             sizes.append((_store_bytes(bridge), process.memory_info().rss))
         stores, memories = [size[0] // MIB for size in sizes], [size[1] // MIB for size in sizes]
         print(f"store {stores} MiB, memory {memories} MiB, {_log_files(bridge)} log files")
-        # What the first rounds took, the later ones use again, but for what lies in pieces too small for them.
+        # Later rounds reuse the pages of earlier ones, except for fragments that are too small.
         assert max(stores) * MIB < STORE_BYTES_MAX, stores
         assert memories[-1] <= 1.25 * memories[4], memories
-        wait_until(lambda: _log_files(bridge) <= LOG_FILES_MAX, 60, "the log is cut below the checkpoint")
+        wait_until(lambda: _log_files(bridge) <= LOG_FILES_MAX, 60, "the log is truncated below the checkpoint")

@@ -1,4 +1,4 @@
-"""The ledger itself catches what the kill tests look for: a lost write, half a multi, a hole, a changed zxid."""
+"""Tests that the ledger detects a lost write, a partial multi, a gap and a changed zxid."""
 
 from dataclasses import replace
 
@@ -16,7 +16,7 @@ def _set(path: str, data: bytes) -> Step:
 
 @pytest.fixture
 def ledger() -> Ledger:
-    """Two nodes and a value acknowledged; then, unanswered: a value, and a multi of two values."""
+    """A ledger with two creates and a set acknowledged, and with a set and a multi of two sets unanswered."""
     ledger = Ledger(ROOT)
     requests = [
         Request((Step(wire.CREATE2, ROOT),)),
@@ -34,18 +34,18 @@ def ledger() -> Ledger:
 
 
 def _seen(ledger: Ledger, taken: int) -> dict[str, Seen]:
-    """What a server shows on which so many of the unanswered requests took effect."""
+    """Returns the server's tree if the first `taken` unanswered requests took effect."""
     tree = ledger.sent[taken - 1].after if taken else ledger.acknowledged
     return {path: Seen(node, 5, 6 + taken) for path, node in tree.nodes.items()}
 
 
 @pytest.mark.parametrize("taken", [0, 1, 2])
-def test_any_first_part_of_what_was_unanswered_is_accepted(ledger: Ledger, taken: int) -> None:
+def test_any_prefix_of_the_unanswered_requests_is_accepted(ledger: Ledger, taken: int) -> None:
     ledger.settle(_seen(ledger, taken))
     assert ledger.effective_count == taken and not ledger.sent
 
 
-def test_a_lost_write_half_a_multi_and_a_changed_zxid_are_not(ledger: Ledger) -> None:
+def test_a_lost_write_a_partial_multi_and_a_changed_zxid_are_detected(ledger: Ledger) -> None:
     acknowledged, all_of_it = _seen(ledger, 0), _seen(ledger, 2)
     leaf = acknowledged[f"{ROOT}/a"]
     older = replace(leaf, node=replace(leaf.node, data=b"0", version=0))

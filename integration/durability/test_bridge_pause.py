@@ -1,4 +1,4 @@
-"""A bridge that stands still for longer than its clients' timeouts: the silence was its own, so nobody is expired."""
+"""Tests that a bridge that was paused for longer than the session timeout does not expire its live clients."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def _exists(connection: RawConnection, path: bytes) -> bool:
 
 
 @pytest.mark.timeout(300)
-def test_a_bridge_stopped_for_longer_than_a_session_timeout_expires_only_those_who_are_gone(tmp_path: Path) -> None:
+def test_a_bridge_paused_past_the_session_timeout_expires_only_disconnected_clients(tmp_path: Path) -> None:
     with Bridge(tmp_path, {"tickTime": str(TICK_MS)}) as bridge:
         pinging, late, gone = (RawConnection(bridge.port) for _ in range(3))
         for name, connection in ((b"/pinging", pinging), (b"/late", late), (b"/gone", gone)):
@@ -44,7 +44,7 @@ def test_a_bridge_stopped_for_longer_than_a_session_timeout_expires_only_those_w
                 time.sleep(TIMEOUT_MS / 4000)
         finally:
             os.kill(bridge.child.pid, signal.SIGCONT)
-        # What was sent meanwhile is answered; who speaks up at once is in time though its deadline passed long ago.
+        # The queued pings are answered. A client that pings right after the pause keeps its session too.
         assert late.call(PING)[0] == 0
         for _ in range(pings):
             pinging.read_frame()
@@ -53,7 +53,7 @@ def test_a_bridge_stopped_for_longer_than_a_session_timeout_expires_only_those_w
         def is_gone() -> bool:
             return _exists(late, b"/late") and _exists(pinging, b"/pinging") and not _exists(pinging, b"/gone")
 
-        wait_until(is_gone, 60, "the session that nobody came back for ends")
+        wait_until(is_gone, 60, "the abandoned session expires")
         assert bridge.child.log_text().count('"session_expired"') == 1
         pinging.socket.close()
         late.socket.close()

@@ -1,4 +1,4 @@
-"""A torn tail is cut and reported, damage in the middle is refused by file and offset, a directory has one owner."""
+"""Tests a member's start after a torn log tail, a corrupt record or a power failure, and on a locked directory."""
 
 import asyncio
 import multiprocessing
@@ -19,7 +19,7 @@ PUTS: Final = 12
 
 
 def _config(data_dir: Path) -> MemberConfig:
-    """The engine commits nothing by itself, so everything has to come out of the log."""
+    """Returns a configuration in which the engine never commits by itself, so recovery depends on the log."""
     return MemberConfig(
         data_dir,
         commit_interval_ms=10_000,
@@ -30,7 +30,7 @@ def _config(data_dir: Path) -> MemberConfig:
 
 
 async def _write_image(data_dir: Path, image: Path) -> None:
-    """A copy of the directory while the member lives: what a kill at this moment leaves."""
+    """Copies the directory of a running member to `image`, which is what a kill would leave."""
     member = Member.open(_config(data_dir))
     async with asyncio.TaskGroup() as group:
         group.create_task(member.serve(), name="member")
@@ -53,7 +53,7 @@ async def _contents_after_start(data_dir: Path) -> tuple[Member, list[bytes]]:
 
 
 async def _write_image_of_a_power_failure(data_dir: Path, image: Path) -> None:
-    """The engine's unsynced commits reach the image too, but nobody may rely on them."""
+    """Copies a directory that has a checkpoint and later unsynced engine commits, which recovery must not trust."""
     member = Member.open(_config(data_dir))
     async with asyncio.TaskGroup() as group:
         group.create_task(member.serve(), name="member")
@@ -74,30 +74,30 @@ def _segment(image: Path) -> Path:
 
 
 @pytest.mark.timeout(120)
-def test_a_tail_torn_at_any_byte_of_its_last_records_is_cut_and_reported(tmp_path: Path) -> None:
+def test_a_tail_torn_at_any_byte_of_its_last_records_is_truncated_and_reported(tmp_path: Path) -> None:
     image = tmp_path / "image"
     asyncio.run(_write_image(tmp_path / "data", image))
-    whole = _segment(image).read_bytes()
-    end = len(whole.rstrip(b"\0"))
-    first = whole.index(b"value %d" % (PUTS - 2))
+    intact = _segment(image).read_bytes()
+    end = len(intact.rstrip(b"\0"))
+    first = intact.index(b"value %d" % (PUTS - 2))
     counts: list[int] = []
-    clean_cuts = 0
-    for cut in range(first, end):
+    clean_tears = 0
+    for torn_at in range(first, end):
         torn = tmp_path / "torn"
         shutil.copytree(image, torn)
-        _segment(torn).write_bytes(whole[:cut] + bytes(len(whole) - cut))
+        _segment(torn).write_bytes(intact[:torn_at] + bytes(len(intact) - torn_at))
         member, keys = asyncio.run(_contents_after_start(torn))
-        assert keys == [b"k%02d" % number for number in range(len(keys))], f"a hole after a cut at {cut}"
+        assert keys == [b"k%02d" % number for number in range(len(keys))], f"a gap after a tear at {torn_at}"
         tail = member.recovery_report.torn_tail
-        assert tail is None or tail.offset <= cut, tail
+        assert tail is None or tail.offset <= torn_at, tail
         if tail is None:
-            clean_cuts += 1
+            clean_tears += 1
         else:
             assert tail.path == _segment(torn) and tail.dropped_bytes > 0
         counts.append(len(keys))
         shutil.rmtree(torn)
-    assert counts == sorted(counts), "a later cut never loses more"
-    assert clean_cuts <= 6, "only a cut between two records (an entry and a commit index for each put) leaves nothing"
+    assert counts == sorted(counts), "a later tear never loses more"
+    assert clean_tears <= 6, "only a tear between records (an entry and a commit index per put) goes unreported"
     assert counts[0] == PUTS - 2 and counts[-1] >= PUTS - 1
 
 
@@ -105,10 +105,10 @@ def test_a_flipped_bit_in_the_middle_is_refused_with_file_and_offset(tmp_path: P
     image = tmp_path / "image"
     asyncio.run(_write_image(tmp_path / "data", image))
     segment = _segment(image)
-    whole = segment.read_bytes()
-    middle = whole.index(b"value %d" % (PUTS // 2))
-    for offset in (middle, middle + 3, whole.index(b"value 2")):
-        damaged = bytearray(whole)
+    intact = segment.read_bytes()
+    middle = intact.index(b"value %d" % (PUTS // 2))
+    for offset in (middle, middle + 3, intact.index(b"value 2")):
+        damaged = bytearray(intact)
         damaged[offset] ^= 0x10
         segment.write_bytes(damaged)
         with pytest.raises(WalCorrupted) as refused:
@@ -116,12 +116,12 @@ def test_a_flipped_bit_in_the_middle_is_refused_with_file_and_offset(tmp_path: P
         assert refused.value.path == segment
         assert offset - 128 < refused.value.offset <= offset
         assert str(segment) in str(refused.value) and str(refused.value.offset) in str(refused.value)
-        assert segment.read_bytes() == damaged, "nothing was cut"
-    segment.write_bytes(whole)
+        assert segment.read_bytes() == damaged, "the log is not truncated"
+    segment.write_bytes(intact)
     assert len(asyncio.run(_contents_after_start(image))[1]) == PUTS
 
 
-def test_after_a_power_failure_the_engine_goes_back_to_its_last_sync_and_the_log_has_the_rest(tmp_path: Path) -> None:
+def test_after_a_power_failure_the_engine_reverts_to_its_last_sync_and_the_log_is_replayed(tmp_path: Path) -> None:
     image = tmp_path / "image"
     asyncio.run(_write_image_of_a_power_failure(tmp_path / "data", image))
 

@@ -1,4 +1,4 @@
-"""A disk that really fills up: writes are refused, reads go on, it recovers when there is room, nothing is lost."""
+"""Tests a member on a disk that fills up: it refuses writes, serves reads, and recovers without loss."""
 
 import os
 from collections.abc import Iterator
@@ -14,8 +14,8 @@ from tests.unit.etcdcore.member.fakes import Answer, Recorder, contents, on_loop
 from tests.waiting import until
 
 DISK_MIB: Final = 24
-NO_ROOM: Final = "no room on the disk, writes are refused until there is some"
-ROOM_AGAIN: Final = "there is room on the disk again, writes are taken"
+DISK_FULL_EVENT: Final = "no room on the disk, writes are refused until there is some"
+DISK_FREED_EVENT: Final = "there is room on the disk again, writes are taken"
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def _fill(ballast: Path) -> None:
 
 
 class Puts:
-    """Writes until it is refused, and knows what was answered; what waits on the full disk is collected later."""
+    """Submits puts and records the acknowledged ones. `collect` picks up those that had to wait for space."""
 
     def __init__(self) -> None:
         self.number = 0
@@ -70,8 +70,10 @@ async def test_a_full_disk_refuses_writes_and_recovers_with_every_answered_write
     puts = Puts()
     with capture_logs() as lines:
         await _fill_and_free(config, puts)
-    told = [line["event"] for line in lines if "room on the disk" in line["event"]]
-    assert len(told) >= 6 and told == [NO_ROOM, ROOM_AGAIN] * (len(told) // 2), "the log tells of it, once each time"
+    events = [line["event"] for line in lines if "room on the disk" in line["event"]]
+    assert len(events) >= 6 and events == [DISK_FULL_EVENT, DISK_FREED_EVENT] * (len(events) // 2), (
+        "each change is logged once"
+    )
     async with running(config) as (member, _):
         assert contents(member) == puts.answered
 
@@ -85,13 +87,13 @@ async def _fill_and_free(config: MemberConfig, puts: Puts) -> None:
             refused = submit(member, Put(b"refused", b""))
             assert refused.future.result() == NoSpace() and refused.is_decided
             puts.collect()
-            assert contents(member) == puts.answered, "reads go on and show what was answered"
+            assert contents(member) == puts.answered, "reads show the acknowledged writes"
             ballast.unlink()
             await member.wait_writable()
             await puts.put(member, recorder)
-            assert not puts.waiting, "what had to wait for room was answered in its turn"
+            assert not puts.waiting, "the puts that waited for space were answered in order"
         assert recorder.write_states.count(NoSpace()) >= 3
-        assert recorder.revisions == sorted(set(recorder.revisions)), "no revision was told twice"
+        assert recorder.revisions == sorted(set(recorder.revisions)), "no revision was reported twice"
     assert not recorder.failures
 
 

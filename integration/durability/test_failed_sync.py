@@ -27,7 +27,7 @@ from tests.unit.etcdcore.storage.fakes import append, entry
 from tests.waiting import wait_until
 
 DISK_MIB: Final = 64
-PATIENCE_S: Final = 120.0
+WAIT_S_MAX: Final = 120.0
 
 
 @pytest.fixture
@@ -61,7 +61,7 @@ def _fail_the_log(bridge: Bridge, disk: ThinDisk) -> None:
         connection.send_bytes(create(1, b"/undecided", b"x" * 100_000))
         wait_until(
             lambda: not bridge.child.is_running() or "writes_refused" in bridge.child.log_text(),
-            PATIENCE_S,
+            WAIT_S_MAX,
             "the write fails",
         )
     bridge.kill()
@@ -69,7 +69,7 @@ def _fail_the_log(bridge: Bridge, disk: ThinDisk) -> None:
 
 def _fail_the_checkpoint(bridge: Bridge, disk: ThinDisk) -> None:
     disk.fill_pool()
-    wait_until(lambda: not bridge.child.is_running(), PATIENCE_S, "the server ends")
+    wait_until(lambda: not bridge.child.is_running(), WAIT_S_MAX, "the server ends")
     assert "sync of the store" in bridge.child.log_text()
 
 
@@ -82,7 +82,7 @@ def _fail_after_a_kill(bridge: Bridge, disk: ThinDisk) -> None:
 
 
 @pytest.mark.parametrize("fail", [_fail_the_log, _fail_the_checkpoint, _fail_after_a_kill])
-def test_all_that_was_acknowledged_is_there_after_the_next_mount(tmp_path: Path, disk: ThinDisk, fail) -> None:
+def test_acknowledged_writes_survive_a_failed_write_back_and_a_remount(tmp_path: Path, disk: ThinDisk, fail) -> None:
     bridge = Bridge(tmp_path)
     command = bridge.child.command
     command[command.index("--data-dir") + 1] = str(disk.path / "data")
@@ -91,10 +91,10 @@ def test_all_that_was_acknowledged_is_there_after_the_next_mount(tmp_path: Path,
         # A checkpoint that came between the writes and the fault would leave nothing to fail: wait for one first.
         state = (store / "synced.meta").read_bytes()
         paths = _create(bridge, b"first", 5)
-        wait_until(lambda: (store / "synced.meta").read_bytes() != state, PATIENCE_S, "a checkpoint")
+        wait_until(lambda: (store / "synced.meta").read_bytes() != state, WAIT_S_MAX, "a checkpoint")
         size = (store / "data.mdb").stat().st_size
         paths += _create(bridge, b"before", 40)
-        wait_until(lambda: (store / "data.mdb").stat().st_size > size + 300_000, PATIENCE_S, "the engine commits")
+        wait_until(lambda: (store / "data.mdb").stat().st_size > size + 300_000, WAIT_S_MAX, "the engine commits")
         fail(bridge, disk)
         disk.free_pool()
         bridge.start()
@@ -112,7 +112,7 @@ def test_all_that_was_acknowledged_is_there_after_the_next_mount(tmp_path: Path,
                 assert code == 0 and wire.Cursor(body).buffer() == _value(path), path
 
 
-def test_a_log_does_not_append_behind_a_tail_that_only_the_page_cache_has(disk: ThinDisk) -> None:
+def test_a_log_does_not_append_after_a_tail_that_only_the_page_cache_has(disk: ThinDisk) -> None:
     """The process dies between a write and its sync, and the kernel's flush fails."""
     directory, segment_bytes = disk.path / "wal", 1 << 20
     wal = Wal.create(directory, b"metadata", segment_bytes)
@@ -148,7 +148,7 @@ def test_an_engine_never_reports_a_sync_after_one_that_failed(disk: ThinDisk) ->
     for _ in range(3):
         with pytest.raises(EngineError) as failed:
             engine.sync()
-        assert not isinstance(failed.value, EngineFull), "that one invites another try"
+        assert not isinstance(failed.value, EngineFull), "EngineFull would cause a retry"
     engine.close()
 
 

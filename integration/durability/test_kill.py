@@ -1,4 +1,4 @@
-"""A member that is killed again and again keeps what it has acknowledged."""
+"""Tests that a member that is killed repeatedly keeps every acknowledged write."""
 
 import multiprocessing
 import os
@@ -18,14 +18,14 @@ ROUNDS: Final = scaled(100, minimum=10)
 ACKNOWLEDGED_MIN: Final = 20 * ROUNDS
 SEED: Final = 20_260
 START_S_MAX: Final = 0.3
-"""Every other life is counted from the start of the process, so that some end while the log is still being read..."""
+"""Every other kill comes within this time of the process start, so that some kills interrupt the log replay."""
 WORK_S_MAX: Final = 0.2
-"""...and the others from the moment the member was writable."""
+"""The other kills come within this time after the member becomes writable."""
 OPEN_S_MAX: Final = 60.0
 
 
-class Life:
-    """One process from its start to its kill -9, and everything that it said."""
+class MemberProcess:
+    """One member process, from its start to its kill -9, and the frames that it reported."""
 
     def __init__(self, context: multiprocessing.context.ForkServerContext, data_dir: Path) -> None:
         self._pipe, theirs = context.Pipe(duplex=False)
@@ -33,17 +33,17 @@ class Life:
         self._process.start()
         theirs.close()
         self._chunks: Final[list[bytes]] = []
-        self._has_spoken: Final = threading.Event()
+        self._has_reported: Final = threading.Event()
         self._reader: Final = threading.Thread(target=self._read)
         self._reader.start()
 
     def _read(self) -> None:
         while chunk := os.read(self._pipe.fileno(), 1 << 16):
             self._chunks.append(chunk)
-            self._has_spoken.set()
+            self._has_reported.set()
 
     def wait_open(self) -> None:
-        assert self._has_spoken.wait(OPEN_S_MAX), "the member did not open"
+        assert self._has_reported.wait(OPEN_S_MAX), "the member did not open"
 
     def end(self) -> bytes:
         assert self._process.exitcode is None, f"the member ended by itself with {self._process.exitcode}"
@@ -61,18 +61,18 @@ def test_a_member_killed_repeatedly_has_every_acknowledged_write(tmp_path: Path)
     rng = random.Random(SEED)
     history = History()
     number = 0
-    # The test has a point only if the member came to write in between.
+    # The kills prove nothing unless the member acknowledges enough writes between them.
     while number < ROUNDS or len(history.acknowledged) <= ACKNOWLEDGED_MIN:
         number += 1
-        life = Life(context, tmp_path / "data")
+        process = MemberProcess(context, tmp_path / "data")
         if number % 2:
-            life.wait_open()
+            process.wait_open()
             time.sleep(rng.uniform(0, WORK_S_MAX))
         else:
             time.sleep(rng.uniform(0, START_S_MAX))
-        history.take_life(life.end())
-    last = Life(context, tmp_path / "data")
+        history.check_process(process.end())
+    last = MemberProcess(context, tmp_path / "data")
     last.wait_open()
-    history.take_life(last.end())
-    assert len(history.lives) > ROUNDS // 3
-    print(f"{len(history.acknowledged)} writes acknowledged in {len(history.lives)} lives")
+    history.check_process(last.end())
+    assert len(history.starts_ms) > ROUNDS // 3
+    print(f"{len(history.acknowledged)} writes acknowledged in {len(history.starts_ms)} starts")

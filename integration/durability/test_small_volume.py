@@ -1,4 +1,4 @@
-"""With default settings a server on a small volume serves, or ends with an error that says what it needs."""
+"""Tests that a server with default settings serves on a small volume, or exits with the space that it needs."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from integration.peers.quorum import OurMember, Quorum
 from integration.peers.servers import Bridge
 from tests.waiting import wait_until
 
-PATIENCE_S: Final = 120.0
+WAIT_S_MAX: Final = 120.0
 
 
 def _bridge(folder: Path, disk: Path) -> Bridge:
@@ -63,7 +63,7 @@ def test_three_members_on_volumes_of_100_mib_take_twice_that_and_catch_up_by_sna
                 value = b"%d" % number + bytes(500_000)
                 assert connection.call(set_data(1, b"/a", value))[0] == 0, present.child.log_tail()
         absent.start()
-        wait_until(lambda: absent.mode() == "follower", PATIENCE_S, "the member serves")
+        wait_until(lambda: absent.mode() == "follower", WAIT_S_MAX, "the member serves")
         with RawConnection(absent.port) as connection:
             connection.open_session()
             assert wire.Cursor(connection.call(get_data(1, b"/a"))[1]).buffer() == value
@@ -71,7 +71,7 @@ def test_three_members_on_volumes_of_100_mib_take_twice_that_and_catch_up_by_sna
 
 
 def test_a_log_with_a_segment_of_64_mib_serves_on_a_volume_of_100_mib(tmp_path: Path) -> None:
-    """An earlier release has left such a directory, and never served on it."""
+    """An earlier release could create such a directory, but could not serve on it."""
     with mounted(tmp_path / "disk", 100) as disk, _bridge(tmp_path, disk) as bridge:
         assert bridge.stop() == 0
         (segment,) = (disk / "data" / "member" / "wal").glob("*.wal")
@@ -87,7 +87,7 @@ def test_a_volume_that_is_too_small_ends_the_start(tmp_path: Path) -> None:
     with mounted(tmp_path / "disk", 4) as disk:
         bridge = _bridge(tmp_path, disk)
         bridge.child.spawn()
-        wait_until(lambda: not bridge.child.is_running(), PATIENCE_S, "the server ends")
+        wait_until(lambda: not bridge.child.is_running(), WAIT_S_MAX, "the server ends")
         assert bridge.stop() == 1
         assert "8 MiB are needed" in bridge.child.log_text() and "Traceback" not in bridge.child.log_text()
 

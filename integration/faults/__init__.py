@@ -1,12 +1,12 @@
-"""Whole servers under faults: clients write all the time, and what they saw is judged afterwards.
+"""Injects faults into real servers under client load, and then checks the clients' histories.
 
-    network, disk         what a member stands on: a namespace with a link of its own, a file system of its own
-    members, cluster      one class a kind of server, and several of them as one system
-    injections            one class a kind of fault
-    load, histories       clients that note what they sent and what they were told
-    judge, checker/       porcupine's answer to whether the notes are those of one correct store
-    run                   all of it until somebody stops it: `make torture`
+    network, delay_line, disk   a network namespace and a file system for each server
+    members, cluster            one class for each kind of server, and a cluster of them
+    injections, upkeep          the faults, and an operator's maintenance tasks
+    clients, *load              clients that record their requests and the replies
+    *judge, checker/            the checks of the histories, including porcupine's linearizability check
+    run                         the main loop (`make torture`); start reading here
 
-Everything happens in network namespaces that have no way out of this machine. A run that was killed leaves namespaces,
-mounts and servers behind; the next one takes them away first. May import the durability suite's clients.
+The network namespaces have no route out of this machine. A killed run leaves namespaces, mounts and servers behind, and
+the next run removes them first. This package may import from `integration.durability`.
 """

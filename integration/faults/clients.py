@@ -1,9 +1,9 @@
-"""The simulator's ZooKeeper client on real time and real sockets: the same traffic, histories and checkers.
+"""Runs the simulator's ZooKeeper client on real time and real sockets, with the same traffic, histories and checkers.
 
 Invariants:
-1. What a client's session can count on is only what the server has answered: a request that was answered was heard
-   after it was sent. So a session that ends less than its timeout after such a moment has ended early.
-2. An exception in a callback ends the run; none is only printed.
+1. Only an answered request counts as a touch, because the server received it after it was sent. A session that ends
+   less than its timeout after that send has expired early.
+2. An exception in a callback ends the run. None is merely printed.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from tests.simulation.harness.zookeeper.history import History
 
 TIMEOUT_MS: Final = 6000
 CONNECT_S_MAX: Final = 1.0
-"""Then the next server is tried: this one may be cut off."""
+"""After this time the client tries another server, because this one may be partitioned."""
 NOTES_MAX: Final = 300
 Address = tuple[str, int]
 
 
 class RealTime:
-    """What the simulated world is to a client: time and chance, and a place for notes."""
+    """Replaces the simulated world for a client: a real clock, a random source and a trace."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, rng: Random) -> None:
         self._loop: Final = loop
@@ -44,24 +44,24 @@ class RealTime:
         self.notes.append(f"{self.now_s:.4f} {line}")
 
 
-class Doors:
-    """The way to the servers: each connection goes to one of them, by chance."""
+class Connector:
+    """Replaces the simulated network for clients. Each connection goes to a random server."""
 
-    def __init__(self, group: asyncio.TaskGroup, doors: Sequence[Address], rng: Random) -> None:
+    def __init__(self, group: asyncio.TaskGroup, addresses: Sequence[Address], rng: Random) -> None:
         self._group: Final = group
-        self._doors: Final = doors
+        self._addresses: Final = addresses
         self._rng: Final = rng
         self._transports: Final[dict[str, asyncio.Transport]] = {}
 
     def connect(self, name: str, port: int, client: asyncio.Protocol) -> None:
-        """The port is that of whichever server it becomes."""
+        """Starts to connect to a random server. `port` is ignored."""
         self._group.create_task(self._connect(name, client), name=f"{name} connects")
 
     async def _connect(self, name: str, client: asyncio.Protocol) -> None:
         try:
             async with asyncio.timeout(CONNECT_S_MAX):
                 made = await asyncio.get_running_loop().create_connection(
-                    lambda: client, *self._rng.choice(self._doors)
+                    lambda: client, *self._rng.choice(self._addresses)
                 )
         except OSError as error:
             client.connection_lost(error)
@@ -69,17 +69,17 @@ class Doors:
         self._transports[name] = made[0]
 
     def partition(self, name: str) -> None:
-        """The client's host is gone: it sends nothing any more, and nobody closes its connection either."""
+        """Simulates the death of the client's host: the connection stops reading and is not closed."""
         if name in self._transports:
             self._transports[name].pause_reading()
 
     def close(self) -> None:
-        """Ends what dead hosts have left open."""
+        """Aborts all connections, including those that dead clients left open."""
         for transport in self._transports.values():
             transport.abort()
 
     def server_of(self, name: str) -> str | None:
-        """The address that the client is connected to."""
+        """Returns the IP address of the client's server, or None if the client is not connected."""
         transport = self._transports.get(name)
         if transport is None or transport.is_closing():
             return None
@@ -87,22 +87,22 @@ class Doors:
         return str(peer[0]) if peer else None
 
     def is_delivering(self, transport: asyncio.BaseTransport | None) -> bool:
-        """Nobody knows before there is an answer."""
+        """Returns False, because on a real network only a reply proves delivery."""
         return False
 
 
 class RealClient(SimClient):
-    """Counts what the server has heard from it by what was answered (invariant 1)."""
+    """A client that counts only answered requests as touches of its session (invariant 1)."""
 
-    def __init__(self, time: RealTime, doors: Doors, history: History, name: str) -> None:
+    def __init__(self, time: RealTime, connector: Connector, history: History, name: str) -> None:
         self._pinged_s: Final[deque[float]] = deque()
-        self._doors: Final = doors
-        super().__init__(time, doors, history, name, 0, TIMEOUT_MS)
+        self._connector: Final = connector
+        super().__init__(time, connector, history, name, 0, TIMEOUT_MS)
 
     @property
     def server(self) -> str | None:
-        """The address of the server that answers it."""
-        return self._doors.server_of(self.name) if self.is_connected else None
+        """The IP address of the server that the client is connected to."""
+        return self._connector.server_of(self.name) if self.is_connected else None
 
     def connected(self, wire: Wire) -> None:
         self._pinged_s.clear()

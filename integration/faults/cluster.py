@@ -1,4 +1,4 @@
-"""Several servers as one system: started together, healed together, removed together."""
+"""A cluster of servers that are started, checked and removed together."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from integration.faults.network import Network
 from integration.peers.requirements import cache_dir
 
 HEALTHY_S_MAX: Final = 180.0
-"""Generous: both cores may be busy with something else."""
+"""The limit is generous because the machine may be busy."""
 POLL_S: Final = 0.05
 
 
 class Cluster:
-    """Members of one kind, or bridges (b1, ...) in front of a store (m1, ...), each on a host and a disk of its own.
+    """Members of one kind, or bridges (b1, ...) in front of a store (m1, ...). Each has its own host and disk.
 
-    A context: this thread is on the clients' host inside it.
+    Inside the `with` block, the calling thread is in the clients' network namespace.
     """
 
     def __init__(self, folder: Path, kind: type[Member], count: int, store: type[Member] | None = None) -> None:
@@ -40,7 +40,7 @@ class Cluster:
         self._open: Final = ExitStack()
 
     def __enter__(self) -> Self:
-        # Several runs may start at once, and only one can take a thing away.
+        # Concurrent runs must not remove the same leftovers.
         with open(cache_dir() / "faults.lock", "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             network.remove_left_over()
@@ -64,38 +64,36 @@ class Cluster:
         for member in self.members:
             member.disk.resume()
             if error is not None:
-                # For whoever looks into it; the disk itself is memory.
+                # Keep the data for debugging, since the disk exists only in memory.
                 member.child.kill()
                 member.disk.free()
                 shutil.copytree(member.disk.path, self.folder / f"{member.name}-data", ignore_dangling_symlinks=True)
         self._open.close()
 
     @property
-    def zookeeper_doors(self) -> list[tuple[str, int]]:
-        """Where members speak ZooKeeper's protocol."""
+    def zookeeper_addresses(self) -> list[tuple[str, int]]:
+        """The addresses that serve the ZooKeeper protocol."""
         return [(member.host.ip, ZOOKEEPER_PORT) for member in self.members if member.has_zookeeper]
 
     @property
-    def etcd_doors(self) -> list[tuple[str, int]]:
-        """Where members speak etcd's."""
+    def etcd_addresses(self) -> list[tuple[str, int]]:
+        """The addresses that serve the etcd API."""
         return [(member.host.ip, ETCD_PORT) for member in self.members if member.has_etcd]
 
     def start(self) -> None:
-        """All at once, as an ensemble has to be."""
+        """Starts all members without waiting, because none can serve before a quorum runs."""
         for member in self.members:
             member.child.spawn()
 
     def check_logs(self) -> None:
-        """A traceback in a log of ours is a bug, whatever clients have seen of it."""
+        """Fails if one of our servers logged a traceback, even if no client noticed."""
         for member in self.members:
             log = member.child.log_text() if member.ends_with is not None else ""
-            if (place := log.find("Traceback")) >= 0:
-                raise AssertionError(
-                    f"{member.name} has told of an error that it did not expect:\n{log[place:][:4000]}"
-                )
+            if (offset := log.find("Traceback")) >= 0:
+                raise AssertionError(f"{member.name} logged an unexpected exception:\n{log[offset:][:4000]}")
 
     async def wait_serving(self, members: Sequence[Member] | None = None) -> None:
-        """Until each of them serves; one that has ended by itself is an error."""
+        """Waits until the members serve. Fails if one has exited."""
         for member in self.members if members is None else members:
             deadline = time.monotonic() + HEALTHY_S_MAX
             while not await asyncio.to_thread(member.is_serving):

@@ -1,9 +1,9 @@
-"""A slow link: every frame between two taps waits a while. The kernel's own tool for it, netem, is missing on many.
+"""Delays every frame between two taps. It replaces netem, which many kernels lack.
 
     server's link -- bridge "slow" -- tap "near" == this process == tap "far" -- bridge "hub"
 
-It is a program of its own, so that the clients' loop carries no frames: `delay_line.py DELAY_MS JITTER_MS`, started in
-the namespace of the bridges. It writes a line when its taps are there, and runs until it is killed.
+It is a separate process, so that the clients' event loop forwards no frames. Start it in the namespace of the network
+bridges as `delay_line.py DELAY_MS JITTER_MS`. It prints a line when its taps exist, and runs until it is killed.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ from typing import Final
 
 TAPS: Final = ("near", "far")
 WAITING_MAX: Final = 20_000
-"""Frames in one direction; a router drops what is too much as well."""
+"""The most frames queued in one direction. Further frames are dropped, as by a router."""
 FRAME_BYTES_MAX: Final = 1 << 16
 _TUNSETIFF: Final = 0x400454CA
 _TAP_WITHOUT_HEADER: Final = 0x0002 | 0x1000
 
 
 def open_tap(name: str) -> int:
-    """Makes a tap; it is gone when its descriptor is closed."""
+    """Creates a tap and returns its descriptor. Closing the descriptor removes the tap."""
     descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
     fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _TAP_WITHOUT_HEADER))
     return descriptor
 
 
-def carry(delay_s: float, jitter_s: float) -> None:
-    """Both directions, each in its order."""
+def forward(delay_s: float, jitter_s: float) -> None:
+    """Forwards frames in both directions with a delay, and keeps their order."""
     near, far = (open_tap(name) for name in TAPS)
     print("ready", flush=True)
     waiting: dict[int, deque[tuple[float, bytes]]] = {near: deque(), far: deque()}
@@ -45,7 +45,7 @@ def carry(delay_s: float, jitter_s: float) -> None:
                 try:
                     os.write(target, frames.popleft()[1])
                 except OSError:
-                    continue  # the link is down at the moment: the frame is lost, as on any link
+                    continue  # The link is down, so the frame is lost.
         due_s = min((frames[0][0] for frames in waiting.values() if frames), default=now_s + 1)
         readable, _, _ = select.select([near, far], [], [], max(due_s - time.monotonic(), 0))
         for source in readable:
@@ -57,4 +57,4 @@ def carry(delay_s: float, jitter_s: float) -> None:
 
 
 if __name__ == "__main__":
-    carry(int(sys.argv[1]) / 1000, int(sys.argv[2]) / 1000)
+    forward(int(sys.argv[1]) / 1000, int(sys.argv[2]) / 1000)

@@ -1,7 +1,7 @@
 """A file system for one server, which can stall, fill up and lose power.
 
-It is ext4 on a file in memory, so a sync is fast, and still means what it means: what a server wrote without one is in
-the page cache, and `lose_power` throws the page cache away. After a mere kill -9 the kernel still writes it.
+It is ext4 on a file in memory, so a sync is fast but still matters: unsynced data is only in the page cache, and
+`lose_power` discards it. After a plain kill -9 the kernel would still write that data.
 
     server -- ext4, its page cache and journal -- loop device -- file in memory
 """
@@ -24,7 +24,7 @@ from integration.faults.network import run
 IMAGES: Final = Path("/dev/shm")
 PREFIX: Final = "zkfaults"
 SIZE_MIB: Final = 640
-"""Room for two preallocated logs of etcd or ZooKeeper; memory is taken only by what is written."""
+"""Enough for two preallocated logs of etcd or ZooKeeper. Only written blocks take memory."""
 _FREEZE: Final = 0xC0045877
 _THAW: Final = 0xC0045878
 _SHUT_DOWN: Final = 0x8004587D
@@ -32,7 +32,7 @@ _WITHOUT_FLUSH: Final = struct.pack("I", 2)
 
 
 def remove_left_over() -> None:
-    """Unmounts the disks of owners that are dead, and frees their memory."""
+    """Unmounts the disks of dead runs and frees their memory."""
     for image in IMAGES.glob(f"{PREFIX}-*"):
         if psutil.pid_exists(int(image.name.split("-")[1])):
             continue
@@ -44,12 +44,12 @@ def remove_left_over() -> None:
 
 
 class Disk:
-    """Mounted at `path` from the start until `close`."""
+    """A file system that is mounted at `path` until `close`."""
 
     def __init__(self, path: Path, name: str) -> None:
         self.path: Final = path
         self._name: Final = f"{PREFIX}-{os.getpid()}-{name}"
-        self._life = 0
+        self._generation = 0
         self._ballast: Final = path / "ballast"
         self.is_stalled = False
         path.mkdir(parents=True)
@@ -60,7 +60,7 @@ class Disk:
 
     @property
     def _image(self) -> Path:
-        return IMAGES / f"{self._name}-{self._life}"
+        return IMAGES / f"{self._name}-{self._generation}"
 
     def _mount(self) -> None:
         run("mount", "-o", "loop,noatime", str(self._image), str(self.path))
@@ -73,46 +73,46 @@ class Disk:
             os.close(descriptor)
 
     def sync(self) -> None:
-        """What is there now will survive."""
+        """Makes the current contents survive a power loss."""
         run("sync", "--file-system", str(self.path))
 
     def stall(self) -> None:
-        """Whoever writes or syncs from now on waits until `resume`; reads go on."""
+        """Blocks all writes and syncs until `resume`. Reads continue."""
         self._control(_FREEZE)
         self.is_stalled = True
 
     def resume(self) -> None:
-        """Those who waited go on."""
+        """Ends a stall."""
         if self.is_stalled:
             self._control(_THAW)
             self.is_stalled = False
 
     def fill(self) -> None:
-        """No byte is left."""
+        """Uses up all free space."""
         fill(self._ballast)
 
     def free(self) -> None:
-        """There is room again."""
+        """Releases the space that `fill` took."""
         self._ballast.unlink(missing_ok=True)
 
     def lose_power(self, end_server: Callable[[], None]) -> None:
-        """What was not synced is gone. The server must stand still by now: `end_server` ends it after its disk, or it
-        would have the kernel write what it has left.
+        """Discards all unsynced data. The server must already be paused.
 
-        It goes on with a copy: where another process has a mount table of its own, the kernel doesn't let go of the old
-        file system, and would mount that one again.
+        `end_server` is called after the file system is shut down, because otherwise the kernel would flush the server's
+        writes. Then a copy of the image is mounted: another mount namespace may keep the old file system alive, and the
+        kernel would mount that one again.
         """
         self._control(_SHUT_DOWN, _WITHOUT_FLUSH)
         end_server()
         run("umount", str(self.path))
         old = self._image
-        self._life += 1
+        self._generation += 1
         run("cp", "--sparse=auto", str(old), str(self._image))
         old.unlink()
         self._mount()
 
     def close(self) -> None:
-        """Nobody may use it any more."""
+        """Unmounts the disk and deletes its image."""
         self.resume()
         subprocess.run(["umount", "--lazy", str(self.path)], check=True)
         self._image.unlink()

@@ -1,7 +1,7 @@
 """A round of load from etcd clients: puts, conditional puts and reads on a few keys, and one watch over all of them.
 
-Every client speaks to one member at a time, and goes to another after a refusal. What it wasn't answered may have been
-done. Porcupine judges the keys; the watch must have told every put that was answered, each once and in its order.
+Each client uses one member at a time and switches after an error. An unanswered write may have taken effect. Porcupine
+checks each key. The watch must deliver every acknowledged put once and in order.
 """
 
 from __future__ import annotations
@@ -16,47 +16,47 @@ from typing import Final
 from etcdcore.client import Client, EtcdError, connect, requests
 from integration.faults.clients import Address
 from integration.faults.judge import ANY, Call, require_linearizable
-from integration.faults.load import LARGE_BYTES, MUCH, Load
+from integration.faults.load import LARGE_BYTES, LARGE_WRITE_COUNT, Load
 from integration.faults.members import ETCD_PORT
-from integration.faults.upkeep import until_taken
+from integration.faults.upkeep import retry_until_accepted
 from tests.simulation.harness.zookeeper.history import Broken
 from tests.waiting import until
 
 CLIENTS: Final = 4
 KEYS: Final = 4
 CALL_S_MAX: Final = 3.0
-PACE_S: Final = (0.002, 0.04)
-MOVES: Final = 0.05
-"""How often a client goes to another member without a reason."""
+REQUEST_GAP_S: Final = (0.002, 0.04)
+SWITCH_PROBABILITY: Final = 0.05
+"""The probability that a client switches to a random member before a request."""
 
 
-class _Working:
-    """One client: where it is, and since when it waits."""
+class _Worker:
+    """The state of one client: its member, and when its pending request was sent."""
 
     def __init__(self, number: int) -> None:
         self.number: Final = number
         self.server = ""
         self.called_s: float | None = None
         self.answered_s = 0.0
-        """When the last request that was answered had been sent."""
+        """The send time of the last answered request."""
         self.task: asyncio.Task[None] | None = None
 
 
 class EtcdLoad(Load):
-    """The clients of one round, on keys with a prefix."""
+    """The etcd clients of one round. Their keys share a prefix."""
 
-    def __init__(self, group: asyncio.TaskGroup, doors: Sequence[Address], prefix: str, rng: Random) -> None:
+    def __init__(self, group: asyncio.TaskGroup, addresses: Sequence[Address], prefix: str, rng: Random) -> None:
         super().__init__(rng)
         self.calls: Final[list[Call]] = []
         self._revisions: Final[dict[tuple[str, int], str]] = {}
-        """The puts that were answered: key and version to value."""
-        self._told: Final[list[tuple[int, str, int, str]]] = []
-        """By the watch: revision, key, version, value."""
+        """The value of each acknowledged put, by key and version."""
+        self._events: Final[list[tuple[int, str, int, str]]] = []
+        """The watch's events as (revision, key, version, value)."""
         self._group: Final = group
         self._prefix: Final = prefix
         self._rng: Final = rng
-        self._working: Final[list[_Working]] = []
-        self._clients: Final[dict[str, Client]] = {host: connect(f"{host}:{port}") for host, port in doors}
+        self._workers: Final[list[_Worker]] = []
+        self._clients: Final[dict[str, Client]] = {host: connect(f"{host}:{port}") for host, port in addresses}
         self._watching: asyncio.Task[None] | None = None
         self._number = 0
         self._is_loading = True
@@ -69,12 +69,12 @@ class EtcdLoad(Load):
             self._add_client()
 
     def _add_client(self) -> None:
-        working = _Working(len(self._working) + 1)
-        working.task = self._group.create_task(self._work(working), name=f"etcd client {working.number}")
-        self._working.append(working)
+        worker = _Worker(len(self._workers) + 1)
+        worker.task = self._group.create_task(self._work(worker), name=f"etcd client {worker.number}")
+        self._workers.append(worker)
 
     async def _watch(self, started: asyncio.Event) -> None:
-        """Until it is cancelled; it closes everybody's connections then."""
+        """Records watch events until it is cancelled, and then closes all clients."""
         async with AsyncExitStack() as closing:
             for client in self._clients.values():
                 await closing.enter_async_context(client)
@@ -84,32 +84,32 @@ class EtcdLoad(Load):
             async for response in watch:
                 for event in response.events:
                     kv = event.kv
-                    self._told.append((kv.mod_revision, kv.key.decode(), kv.version, kv.value.decode()))
+                    self._events.append((kv.mod_revision, kv.key.decode(), kv.version, kv.value.decode()))
 
-    async def _work(self, working: _Working) -> None:
+    async def _work(self, worker: _Worker) -> None:
         servers = list(self._clients)
-        working.server = self._rng.choice(servers)
+        worker.server = self._rng.choice(servers)
         while self._is_loading:
-            if self._rng.random() < MOVES:
-                working.server = self._rng.choice(servers)
-            working.called_s = self.time.now_s
+            if self._rng.random() < SWITCH_PROBABILITY:
+                worker.server = self._rng.choice(servers)
+            worker.called_s = self.time.now_s
             try:
-                await self._one_request(working, working.called_s)
-                working.answered_s = working.called_s
+                await self._one_request(worker, worker.called_s)
+                worker.answered_s = worker.called_s
             except (EtcdError, TimeoutError):
-                working.server = self._rng.choice(servers)
-            working.called_s = None
-            await asyncio.sleep(self._rng.uniform(*PACE_S))
+                worker.server = self._rng.choice(servers)
+            worker.called_s = None
+            await asyncio.sleep(self._rng.uniform(*REQUEST_GAP_S))
 
-    async def _one_request(self, working: _Working, called_s: float) -> None:
-        """Notes the call when it is answered, and a write also when it isn't."""
-        client = self._clients[working.server]
+    async def _one_request(self, worker: _Worker, called_s: float) -> None:
+        """Sends one random request. Records it if it is answered, and records a write in any case."""
+        client = self._clients[worker.server]
         key = f"{self._prefix}k{self._rng.randrange(KEYS)}"
         choice = self._rng.random()
         if choice < 0.4:
             got = await client.get(key, timeout_s=CALL_S_MAX)
             value, version = (got.kvs[0].value.decode(), got.kvs[0].version) if got.kvs else ("", 0)
-            self._note(working, key, value, called_s, version=version, is_write=False)
+            self._record(worker, key, value, called_s, version=version, is_write=False)
             return
         self._number += 1
         value = str(self._number)
@@ -125,18 +125,18 @@ class EtcdLoad(Load):
                 compare = requests.version(key, "==", expected)
                 done = await client.txn([compare], [requests.put(key, value)], timeout_s=CALL_S_MAX)
                 if not done.succeeded:
-                    self._note(working, key, value, called_s, expected=expected, is_refused=True)
+                    self._record(worker, key, value, called_s, expected=expected, is_refused=True)
                     return
                 version = expected + 1
         except BaseException:
-            self.calls.append(Call(key, working.number, True, value, _us(called_s), None, expected))
+            self.calls.append(Call(key, worker.number, True, value, _us(called_s), None, expected))
             raise
-        self._note(working, key, value, called_s, expected=expected, version=version)
+        self._record(worker, key, value, called_s, expected=expected, version=version)
         self._revisions[key, version] = value
 
-    def _note(
+    def _record(
         self,
-        working: _Working,
+        worker: _Worker,
         key: str,
         value: str,
         called_s: float,
@@ -147,40 +147,40 @@ class EtcdLoad(Load):
         is_refused: bool = False,
     ) -> None:
         times = (_us(called_s), _us(self.time.now_s))
-        self.calls.append(Call(key, working.number, is_write, value, *times, expected, version, is_refused))
+        self.calls.append(Call(key, worker.number, is_write, value, *times, expected, version, is_refused))
 
     # --- for the faults ---
 
     @property
-    def _alive(self) -> list[_Working]:
-        return [working for working in self._working if working.task is not None and not working.task.done()]
+    def _alive(self) -> list[_Worker]:
+        return [worker for worker in self._workers if worker.task is not None and not worker.task.done()]
 
     def in_flight(self, server: str) -> int:
-        return sum(working.server == server and working.called_s is not None for working in self._alive)
+        return sum(worker.server == server and worker.called_s is not None for worker in self._alive)
 
     def kill_client(self, server: str) -> str:
-        waiting = [working for working in self._alive if working.server == server and working.called_s is not None]
+        waiting = [worker for worker in self._alive if worker.server == server and worker.called_s is not None]
         if not waiting or waiting[0].task is None:
             return ""
         waiting[0].task.cancel()
         self._add_client()
-        return f"etcd client {waiting[0].number} had a request on its way"
+        return f"etcd client {waiting[0].number} had a request in flight"
 
-    def write_much(self) -> None:
+    def write_large_values(self) -> None:
         async def write(number: int) -> None:
             client = self._rng.choice(list(self._clients.values()))
             try:
                 await client.put(f"large/{number % 4}", bytes(LARGE_BYTES), timeout_s=CALL_S_MAX)
             except EtcdError:
-                return  # which is what a full disk is for
+                return  # Errors are expected while the disk is full.
 
-        for number in range(MUCH):
+        for number in range(LARGE_WRITE_COUNT):
             self._group.create_task(write(number), name="large value")
 
     async def wait_progress(self) -> None:
         now_s = self.time.now_s
         await until(
-            lambda: all(working.answered_s > now_s for working in self._alive),
+            lambda: all(worker.answered_s > now_s for worker in self._alive),
             what="every etcd client is answered",
             poll_s=0.02,
         )
@@ -192,33 +192,35 @@ class EtcdLoad(Load):
         await until(lambda: not self._alive, what="etcd's clients are answered", poll_s=0.02)
         last = f"{self._prefix}last"
         client = next(iter(self._clients.values()))
-        done = await until_taken(lambda: client.put(last, "1", timeout_s=CALL_S_MAX))
+        done = await retry_until_accepted(lambda: client.put(last, "1", timeout_s=CALL_S_MAX))
         try:
             await until(
-                lambda: any(told[1] == last for told in self._told), what="the watch has told everything", poll_s=0.02
+                lambda: any(event[1] == last for event in self._events),
+                what="the watch has delivered every event",
+                poll_s=0.02,
             )
         except AssertionError as error:
-            raise Broken(f"{error}; it is at {self._told[-1:]}, the last put was at {done.header.revision}") from None
+            raise Broken(f"{error}; it is at {self._events[-1:]}, the last put was at {done.header.revision}") from None
 
     def judge(self, folder: Path) -> int:
         self._check_watch()
         return require_linearizable(self.calls, 0, folder)
 
     def _check_watch(self) -> None:
-        revisions = [told[0] for told in self._told]
+        revisions = [event[0] for event in self._events]
         if revisions != sorted(set(revisions)):
-            raise Broken("the watch has told revisions twice or out of order")
-        told = {(key, version): value for _, key, version, value in self._told}
+            raise Broken("the watch delivered revisions twice or out of order")
+        delivered = {(key, version): value for _, key, version, value in self._events}
         for (key, version), value in self._revisions.items():
-            if told.get((key, version)) != value:
-                found = told.get((key, version))
-                raise Broken(f"{key} was put to {value} as version {version}, and the watch told {found}")
+            if delivered.get((key, version)) != value:
+                found = delivered.get((key, version))
+                raise Broken(f"{key} was put to {value} as version {version}, and the watch delivered {found}")
 
     def operation_count(self) -> int:
         return len(self.calls)
 
     def stop(self) -> None:
-        tasks = [self._watching, *(working.task for working in self._working)]
+        tasks = [self._watching, *(worker.task for worker in self._workers)]
         for task in tasks:
             if task is not None:
                 task.cancel()

@@ -1,7 +1,7 @@
-"""The faults: each is done to one member under load, ends, and counts only if its effect was seen.
+"""The faults. Each is injected into one member under load, is then healed, and counts only if it had a visible effect.
 
-What was seen is said in a few words, as "kill -9: 12 requests were on their way". An injection that had no effect is
-made up for by another one.
+Each fault returns a description of its effect, such as "12 requests were in flight", or "" if it had none. An injection
+without effect is replaced by another one.
 """
 
 from __future__ import annotations
@@ -17,21 +17,21 @@ from integration.faults import upkeep
 from integration.faults.cluster import Cluster
 from integration.faults.load import Load
 from integration.faults.members import Member
-from integration.faults.network import CLIENTS, WHOLE
+from integration.faults.network import CLIENTS, TOTAL_LOSS
 from integration.peers.build import our_python
 from tests.waiting import until
 
 EFFECT_S_MAX: Final = 10.0
-"""How long a fault lasts at most when nothing is seen of it; then it doesn't count."""
-OF_DISKS: Final = frozenset({"power loss", "stalled disk", "slow disk", "full disk"})
-OF_ETCD: Final = frozenset({"compaction", "moved leader", "replaced member"})
+"""How long to wait for a fault's effect. A fault without one does not count."""
+DISK_FAULTS: Final = frozenset({"power loss", "stalled disk", "slow disk", "full disk"})
+ETCD_FAULTS: Final = frozenset({"compaction", "moved leader", "replaced member"})
 ANSWERS_ARRIVE_S: Final = 0.1
-LASTS_S: Final = (0.05, 2.5)
-"""How much longer a fault lasts after it was felt: from nothing to several election timeouts."""
+PROLONG_S: Final = (0.05, 2.5)
+"""How long a fault continues after its effect is seen: from almost no time to several election timeouts."""
 DELAY_MS: Final = (20, 250)
 LOSS_PERCENT: Final = (5, 50)
 Loads = Sequence[Load]
-_NO_ROOM: Final = re.compile(rb"(?i)no space|not enough space|no room")
+_DISK_FULL: Final = re.compile(rb"(?i)no space|not enough space|no room")
 
 
 def _in_flight(loads: Loads, member: Member) -> int:
@@ -39,10 +39,12 @@ def _in_flight(loads: Loads, member: Member) -> int:
 
 
 class Injections:
-    """Does one after the other, and counts by kind."""
+    """Injects faults one at a time and counts them by kind."""
 
     def __init__(self, cluster: Cluster, rng: Random, only: str | None = None, other_build: Sequence[str] = ()) -> None:
-        """`other_build`: the first words for another build of ours, to which members go over, and back."""
+        """`other_build` is the interpreter command of another build. If it is given, members switch between both
+        builds.
+        """
         self._cluster: Final = cluster
         self._network: Final = cluster.network
         self._rng: Final = rng
@@ -56,14 +58,14 @@ class Injections:
             "stalled disk": self._stall_disk,
             "slow disk": self._slow_disk,
             "full disk": self._fill_disk,
-            "cut": self._cut,
-            "cut one way": self._cut_one_way,
+            "partition": self._partition,
+            "one-way partition": self._partition_one_way,
             "packet loss": self._lose_packets,
             "slow link": self._delay,
             "dead client": self._kill_client,
         }
         self.gaps_s: Final[defaultdict[str, list[float]]] = defaultdict(list)
-        """How long no write was answered to anybody, by kind."""
+        """For each kind of fault, the longest time in each injection without an acknowledged write."""
         if len(cluster.members) > 1:
             self.kinds["dead leader"] = self._kill_leader
         if len([member for member in cluster.members if member.has_etcd]) > 1:
@@ -79,7 +81,7 @@ class Injections:
             self.kinds = {only: self.kinds[only]}
 
     async def inject(self, loads: Loads) -> None:
-        """One fault of a kind that comes up least so far, and the wait until all is whole and everybody is served."""
+        """Injects one of the least used kinds of fault, and waits until all members serve and all clients progress."""
         fewest = min(self.counts[kind] + self.without_effect[kind] for kind in self.kinds)
         kind = self._rng.choice(
             [kind for kind in self.kinds if self.counts[kind] + self.without_effect[kind] == fewest]
@@ -87,13 +89,13 @@ class Injections:
         members = [
             member
             for member in self._cluster.members
-            if (member.keeps_data or kind not in OF_DISKS) and (member.has_etcd or kind not in OF_ETCD)
+            if (member.keeps_data or kind not in DISK_FAULTS) and (member.has_etcd or kind not in ETCD_FAULTS)
         ]
         member = self._rng.choice(members)
-        await until(lambda: _in_flight(loads, member) > 0, what=f"somebody asks {member.name}", poll_s=0.02)
+        await until(lambda: _in_flight(loads, member) > 0, what=f"a request to {member.name} is in flight", poll_s=0.02)
         began_s = loads[0].time.now_s
         seen = await self.kinds[kind](loads, member)
-        loads[0].time.trace(f"FAULT {kind} of {member.name}: {seen or 'nothing was seen of it'}")
+        loads[0].time.trace(f"FAULT {kind} of {member.name}: {seen or 'no visible effect'}")
         (self.counts if seen else self.without_effect)[kind] += 1
         ended_s = loads[0].time.now_s
         await self._cluster.wait_serving()
@@ -102,77 +104,75 @@ class Injections:
         gap_s = max(load.write_gap_s(began_s) for load in loads)
         if seen:
             self.gaps_s[kind].append(gap_s)
-        took = (
-            f"no write for {gap_s:.2f} s, {ended_s - began_s:.1f} s, whole {loads[0].time.now_s - ended_s:.1f} s later"
-        )
-        print(f"  {kind} of {member.name}: {seen or 'nothing was seen of it'}; {took}", flush=True)
+        took = f"no write for {gap_s:.2f} s, {ended_s - began_s:.1f} s, healthy {loads[0].time.now_s - ended_s:.1f} s later"
+        print(f"  {kind} of {member.name}: {seen or 'no visible effect'}; {took}", flush=True)
 
-    async def _lasts(self) -> None:
-        await asyncio.sleep(self._rng.uniform(*LASTS_S))
+    async def _prolong(self) -> None:
+        await asyncio.sleep(self._rng.uniform(*PROLONG_S))
 
-    async def _felt(self, sign: Callable[[], int]) -> int:
-        """Waits for a sign of the fault; 0 if none comes."""
+    async def _wait_for_effect(self, sign: Callable[[], int]) -> int:
+        """Waits until `sign` is nonzero, lets the fault continue a while, and returns that value. Returns 0 on timeout."""
         deadline = asyncio.get_running_loop().time() + EFFECT_S_MAX
         while not (found := sign()):
             if asyncio.get_running_loop().time() > deadline:
                 return 0
             await asyncio.sleep(0.02)
-        await self._lasts()
+        await self._prolong()
         return found
 
     # --- the process ---
 
     async def _restart(self, member: Member) -> None:
-        await asyncio.sleep(self._rng.choice((0.0, self._rng.uniform(*LASTS_S))))
+        await asyncio.sleep(self._rng.choice((0.0, self._rng.uniform(*PROLONG_S))))
         member.child.spawn()
 
     async def _kill(self, loads: Loads, member: Member) -> str:
         waiting = _in_flight(loads, member)
         member.child.kill()
         await self._restart(member)
-        return f"{waiting} requests were on their way" if waiting else ""
+        return f"{waiting} requests were in flight" if waiting else ""
 
     async def _lose_power(self, loads: Loads, member: Member) -> str:
         waiting = _in_flight(loads, member)
-        # It must say nothing any more: a sync that is under way when the disk dies can return as if all were well.
+        # Pause the server first: a sync that is running when the disk dies may still report success.
         member.pause()
-        await until(member.is_standing, what=f"{member.name} stands still", poll_s=0.02)
+        await until(member.is_paused, what=f"{member.name} is paused", poll_s=0.02)
         member.disk.lose_power(member.child.kill)
         await self._restart(member)
-        return f"{waiting} requests were on their way" if waiting else ""
+        return f"{waiting} requests were in flight" if waiting else ""
 
     async def _terminate(self, loads: Loads, member: Member) -> str:
         waiting = _in_flight(loads, member)
         await self._stop(member)
         await self._restart(member)
-        return f"{waiting} requests were on their way" if waiting else ""
+        return f"{waiting} requests were in flight" if waiting else ""
 
     async def _stop(self, member: Member) -> None:
         status = await asyncio.to_thread(member.child.terminate)
         assert member.ends_with in (None, status), f"{member.name} ended with {status}:\n{member.child.log_tail()}"
 
     async def _change_build(self, loads: Loads, member: Member) -> str:
-        """An upgrade goes so, one member after the other; some are taken back."""
+        """Restarts the member on the other build, as a rolling upgrade or a rollback does."""
         waiting = _in_flight(loads, member)
         await self._stop(member)
         is_other = member.build == self._other_build
         member.build = our_python() if is_other else self._other_build
         await self._restart(member)
-        return f"{waiting} requests were on their way, {'this' if is_other else 'the other'} build has its place"
+        return f"{waiting} requests were in flight, {'this' if is_other else 'the other'} build runs now"
 
     async def _pause(self, loads: Loads, member: Member) -> str:
         member.pause()
         began_s = loads[0].time.now_s
 
         def left_waiting() -> int:
-            """Answers that were under way when it stopped have come by then."""
+            """Counts the requests in flight, once the replies sent before the pause have had time to arrive."""
             return _in_flight(loads, member) if loads[0].time.now_s > began_s + ANSWERS_ARRIVE_S else 0
 
         try:
-            felt = await self._felt(left_waiting)
+            effect = await self._wait_for_effect(left_waiting)
         finally:
-            member.go_on()
-        return f"{felt} requests found it standing" if felt else ""
+            member.resume()
+        return f"{effect} requests waited during the pause" if effect else ""
 
     async def _kill_leader(self, loads: Loads, member: Member) -> str:
         leader = await upkeep.find_leader(self._cluster)
@@ -186,10 +186,10 @@ class Injections:
     async def _stall_disk(self, loads: Loads, member: Member) -> str:
         member.disk.stall()
         try:
-            felt = await self._felt(lambda: int(member.is_waiting_for_disk()))
+            effect = await self._wait_for_effect(lambda: int(member.is_waiting_for_disk()))
         finally:
             member.disk.resume()
-        return "it waited for its disk" if felt else ""
+        return "it waited for its disk" if effect else ""
 
     async def _slow_disk(self, loads: Loads, member: Member) -> str:
         waits = 0
@@ -203,30 +203,30 @@ class Injections:
 
     async def _fill_disk(self, loads: Loads, member: Member) -> str:
         log = member.child.log_path
-        told = log.stat().st_size
+        log_offset = log.stat().st_size
         wrote_s = 0.0
 
-        def complains() -> int:
-            """Writes on meanwhile: a server has room in reserve."""
+        def has_reported() -> int:
+            """Returns 1 if the server exited or logged the full disk. Keeps writing to use up its preallocated space."""
             nonlocal wrote_s
             if loads[0].time.now_s > wrote_s + 1:
                 wrote_s = loads[0].time.now_s
                 for load in loads:
-                    load.write_much()
+                    load.write_large_values()
             with log.open("rb") as lines:
-                lines.seek(told)
-                return int(not member.child.is_running() or _NO_ROOM.search(lines.read()) is not None)
+                lines.seek(log_offset)
+                return int(not member.child.is_running() or _DISK_FULL.search(lines.read()) is not None)
 
         try:
             await asyncio.to_thread(member.disk.fill)
-            felt = await self._felt(complains)
+            effect = await self._wait_for_effect(has_reported)
         finally:
             member.disk.free()
         if not member.child.is_running():
-            member.child.kill()  # it has ended by itself: nothing is left but its place
+            member.child.kill()  # The process has exited. This only reaps it.
             member.child.spawn()
-            return "it ended for want of room"
-        return "it complained of it" if felt else ""
+            return "it exited for lack of space"
+        return "it logged the full disk" if effect else ""
 
     # --- its link ---
 
@@ -234,43 +234,43 @@ class Injections:
         names = [CLIENTS, *(name for name in self._cluster.names if name != member.name)]
         if len(names) == 1:
             return names
-        # From everybody, from the other members only, or from clients only.
+        # Partition it from all hosts, from the other members only, or from the clients only.
         return self._rng.choice((names, names[1:], names[:1]))
 
-    async def _hurt_link(self, pairs: list[tuple[str, str]], percent: int, what: str) -> str:
+    async def _drop_packets(self, pairs: list[tuple[str, str]], percent: int, what: str) -> str:
         for source, target in pairs:
             self._network.lose(source, target, percent)
         try:
-            await self._felt(self._network.lost_count)
+            await self._wait_for_effect(self._network.lost_count)
             lost = self._network.lost_count()
         finally:
             self._network.heal()
         return f"{lost} packets were lost {what}" if lost else ""
 
-    async def _cut(self, loads: Loads, member: Member) -> str:
+    async def _partition(self, loads: Loads, member: Member) -> str:
         others = self._others(member)
         pairs = [(member.name, other) for other in others] + [(other, member.name) for other in others]
-        return await self._hurt_link(pairs, WHOLE, f"between it and {', '.join(others)}")
+        return await self._drop_packets(pairs, TOTAL_LOSS, f"between it and {', '.join(others)}")
 
-    async def _cut_one_way(self, loads: Loads, member: Member) -> str:
+    async def _partition_one_way(self, loads: Loads, member: Member) -> str:
         others = self._others(member)
         if self._rng.random() < 0.5:
             pairs = [(member.name, other) for other in others]
-            return await self._hurt_link(pairs, WHOLE, f"from it to {', '.join(others)}")
-        return await self._hurt_link(
-            [(other, member.name) for other in others], WHOLE, f"to it from {', '.join(others)}"
+            return await self._drop_packets(pairs, TOTAL_LOSS, f"from it to {', '.join(others)}")
+        return await self._drop_packets(
+            [(other, member.name) for other in others], TOTAL_LOSS, f"to it from {', '.join(others)}"
         )
 
     async def _lose_packets(self, loads: Loads, member: Member) -> str:
         others = [CLIENTS, *(name for name in self._cluster.names if name != member.name)]
         pairs = [(member.name, other) for other in others] + [(other, member.name) for other in others]
-        return await self._hurt_link(pairs, self._rng.randint(*LOSS_PERCENT), "at random")
+        return await self._drop_packets(pairs, self._rng.randint(*LOSS_PERCENT), "at random")
 
     async def _delay(self, loads: Loads, member: Member) -> str:
         delay_ms = self._rng.randint(*DELAY_MS)
         self._network.delay(member.name, delay_ms, delay_ms // 2)
         try:
-            await self._felt(self._network.delayed_count)
+            await self._wait_for_effect(self._network.delayed_count)
             delayed = self._network.delayed_count()
         finally:
             self._network.end_delay()

@@ -1,6 +1,6 @@
-"""What must be true of the histories of a run, and porcupine's word on it.
+"""Checks the histories of a run.
 
-The checkers of the simulator judge by zxids; porcupine knows nothing of zxids, only of times and values.
+The simulator's checkers use zxids. Porcupine ignores zxids, and checks linearizability from times and values.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ SEARCH_S_MAX: Final = 120
 
 
 class NotLinearizable(AssertionError):
-    """No order of the operations explains what the clients were told."""
+    """No order of the operations explains the replies that the clients received."""
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One operation on one key, as the checker reads it. Times are microseconds; `returned` is None without answer."""
+    """One operation on one key, in the checker's format. Times are microseconds. `returned` is None if no reply came."""
 
     key: str
     client: int
@@ -41,7 +41,7 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What is found of one key."""
+    """Porcupine's result for one key."""
 
     key: str
     result: str
@@ -49,7 +49,7 @@ class Verdict:
 
 
 def judge_calls(calls: Iterable[Call], first_version: int = 0, picture: Path | None = None) -> list[Verdict]:
-    """Porcupine's verdict on each key. The values are empty at first."""
+    """Returns porcupine's verdict on each key. Every key starts with an empty value."""
     lines = "".join(json.dumps(asdict(call)) + "\n" for call in calls)
     checker = golang.build_module(golang.FAULTS_CHECKER)
     command = [str(checker), "-limit", f"{SEARCH_S_MAX}s", "-version", str(first_version)]
@@ -60,7 +60,10 @@ def judge_calls(calls: Iterable[Call], first_version: int = 0, picture: Path | N
 
 
 def require_linearizable(calls: Sequence[Call], first_version: int, folder: Path) -> int:
-    """Raises NotLinearizable with where the story lies; of how many operations the order was found in time."""
+    """Returns the number of operations that were proven linearizable within the time limit.
+
+    On a violation, writes the history and its visualization to `folder` and raises NotLinearizable.
+    """
     verdicts = judge_calls(calls, first_version, folder / "story.html")
     if wrong := [verdict for verdict in verdicts if verdict.result == "Illegal"]:
         history = folder / "history.jsonl"
@@ -70,7 +73,7 @@ def require_linearizable(calls: Sequence[Call], first_version: int, folder: Path
 
 
 def calls_of(history: History, registers: Sequence[str], reads: frozenset[Kind]) -> Iterator[Call]:
-    """The writes of the shared nodes, and the reads of those kinds that promise the latest value."""
+    """Yields the writes to `registers`, and the reads of those kinds that must return the latest value."""
     for operation in history.operations:
         if operation.kind in reads and operation.is_acknowledged and operation.path in registers:
             assert operation.result is None or isinstance(operation.result, bytes)
@@ -94,6 +97,6 @@ def _call(operation: Operation, key: str, value: bytes, is_write: bool) -> Call:
 
 
 def judge_history(history: History, registers: Sequence[str], reads: frozenset[Kind], folder: Path) -> int:
-    """Everything that clients' notes alone can tell; the number of operations that porcupine judged."""
+    """Runs every check that needs only the clients' history. Returns the number of operations that porcupine verified."""
     check_all(history)
     return require_linearizable(list(calls_of(history, registers, reads)), 0, folder)

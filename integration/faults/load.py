@@ -1,8 +1,8 @@
-"""A round of load from ZooKeeper clients: they come and go, and at the end everything that they saw is judged.
+"""A round of load from ZooKeeper clients, whose history is checked at the end.
 
-    a root of its own -> clients under faults -> all is whole again -> dead sessions end -> judged
+    create a root -> run clients under faults -> heal the cluster -> dead sessions expire -> check
 
-A round's nodes stay where they are, so later rounds run on a tree that has grown.
+A round's znodes are not deleted, so later rounds run on a larger tree.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Final
 from integration.conformance.client import wire
 from integration.conformance.client.frame_socket import Closed
 from integration.conformance.client.raw_client import RawClient
-from integration.faults.clients import TIMEOUT_MS, Address, Doors, RealClient, RealTime
+from integration.faults.clients import TIMEOUT_MS, Address, Connector, RealClient, RealTime
 from integration.faults.judge import judge_history
 from tests.simulation.harness.zookeeper.checkers import check_final
 from tests.simulation.harness.zookeeper.history import Broken, History, Kind
@@ -29,72 +29,76 @@ from tests.waiting import until
 READER_TIMEOUT_S = 60.0
 CLIENTS: Final = 5
 PENDING_MAX: Final = 8
-PACE_S: Final = (0.002, 0.04)
-MUCH: Final = 24
+REQUEST_GAP_S: Final = (0.002, 0.04)
+LARGE_WRITE_COUNT: Final = 24
 LARGE_BYTES: Final = 250_000
 OUTLIVED_S_MAX: Final = 120.0
-"""How long an ephemeral may be there after its session's timeout. Generous, since the machine may be busy: what it
-took is in the run's figures."""
+"""How long an ephemeral may outlive its session's timeout. The limit is generous because the machine may be busy. The
+run reports the measured time.
+"""
 
 
 class Load(ABC):
-    """What the faults and the run need of clients, whatever they speak. Servers are named by their addresses."""
+    """A group of clients of any protocol, as the injections and the run use it. A server is named by its IP address."""
 
     outlived_s = 0.0
-    """The longest time that something was there after its owner's time was over."""
+    """The longest time that an ephemeral outlived its session's timeout."""
 
     def __init__(self, rng: Random) -> None:
         self.time: Final = RealTime(asyncio.get_running_loop(), rng)
 
     @abstractmethod
     async def begin(self) -> None:
-        """The scene is set and everybody works."""
+        """Creates the initial data and starts the clients."""
 
     @abstractmethod
     def in_flight(self, server: str) -> int:
-        """Requests on their way to a server."""
+        """Returns the number of requests in flight to `server`."""
 
     @abstractmethod
     def kill_client(self, server: str) -> str:
-        """One that waits for this server dies, and another comes; what was seen."""
+        """Kills and replaces a client that waits for `server`. Returns a description, or "" if no client waits."""
 
     @abstractmethod
-    def write_much(self) -> None:
-        """More than servers have in reserve on their disks."""
+    def write_large_values(self) -> None:
+        """Writes large values, to use up the servers' preallocated disk space."""
 
     def write_gap_s(self, since_s: float) -> float:
-        """The longest time since then without a write that was answered, whoever asked."""
+        """Returns the longest time after `since_s` in which no client had a write acknowledged."""
         return 0.0
 
     @abstractmethod
     async def wait_progress(self) -> None:
-        """Until everybody has been answered a request that was sent from now on."""
+        """Waits until every client has a reply to a request sent after this call."""
 
     @abstractmethod
     async def settle(self) -> None:
-        """No more requests; what is on its way is answered, and what has lost its owner goes. Looks at what is left."""
+        """Stops sending, waits for pending replies and for dead sessions to expire, and checks the final state."""
 
     @abstractmethod
     def judge(self, folder: Path) -> int:
-        """Raises what is wrong with the histories; of how many operations porcupine found the order."""
+        """Raises if the history is invalid. Returns the number of operations that porcupine verified."""
 
     @abstractmethod
     def operation_count(self) -> int:
-        """So far."""
+        """Returns the number of operations so far."""
 
     @abstractmethod
     def stop(self) -> None:
-        """All clients end."""
+        """Stops all clients."""
 
 
 class ZooKeeperLoad(Load):
-    """Clients that share nodes below `root`. `latest_reads`: those that show every write answered before them.
-    `shares_zxids`: as `History` has it."""
+    """ZooKeeper clients that share znodes below `root`.
+
+    `latest_reads` are the kinds of read that must show every earlier acknowledged write. For `shares_zxids`, see
+    `History`.
+    """
 
     def __init__(
         self,
         group: asyncio.TaskGroup,
-        doors: Sequence[Address],
+        addresses: Sequence[Address],
         root: str,
         rng: Random,
         latest_reads: frozenset[Kind],
@@ -102,11 +106,11 @@ class ZooKeeperLoad(Load):
     ) -> None:
         self._latest_reads: Final = latest_reads
         super().__init__(rng)
-        self.doors: Final = Doors(group, doors, rng)
+        self.connector: Final = Connector(group, addresses, rng)
         self.history: Final = History(shares_zxids=shares_zxids)
         self.traffic: Final = Traffic(rng, root)
         self.clients: Final[list[RealClient]] = []
-        self._addresses: Final = doors
+        self._addresses: Final = addresses
         self._is_loading = False
         self._client_count = 0
         self._large_count = 0
@@ -119,14 +123,14 @@ class ZooKeeperLoad(Load):
         if self.traffic.root:
             first.create(self.traffic.root, b"")
         self.traffic.create_znodes(first)
-        await until(lambda: first.pending_count == 0, what="the scene is set", poll_s=0.02)
+        await until(lambda: first.pending_count == 0, what="the initial znodes exist", poll_s=0.02)
         while len(self.clients) < CLIENTS:
             self._add_client()
         self._is_loading = True
 
     def _add_client(self) -> RealClient:
         self._client_count += 1
-        client = RealClient(self.time, self.doors, self.history, f"client{self._client_count}")
+        client = RealClient(self.time, self.connector, self.history, f"client{self._client_count}")
         self.clients.append(client)
         self.time.after(0.0, lambda: self._act(client))
         return client
@@ -136,11 +140,11 @@ class ZooKeeperLoad(Load):
             return
         if self._is_loading and client.is_connected and not client.is_paused and client.pending_count < PENDING_MAX:
             self.traffic.one_request(client)
-        self.time.after(self.time.rng.uniform(*PACE_S), lambda: self._act(client))
+        self.time.after(self.time.rng.uniform(*REQUEST_GAP_S), lambda: self._act(client))
 
     @property
     def alive(self) -> list[RealClient]:
-        """Those whose process lives."""
+        """The clients that have not been killed."""
         return [client for client in self.clients if not client.is_dead]
 
     def in_flight(self, server: str) -> int:
@@ -151,16 +155,16 @@ class ZooKeeperLoad(Load):
         if not waiting:
             return ""
         client = waiting[0]
-        seen = f"{client.name} had {client.pending_count} requests on their way"
+        seen = f"{client.name} had {client.pending_count} requests in flight"
         self.time.rng.choice((client.stop, client.leave))()
         self._add_client()
         return seen
 
-    def write_much(self) -> None:
+    def write_large_values(self) -> None:
         client = next((client for client in self.alive if client.is_connected), None)
         if client is None or client.pending_count > PENDING_MAX:
             return
-        for _ in range(MUCH):
+        for _ in range(LARGE_WRITE_COUNT):
             self._large_count += 1
             client.create(f"{self.traffic.root}/large{self._large_count}", bytes(LARGE_BYTES))
 
@@ -199,13 +203,13 @@ class ZooKeeperLoad(Load):
             tree = await asyncio.to_thread(self._read_tree)
             await self.wait_progress()
             if sessions != self._sessions():
-                continue  # one has ended meanwhile, so the tree may be that of before or after
+                continue  # A session ended during the read, so the tree may be from before or after that.
             left = {path: owner for path, (_, _, owner) in tree.items() if owner and owner not in sessions}
             if not left:
                 break
             self.outlived_s = max(self.time.now_s - began_s - TIMEOUT_MS / 1000, 0.0)
             if self.outlived_s > OUTLIVED_S_MAX:
-                raise Broken(f"{left} are there {self.outlived_s:.0f} s after their sessions were over")
+                raise Broken(f"{left} still exist {self.outlived_s:.0f} s after their sessions timed out")
             await asyncio.sleep(0.2)
         check_final(self.history, tree, sessions)
 
@@ -221,7 +225,7 @@ class ZooKeeperLoad(Load):
     def stop(self) -> None:
         for client in self.alive:
             client.stop()
-        self.doors.close()
+        self.connector.close()
 
     def _connect_reader(self) -> RawClient:
         """Opens a session on the first server. On a busy machine that server may be in an election."""
@@ -240,7 +244,7 @@ class ZooKeeperLoad(Load):
                 return reader
 
     def _read_tree(self) -> dict[str, tuple[bytes, int, int]]:
-        """Every node below the root: data, mzxid and the session that owns it."""
+        """Returns the data, mzxid and ephemeral owner of the root and of every znode below it."""
         reader = self._connect_reader()
         try:
             reader.ok(wire.SYNC, wire.buffer(self.traffic.root.encode() or b"/"))

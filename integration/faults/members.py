@@ -1,6 +1,6 @@
-"""One class a kind of server: how it is started on its host and disk, and how it tells that it serves.
+"""One class for each kind of server, with its start command and its health check.
 
-A member keeps its command and its data over all its lives. Its log lies beside its disk, not on it.
+A member keeps its command and its data across restarts. Its text log is stored outside its disk.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ LOG_LEVEL: Final = os.environ.get("ZKBRIDGE_TEST_LOG_LEVEL", "info")
 
 
 class Member(ABC):
-    """One server. `peers` has the addresses of the members by name, this one's too if it is one, or of its store."""
+    """One server. `peers` maps the names of the store's members to their IP addresses, and may include this server."""
 
     has_zookeeper: ClassVar[bool] = False
     has_etcd: ClassVar[bool] = False
     ends_with: ClassVar[int | None] = None
-    """The exit status after a SIGTERM, if it is one of ours."""
+    """The expected exit status after SIGTERM. It is None for servers that are not ours."""
     survives_power_loss: ClassVar[bool] = True
     keeps_data: ClassVar[bool] = True
     shares_zxids: ClassVar[bool] = False
@@ -50,66 +50,66 @@ class Member(ABC):
         self.peers: Final = peers
         self.folder: Final = disk.path.parent
         command = host.command(self.command())
-        disk.sync()  # what was just installed there is no write of the server's
+        disk.sync()  # The files that `command` has just written must survive a power loss.
         self.child: Final = ChildProcess(command, self.folder / f"{host.name}.log")
 
     @property
     def name(self) -> str:
-        """That of its host."""
+        """The name of the member's host."""
         return self.host.name
 
     @property
     def build(self) -> list[str]:
-        """The words that start the interpreter of one of ours."""
+        """The command that starts the Python interpreter. Only our servers have one."""
         command = self.child.command
         return command[len(self.host.command([])) : command.index("-m")]
 
     @build.setter
     def build(self, words: Sequence[str]) -> None:
-        """From the next start on."""
+        """Sets the interpreter for the next start."""
         command = self.child.command
         command[len(self.host.command([])) : command.index("-m")] = words
 
     @abstractmethod
     def command(self) -> list[str]:
-        """As a user starts it; called once."""
+        """Returns the command that starts the server. It is called once."""
 
     @abstractmethod
     def is_serving(self) -> bool:
-        """Whether it takes writes, by itself or through its leader."""
+        """Returns whether the server accepts writes, itself or through its leader."""
 
     def pause(self) -> None:
-        """The whole process stands still."""
+        """Suspends the process with SIGSTOP."""
         os.kill(self.child.pid, signal.SIGSTOP)
 
-    def go_on(self) -> None:
-        """It doesn't know that it stood still."""
+    def resume(self) -> None:
+        """Resumes the process with SIGCONT."""
         os.kill(self.child.pid, signal.SIGCONT)
 
-    def is_standing(self) -> bool:
-        """After `pause`: whether none of its threads does anything any more but what the kernel does for it."""
+    def is_paused(self) -> bool:
+        """Returns whether every thread is stopped or in uninterruptible sleep."""
         return self._states() <= {"T", "D"}
 
     def is_waiting_for_disk(self) -> bool:
-        """Whether one of its threads can't go on before a write or a sync is done."""
+        """Returns whether a thread is blocked in a write or a sync."""
         return "D" in self._states()
 
     def _states(self) -> set[str]:
-        """Those of its threads, as in /proc."""
+        """Returns the states of the threads, as /proc shows them."""
         return {
             Path(f"/proc/{self.child.pid}/task/{thread.id}/stat").read_text().rpartition(")")[2].split()[0]
             for thread in psutil.Process(self.child.pid).threads()
         }
 
-    def says_it_leads(self) -> bool:
-        """In ZooKeeper's words."""
+    def reports_leadership(self) -> bool:
+        """Returns whether `srvr` reports the server as the leader."""
         return "Mode: leader" in ask_four_letters(ZOOKEEPER_PORT, "srvr", ANSWER_TIMEOUT_S, self.host.ip)
 
     def _answers_four_letters(self) -> bool:
         return "Mode:" in ask_four_letters(ZOOKEEPER_PORT, "srvr", ANSWER_TIMEOUT_S, self.host.ip)
 
     def _is_healthy(self) -> bool:
-        """By etcd's own page, which reads through the leader."""
+        """Returns the result of etcd's `/health`, which reads through the leader."""
         try:
             with urllib.request.urlopen(f"http://{self.host.ip}:{ETCD_PORT}/health", timeout=ANSWER_TIMEOUT_S) as page:
                 return bool(json.load(page)["health"] == "true")
@@ -118,10 +118,10 @@ class Member(ABC):
 
 
 class ZooKeeper(Member):
-    """ZooKeeper itself, alone or one of several."""
+    """A real ZooKeeper server, standalone or in an ensemble."""
 
     has_zookeeper = True
-    # It syncs its log, but not its first snapshot, and refuses to start on the one without the other.
+    # ZooKeeper syncs its log but not its first snapshot, and refuses to start with a log and no snapshot.
     survives_power_loss = False
 
     def command(self) -> list[str]:
@@ -143,12 +143,12 @@ class ZooKeeper(Member):
 
 
 class Etcd(Member):
-    """etcd itself, alone or one of several."""
+    """A real etcd member."""
 
     has_etcd = True
 
     def program(self) -> list[str]:
-        """The first words."""
+        """Returns the command without its flags."""
         return [str(golang.install(golang.ETCD))]
 
     def command(self) -> list[str]:
@@ -164,7 +164,7 @@ class Etcd(Member):
 
 
 class Core(Etcd):
-    """etcdcore, started as etcd is."""
+    """An etcdcore member, started with etcd's flags."""
 
     ends_with = -signal.SIGTERM
 
@@ -173,13 +173,13 @@ class Core(Etcd):
 
 
 class Bridge(Member):
-    """zkbridge alone, with its own core beside it."""
+    """A zkbridge server in standalone mode."""
 
     has_zookeeper = True
     ends_with = 0
 
     def serve_command(self) -> list[str]:
-        """What every bridge is told."""
+        """Writes the configuration file and returns the part of the command that all modes share."""
         settings = self.folder / f"{self.host.name}.cfg"
         settings.write_text(f"tickTime={TICK_MS}\n4lw.commands.whitelist=*\nmaxClientCnxns=0\n")
         command = [*our_python(), "-m", "zkbridge", "serve", "--config", str(settings), "--log-level", LOG_LEVEL]
@@ -190,7 +190,7 @@ class Bridge(Member):
         return [*self.serve_command(), "--data-dir", data, "--wal-segment-bytes", str(4 << 20)]
 
     def is_serving(self) -> bool:
-        """On a full disk it still serves reads, and `srvr` answers. A new session is a write."""
+        """Also opens a session, which is a write, because `srvr` still answers on a full disk."""
         return self._answers_four_letters() and self._grants_session()
 
     def _grants_session(self) -> bool:
@@ -204,7 +204,7 @@ class Bridge(Member):
 
 
 class Ensemble(Bridge):
-    """One of several zkbridges, which are an ensemble and an etcd cluster at once."""
+    """A zkbridge server in ensemble mode. It also serves the etcd API."""
 
     has_etcd = True
 
@@ -214,8 +214,8 @@ class Ensemble(Bridge):
         return [*super().command(), *flags, "--server-id", str(list(self.peers).index(self.host.name) + 1)]
 
 
-class RemoteBridge(Bridge):
-    """zkbridge without a store of its own. Unrelated writes of one moment share a zxid."""
+class ExternalBridge(Bridge):
+    """A zkbridge server on an external etcd. Unrelated concurrent writes may share a zxid."""
 
     keeps_data = False
     shares_zxids = True
@@ -225,8 +225,8 @@ class RemoteBridge(Bridge):
         return [*self.serve_command(), "--etcd-endpoints", endpoints]
 
 
-class UnmergedBridge(RemoteBridge):
-    """The same, but each write has a zxid of its own."""
+class UnmergedBridge(ExternalBridge):
+    """A zkbridge server on an external etcd that gives each write its own zxid."""
 
     shares_zxids = False
 

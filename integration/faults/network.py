@@ -1,11 +1,11 @@
-"""Hosts in network namespaces, joined by a bridge: links that can be cut, lose packets and be slow.
+"""Hosts in network namespaces, joined by a network bridge. Links can be partitioned, lose packets or be delayed.
 
     clients --- bridge in the namespace "hub" --- one host per server
 
 Invariants:
-1. No namespace has a route to anything but the others, so no packet can leave them.
-2. A name carries the process id of its owner: whoever starts next removes what dead owners have left.
-3. A cut or a loss is a rule where packets arrive, so each direction of a link has its own, and the rule counts.
+1. A namespace has routes only to the others, so no packet can leave them.
+2. A namespace's name contains its owner's process id, so the next run can remove those of dead owners.
+3. Packets are dropped by a rule on the receiving host. Each direction of a link has its own rule and counter.
 """
 
 from __future__ import annotations
@@ -32,15 +32,15 @@ from integration.peers.requirements import refuse, require_program
 PREFIX: Final = "zkfaults"
 SUBNET: Final = "10.99.0"
 CLIENTS: Final = "clients"
-WHOLE: Final = 100
-"""Per cent of the packets: the link is cut."""
+TOTAL_LOSS: Final = 100
+"""The loss percentage of a partitioned link."""
 _NAMESPACES: Final = Path("/run/netns")
 _CLONE_NEWNET: Final = 0x40000000
 _libc: Final = ctypes.CDLL(None, use_errno=True)
 
 
 def run(*command: str, stdin: str = "") -> str:
-    """A command that must succeed; its output."""
+    """Runs a command that must succeed, and returns its output."""
     done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
     assert done.returncode == 0, f"{' '.join(command)}: {done.stderr.strip() or done.stdout.strip()}\n{stdin}"
     return done.stdout
@@ -55,9 +55,9 @@ class Host:
     ip: str
 
     def command(self, words: Sequence[str]) -> list[str]:
-        """The same command on this host. `nsenter` replaces itself by it, so the process id is the server's.
+        """Wraps a command to run on this host. `nsenter` execs the command, so the process id is the server's.
 
-        `ip netns exec` would give it a mount table of its own, and so keep a disk busy that is unmounted elsewhere.
+        `ip netns exec` would create a mount namespace too, which keeps a disk busy after it is unmounted elsewhere.
         """
         return [*_entering(self.namespace), *words]
 
@@ -68,7 +68,7 @@ def _entering(namespace: str) -> list[str]:
 
 @contextmanager
 def inside(namespace: str) -> Iterator[None]:
-    """This thread, and the threads and processes that it starts, are in the namespace meanwhile."""
+    """Moves this thread into the network namespace. The threads and processes that it starts inherit the namespace."""
     with open("/proc/thread-self/ns/net") as home, open(_NAMESPACES / namespace) as there:
         _enter(there.fileno())
         try:
@@ -83,7 +83,7 @@ def _enter(descriptor: int) -> None:
 
 
 def remove_left_over() -> None:
-    """Ends the servers and removes the namespaces of owners that are dead."""
+    """Kills the servers and removes the namespaces of dead runs."""
     for path in _NAMESPACES.glob(f"{PREFIX}-*"):
         if not psutil.pid_exists(int(path.name.split("-")[1])):
             _remove(path.name)
@@ -97,7 +97,7 @@ def _remove(namespace: str) -> None:
 
 
 class Network:
-    """Servers' hosts by name, and one more for the clients."""
+    """One host for each server, and one for the clients."""
 
     def __init__(self, names: Sequence[str]) -> None:
         self.hosts: Final = {
@@ -139,32 +139,32 @@ class Network:
             self._nft(host, "add table ip faults\nadd chain ip faults input { type filter hook input priority 0; }")
 
     def close(self) -> None:
-        """All of it, with whatever still runs there."""
+        """Removes all namespaces and kills the processes in them."""
         self.end_delay()
         for namespace in (*(host.namespace for host in self.hosts.values()), self._hub):
             if (_NAMESPACES / namespace).exists():
                 _remove(namespace)
 
     def entered(self) -> contextlib.AbstractContextManager[None]:
-        """This thread is on the clients' host meanwhile."""
+        """Returns a context in which this thread is on the clients' host."""
         return inside(self.hosts[CLIENTS].namespace)
 
-    # --- cuts and losses ---
+    # --- partitions and packet loss ---
 
-    def lose(self, source: str, target: str, percent: int = WHOLE) -> None:
-        """So many per cent of the packets from one host to another never arrive."""
+    def lose(self, source: str, target: str, percent: int = TOTAL_LOSS) -> None:
+        """Drops `percent` of the packets from `source` to `target`."""
         self._losses[source, target] = percent
         self._write_rules(target)
 
     def heal(self) -> None:
-        """No more losses; their counts are gone."""
+        """Removes all loss rules, and with them their counters."""
         targets = {target for _, target in self._losses}
         self._losses.clear()
         for target in targets:
             self._write_rules(target)
 
     def lost_count(self) -> int:
-        """Packets lost since `lose`."""
+        """Returns the number of packets dropped since `lose`."""
         count = 0
         for target in {target for _, target in self._losses}:
             for item in json.loads(self._listed(self.hosts[target]))["nftables"]:
@@ -176,7 +176,7 @@ class Network:
         lines = ["flush chain ip faults input"]
         for (source, to), percent in self._losses.items():
             if to == target:
-                chance = "" if percent == WHOLE else f"numgen random mod {WHOLE} < {percent} "
+                chance = "" if percent == TOTAL_LOSS else f"numgen random mod {TOTAL_LOSS} < {percent} "
                 lines.append(f"add rule ip faults input ip saddr {self.hosts[source].ip} {chance}counter drop")
         self._nft(self.hosts[target], "\n".join(lines))
 
@@ -189,7 +189,7 @@ class Network:
     # --- one slow link at a time ---
 
     def delay(self, name: str, delay_ms: int, jitter_ms: int) -> None:
-        """Everything from and to a host takes so much longer."""
+        """Delays all packets to and from a host."""
         assert self._slow is None, "a link is slow already"
         program = [sys.executable, "-I", delay_line.__file__, str(delay_ms), str(jitter_ms)]
         process = subprocess.Popen([*_entering(self._hub), *program], stdout=subprocess.PIPE)
@@ -201,12 +201,12 @@ class Network:
         run("ip", "-n", self._hub, "-batch", "-", stdin="\n".join(lines))
 
     def delayed_count(self) -> int:
-        """Frames that went through the slow link since `delay`."""
+        """Returns the number of frames that crossed the slow link since `delay`."""
         (link,) = json.loads(run("ip", "-n", self._hub, "-s", "-j", "link", "show", "dev", delay_line.TAPS[0]))
         return int(link["stats64"]["rx"]["packets"]) + int(link["stats64"]["tx"]["packets"])
 
     def end_delay(self) -> None:
-        """The link is as fast as the others again. What was under way is lost."""
+        """Removes the delay. The frames in flight are lost."""
         if self._slow is not None:
             name, process = self._slow
             self._slow = None

@@ -1,4 +1,4 @@
-"""Judges what clients saw of a lock and of a queue. An operation whose end nobody knows never raises an alarm."""
+"""Checks the histories of a lock and a queue. An operation with an unknown outcome never causes a failure."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ SEQUENCE_DIGITS: Final = 10
 
 
 def check_turns(name: str, holders: Iterable[str]) -> None:
-    """`holders` are the znodes that held a lock, one after the other. Raises Broken unless they had queued up so."""
+    """Raises Broken unless the znodes in `holders` held the lock in the order of their sequence numbers."""
     for earlier, later in pairwise(holders):
         if int(earlier[-SEQUENCE_DIGITS:]) >= int(later[-SEQUENCE_DIGITS:]):
-            raise Broken(f"{name}: {earlier} had its turn before {later}")
+            raise Broken(f"{name}: {earlier} held the lock before {later}")
 
 
 class QueueHistory:
-    """Notes when each put and take began and ended, from any thread. It makes the items, so that all differ."""
+    """Records when each put and take began and ended, from any thread. It generates the items, so that all are unique."""
 
     def __init__(self) -> None:
         self._clock: Final = count()
@@ -28,10 +28,10 @@ class QueueHistory:
         self._acknowledged: Final[dict[bytes, int]] = {}
         self._takes: Final[list[tuple[bytes, int, int]]] = []
         self.maybe_taken: Final[set[bytes]] = set()
-        """A consumer has asked to delete these items, and got no answer."""
+        """The items whose delete got no reply."""
 
     def put(self, put: Callable[[bytes], object]) -> None:
-        """If `put` raises, its item may enter the queue at any later time, or never."""
+        """Calls `put` with a new item. If it raises, the item may enter the queue at any later time, or never."""
         began = next(self._clock)
         item = b"%d" % began
         self._offered[item] = began
@@ -39,7 +39,7 @@ class QueueHistory:
         self._acknowledged[item] = next(self._clock)
 
     def take(self, get: Callable[[], bytes | None]) -> bool:
-        """Returns whether `get` gave an item."""
+        """Calls `get` and returns whether it returned an item."""
         began = next(self._clock)
         item = get()
         if item is not None:
@@ -50,7 +50,7 @@ class QueueHistory:
         return len(self._offered) + len(self._takes)
 
     def check(self, left: Iterable[bytes]) -> None:
-        """`left` is what the queue holds at the end, in its order. Raises Broken."""
+        """Raises Broken if an item was lost, duplicated or reordered. `left` is the queue's final content, in order."""
         takes = self._takes + [(item, next(self._clock), next(self._clock)) for item in left]
         given = Counter(item for item, _, _ in takes)
         if surplus := given - Counter(self._offered.keys()):

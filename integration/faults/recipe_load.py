@@ -1,9 +1,10 @@
-"""kazoo's recipes while servers fail: who holds a Lock or leads an Election is alone, and a Queue gives each item once.
+"""Load from kazoo's recipes: a Lock or an Election has one holder at a time, and a Queue returns each item once.
 
-Holders come in the order in which they have queued up, items in the order in which they were put, and none is lost.
+Holders follow the order in which they queued, items follow the order in which they were put, and no item is lost.
 
-A holder counts up one node, by a transaction that also checks its place in the lock. So a holder that has lost its
-session unawares changes nothing, and a counter that moved under a place that is still there means that there were two.
+A holder increments a counter znode in a transaction that also checks its lock znode. So a holder that has lost its
+session without noticing changes nothing. If the counter changes while the lock znode still exists, there were two
+holders.
 """
 
 from __future__ import annotations
@@ -36,11 +37,11 @@ START_S_MAX: Final = 120.0
 # kazoo ships no types: its clients and recipes are Any at this edge.
 Client = Any
 UNCERTAIN: Final = (KazooException, KazooTimeoutError)
-"""What a command ends with when nobody knows what became of it, beside the refusals."""
+"""The exceptions of a refused request and of a request with an unknown outcome."""
 
 
 class Consumer:
-    """Stands between a Queue and its client. The recipe drops an item whose delete got no answer: this notes which."""
+    """A proxy for a Queue's client that records the items whose delete got no reply. The recipe drops such items."""
 
     def __init__(self, client: Client, history: QueueHistory) -> None:
         self._client: Final = client
@@ -64,24 +65,24 @@ class Consumer:
 
 
 class RecipeLoad(Load):
-    """Three holders of a lock, two candidates, a producer and two consumers, each with a client and a thread."""
+    """Three lock contenders, two election candidates, a producer and two consumers. Each has a client and a thread."""
 
-    def __init__(self, doors: Sequence[Address], root: str, rng: Random) -> None:
+    def __init__(self, addresses: Sequence[Address], root: str, rng: Random) -> None:
         super().__init__(rng)
-        self._hosts: Final = ",".join(f"{host}:{port}" for host, port in doors)
+        self._hosts: Final = ",".join(f"{host}:{port}" for host, port in addresses)
         self._root: Final = f"{root}-recipes"
         self._threads: Final[list[threading.Thread]] = []
         self._stopping: Final = threading.Event()
         self._errors: Final[list[BaseException]] = []
         self.known: Final[Counter[str]] = Counter()
         self.unknown: Final[Counter[str]] = Counter()
-        self._turns: Final[dict[str, list[tuple[int, str]]]] = {"lock": [], "election": []}
+        self._holders: Final[dict[str, list[tuple[int, str]]]] = {"lock": [], "election": []}
         """The version of the counter that each holder has replaced, and the holder's znode."""
         self._queue: Final = QueueHistory()
         self._left: Final[list[bytes]] = []
 
     async def begin(self) -> None:
-        await asyncio.to_thread(self._set_scene)
+        await asyncio.to_thread(self._create_znodes)
         works: Sequence[Callable[[Client], None]] = (
             [self._lock] * 3 + [self._lead] * 2 + [self._produce] + [self._consume] * 2
         )
@@ -96,7 +97,7 @@ class RecipeLoad(Load):
         client.start(timeout=START_S_MAX)
         return client
 
-    def _set_scene(self) -> None:
+    def _create_znodes(self) -> None:
         client = self._open()
         for name in ("lock", "election"):
             client.create(f"{self._root}/{name}-count", b"0", makepath=True)
@@ -105,7 +106,7 @@ class RecipeLoad(Load):
         client.close()
 
     def _run(self, work: Callable[[Client], None]) -> None:
-        """A client that had an error ends, and with it the places that a recipe may have left in a queue of waiters."""
+        """Repeats `work`. After an error it starts a new session, which deletes any lock znodes left by the recipe."""
         while not self._stopping.is_set():
             try:
                 client = self._open()
@@ -151,11 +152,11 @@ class RecipeLoad(Load):
             raise
         if isinstance(done, BadVersionError):
             raise Broken(
-                f"two were alone at once: {counter} was {value!r} at {stat.version} and moved on under {lock.node}"
+                f"two holders at once: {counter} was {value!r} at {stat.version} and changed under {lock.node}"
             )
         if not isinstance(done, Exception):
             self.known[name] += 1
-            self._turns[name].append((stat.version, lock.node))
+            self._holders[name].append((stat.version, lock.node))
 
     def _produce(self, client: Client) -> None:
         """Puts several items at a time, since a queue of one has no order."""
@@ -168,7 +169,7 @@ class RecipeLoad(Load):
         if not self._queue.take(Queue(Consumer(client, self._queue), f"{self._root}/queue").get):
             self._stopping.wait(PAUSE_S)
 
-    # --- for the faults: nothing is done to these clients alone ---
+    # --- for the faults, none of which targets these clients ---
 
     def in_flight(self, server: str) -> int:
         return 0
@@ -176,7 +177,7 @@ class RecipeLoad(Load):
     def kill_client(self, server: str) -> str:
         return ""
 
-    def write_much(self) -> None:
+    def write_large_values(self) -> None:
         return
 
     async def wait_progress(self) -> None:
@@ -194,7 +195,7 @@ class RecipeLoad(Load):
         await asyncio.to_thread(self._read_end)
 
     def _read_end(self) -> None:
-        """Checks the counters, and notes what is left in the queue."""
+        """Checks the counters, and records the items left in the queue."""
         client = self._open()
         try:
             for name in ("lock", "election"):
@@ -202,7 +203,7 @@ class RecipeLoad(Load):
                 count = int(client.get(f"{self._root}/{name}-count")[0])
                 known, unknown = self.known[name], self.unknown[name]
                 if not known <= count <= known + unknown:
-                    raise Broken(f"{name}: counted to {count}, of {known} done and {unknown} with an unknown end")
+                    raise Broken(f"{name}: counted to {count}, of {known} done and {unknown} with an unknown outcome")
             for entry in sorted(client.get_children(f"{self._root}/queue")):
                 with suppress(NoNodeError):  # A delete that got no answer may take effect as late as this.
                     self._left.append(client.get(f"{self._root}/queue/{entry}")[0])
@@ -211,8 +212,8 @@ class RecipeLoad(Load):
             client.close()
 
     def judge(self, folder: Path) -> int:
-        for name, turns in self._turns.items():
-            check_turns(name, [holder for _, holder in sorted(turns)])
+        for name, holders in self._holders.items():
+            check_turns(name, [holder for _, holder in sorted(holders)])
         self._queue.check(self._left)
         return 0
 

@@ -1,9 +1,10 @@
-"""Servers under faults until somebody stops it, or for so many injections: `python -m integration.faults.run --help`.
+"""Runs servers under faults, until interrupted or for a number of injections: `python -m integration.faults.run
+--help`.
 
-    torture: each system in turn: started, a number of rounds, stopped; one line a round with the running count.
-             After each, some seeds of the simulator, which looks where no process can be stopped.
+Each system in turn is started, runs several rounds and is stopped. Each round prints the running totals. An unlimited
+run also simulates some seeds after each system, because the simulator reaches interleavings that real processes cannot.
 
-The last line that it prints is a JSON object with the count. The exit status is 0 only if nothing was found.
+The last line of output is a JSON object with the totals. The exit status is 0 only if no violation was found.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from integration.faults.cluster import Cluster
 from integration.faults.etcd_load import EtcdLoad
 from integration.faults.injections import Injections
 from integration.faults.load import Load, ZooKeeperLoad
-from integration.faults.members import Bridge, Core, Ensemble, Etcd, Member, RemoteBridge, UnmergedBridge, ZooKeeper
+from integration.faults.members import Bridge, Core, Ensemble, Etcd, ExternalBridge, Member, UnmergedBridge, ZooKeeper
 from integration.faults.recipe_load import RecipeLoad
 from integration.peers.build import earlier_python
 from tests.simulation.harness.zookeeper.history import Kind
@@ -45,18 +46,18 @@ from tests.simulation.system.run import KINDS, simulate
 
 ROUND_INJECTIONS: Final = 12
 CANNOT_RUN: Final = 3
-"""The exit status where something is missing on the machine."""
+"""The exit status if the machine lacks a prerequisite."""
 STOPPED: Final = 130
 """The exit status of a system's process that was interrupted."""
-LIFE_ROUNDS: Final = 10
-"""So many rounds see one system from its first start to its end, when nobody says how many injections there are."""
-LIFE_SEEDS: Final = 40
-"""So many seeds are simulated, once as each kind, between two such lives."""
+ROUNDS_PER_SYSTEM: Final = 10
+"""The number of rounds for each start of a system, unless --injections is given."""
+SEEDS_PER_SYSTEM: Final = 40
+"""The number of seeds that each kind of simulation runs between two systems."""
 
 
 @dataclass(frozen=True, slots=True)
 class System:
-    """A kind of server, how many of them, and which reads show every write that was answered before them."""
+    """A kind of server, the number of servers, and the kinds of read that must show every earlier acknowledged write."""
 
     kind: type[Member]
     count: int
@@ -66,20 +67,20 @@ class System:
 
 SYSTEMS: Final = {
     "bridge": System(Bridge, 1, frozenset({Kind.GET, Kind.SYNC_GET})),
-    # A leader that is deposed and doesn't know it yet answers sync by itself, so no read of an ensemble is the latest.
+    # A deposed ZooKeeper leader that has not noticed yet answers sync itself, so any read may be stale.
     "zookeeper": System(ZooKeeper, 3),
     "etcd": System(Etcd, 3),
     "core": System(Core, 3),
     "ensemble": System(Ensemble, 3, frozenset({Kind.SYNC_GET})),
     "five": System(Ensemble, 5, frozenset({Kind.SYNC_GET})),
-    "bridges": System(RemoteBridge, 3, frozenset({Kind.SYNC_GET}), Etcd),
+    "bridges": System(ExternalBridge, 3, frozenset({Kind.SYNC_GET}), Etcd),
     "unmerged": System(UnmergedBridge, 3, frozenset({Kind.SYNC_GET}), Etcd),
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Faults:
-    """`only`: the one kind that is wanted. `other_build`: as `Injections` has it."""
+    """The choice of faults. `only` restricts the run to one kind. For `other_build`, see `Injections`."""
 
     only: str | None
     other_build: Sequence[str]
@@ -87,7 +88,7 @@ class Faults:
 
 @dataclass(slots=True)
 class Count:
-    """What a run came to."""
+    """The totals of a run."""
 
     injections: Counter[str] = field(default_factory=Counter)
     without_effect: Counter[str] = field(default_factory=Counter)
@@ -99,16 +100,16 @@ class Count:
     gaps_s: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
 
     def line(self) -> str:
-        """For people."""
+        """Returns the totals as a line of text."""
         kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self.injections.items()))
         return (
             f"{self.injections.total()} injections ({kinds}; {self.without_effect.total()} more without effect), "
-            f"{self.operations} operations, {self.judged} of them searched for an order, {self.rounds} rounds judged"
-            f"{f'; {self.simulated} simulated lives' if self.simulated else ''}"
+            f"{self.operations} operations, {self.judged} of them proven linearizable, {self.rounds} rounds judged"
+            f"{f'; {self.simulated} simulations' if self.simulated else ''}"
         )
 
     def report(self) -> dict[str, Any]:
-        """For programs."""
+        """Returns the totals for the JSON report."""
         return {
             "injections": self.injections.total(),
             "kinds": dict(self.injections),
@@ -127,21 +128,21 @@ class Count:
 def make_loads(
     system: System, cluster: Cluster, group: asyncio.TaskGroup, number: int, rng: random.Random
 ) -> list[Load]:
-    """Clients of every protocol that the members speak."""
+    """Returns loads for every protocol that the cluster serves."""
     loads: list[Load] = []
-    if doors := cluster.zookeeper_doors:
+    if addresses := cluster.zookeeper_addresses:
         shares_zxids = system.kind.shares_zxids
-        loads.append(ZooKeeperLoad(group, doors, f"/round{number}", rng, system.latest_reads, shares_zxids))
-        loads.append(RecipeLoad(doors, f"/round{number}", rng))
-    if doors := cluster.etcd_doors:
-        loads.append(EtcdLoad(group, doors, f"round{number}/", rng))
+        loads.append(ZooKeeperLoad(group, addresses, f"/round{number}", rng, system.latest_reads, shares_zxids))
+        loads.append(RecipeLoad(addresses, f"/round{number}", rng))
+    if addresses := cluster.etcd_addresses:
+        loads.append(EtcdLoad(group, addresses, f"round{number}/", rng))
     return loads
 
 
 async def run_round(
     system: System, cluster: Cluster, injections: Injections, wanted: int, count: Count, rng: random.Random
 ) -> None:
-    """Load under so many injections, then the judgement."""
+    """Runs the loads during `wanted` injections, and then checks their histories."""
     errors: list[BaseException] = []
 
     def note_error(_loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -176,10 +177,10 @@ async def run_round(
     count.outlived_s = max(count.outlived_s, *(load.outlived_s for load in loads))
 
 
-async def run_life(
+async def run_cluster(
     system: System, cluster: Cluster, rng: random.Random, wanted: int, count: Count, faults: Faults
 ) -> None:
-    """One system from its start to its end."""
+    """Starts the cluster and runs rounds until `wanted` injections have had an effect."""
     cluster.start()
     await cluster.wait_serving()
     other_build = faults.other_build if all(member.ends_with is not None for member in cluster.members) else ()
@@ -196,21 +197,21 @@ async def run_life(
 
 
 def run_system(name: str, seed: int, wanted: int, count: Count, faults: Faults) -> None:
-    """Raises what is found; then logs, notes and operations are kept, and the error says where."""
+    """Runs one system. On a violation it keeps logs, traces and histories, and raises an error that names their folder."""
     system = SYSTEMS[name]
     folder = Path(tempfile.mkdtemp(prefix=f"zkfaults-{name}-"))
     print(f"{name}, seed {seed}", flush=True)
     try:
         with Cluster(folder, system.kind, system.count, system.store) as cluster:
-            asyncio.run(run_life(system, cluster, random.Random(seed), wanted, count, faults))
+            asyncio.run(run_cluster(system, cluster, random.Random(seed), wanted, count, faults))
     except BaseException as error:
-        error.add_note(f"again: --system {name} --seed {seed}; what the servers and clients said is in {folder}")
+        error.add_note(f"to repeat: --system {name} --seed {seed}; the logs and histories are in {folder}")
         raise
     shutil.rmtree(folder)
 
 
 def _stop_with_parent() -> None:
-    """A parent that is killed can't pass that on, and the servers would run on for minutes."""
+    """Interrupts this process when its parent dies. Otherwise the servers would keep running for minutes."""
     parent = multiprocessing.parent_process()
     assert parent is not None
     parent.join()
@@ -218,10 +219,10 @@ def _stop_with_parent() -> None:
 
 
 def _run_child(name: str, seed: int, wanted: int, count: Count, faults: Faults, parent: Connection) -> None:
-    """Sends the count back however it ends."""
-    os.setpgid(0, 0)  # Ctrl-C comes through the parent alone: a second one would break off the cleaning up.
+    """Runs one system and sends the totals to the parent, however the run ends."""
+    os.setpgid(0, 0)  # Only the parent forwards Ctrl-C, because a second one would interrupt the cleanup.
     threading.Thread(target=_stop_with_parent, daemon=True).start()
-    logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it tells of each connection that a fault has ended
+    logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # kazoo logs every connection that a fault breaks.
     try:
         run_system(name, seed, wanted, count, faults)
     except KeyboardInterrupt:
@@ -235,7 +236,7 @@ def _run_child(name: str, seed: int, wanted: int, count: Count, faults: Faults, 
 
 
 def run_in_process(name: str, seed: int, wanted: int, count: Count, faults: Faults) -> tuple[int, Count]:
-    """`run_system` in a new process; its exit status and the count after it.
+    """Calls `run_system` in a new process. Returns its exit status and the updated totals.
 
     grpcio's threads stay in the network namespace in which they were started, and would not reach the next system.
     """
@@ -258,26 +259,25 @@ def run_in_process(name: str, seed: int, wanted: int, count: Count, faults: Faul
 
 
 def run_seeds(first: int, count: Count) -> None:
-    """Lives of simulated servers, on all processors. Raises RuntimeError when one fails; its story is told by then."""
-    if simulate(first, LIFE_SEEDS, os.cpu_count() or 1, list(KINDS)):
+    """Runs simulations on all processors. Raises RuntimeError if a seed fails, after its trace has been printed."""
+    if simulate(first, SEEDS_PER_SYSTEM, os.cpu_count() or 1, list(KINDS)):
         raise RuntimeError("a simulated seed fails")
-    count.simulated += LIFE_SEEDS * len(KINDS)
+    count.simulated += SEEDS_PER_SYSTEM * len(KINDS)
 
 
 def main() -> int:
-    """The exit status."""
-    parser = argparse.ArgumentParser(description="Servers under faults, judged by what their clients saw.")
+    parser = argparse.ArgumentParser(description="Injects faults into servers and checks the clients' histories.")
     parser.add_argument("--system", choices=SYSTEMS, action="append", help="may be given several times; default: all")
-    parser.add_argument("--injections", type=int, help="of each system; default: until stopped, all systems in turn")
-    parser.add_argument("--only", help="one kind of fault, as the running lines name it")
-    parser.add_argument("--earlier", type=Path, help="a checkout with another build of ours: members go over and back")
+    parser.add_argument("--injections", type=int, help="per system; default: cycle through the systems until stopped")
+    parser.add_argument("--only", help="inject only this kind of fault, named as in the output")
+    parser.add_argument("--earlier", type=Path, help="a checkout of another build; members switch to it and back")
     parser.add_argument("--seed", type=int, default=int(time.time()))
     options = parser.parse_args()
     signal.signal(signal.SIGINT, signal.default_int_handler)  # A shell starts its background jobs with it ignored.
     names = options.system or list(SYSTEMS)
     faults = Faults(options.only, earlier_python(options.earlier) if options.earlier else ())
     count = Count()
-    wanted = options.injections or LIFE_ROUNDS * ROUND_INJECTIONS
+    wanted = options.injections or ROUNDS_PER_SYSTEM * ROUND_INJECTIONS
     seeds = [options.seed] if options.injections else itertools.count(options.seed)
     try:
         for seed, name in ((seed, name) for seed in seeds for name in names):

@@ -1,4 +1,4 @@
-"""A disk that dies alone: what the server had not synced is gone, though the machine runs on."""
+"""Tests a disk that loses its unsynced data while the machine keeps running."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ FIRST_PAGES_BYTES = 1 << 13
 WAIT_FOR_WRITES = 7
 
 
-def test_a_store_whose_disk_lost_what_was_not_synced_goes_back_to_what_was(tmp_path: Path) -> None:
-    """Its first pages had been written meanwhile, as the kernel likes it, and name others that were not."""
+def test_a_store_whose_disk_lost_unsynced_pages_reverts_to_its_last_sync(tmp_path: Path) -> None:
+    """The kernel may write the first pages early. They then refer to pages that never reached the disk."""
     require_program("mkfs.ext4", "e2fsprogs")
     if os.geteuid() != 0:
         refuse("only root may mount a disk")

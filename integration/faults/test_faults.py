@@ -1,6 +1,6 @@
-"""The short form of the harness: what it finds in minutes must be nothing, on the real servers as on ours.
+"""Short runs of the fault harness, which must find no violation in our servers or in the real ones.
 
-Each run is a process of its own, since it goes into a network namespace and no other test may come along.
+Each run is a separate process, because it enters a network namespace that other tests must not share.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ END_S_MAX = 300
 
 
 def run(system: str, injections: int, *flags: str) -> dict[str, Any]:
-    """What the run came to; fails with all that it said if it found anything."""
+    """Runs the harness and returns its report. Fails with the harness's output if it found a violation."""
     command = [*COMMAND, "--system", system, "--injections", str(injections), *flags]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode == CANNOT_RUN:
@@ -47,19 +47,19 @@ def test_a_bridge_loses_nothing_whatever_happens_to_process_disk_and_network() -
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(("system", "injections"), [("ensemble", 52), ("five", 12), ("core", 16), ("bridges", 14)])
-def test_several_servers_are_one_system_whichever_of_them_fails(system: str, injections: int) -> None:
+def test_a_cluster_stays_consistent_whichever_server_fails(system: str, injections: int) -> None:
     assert run(system, scaled(injections, minimum=4))["judged"] > 0
 
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("system", ["zookeeper", "etcd"])
-def test_the_harness_and_its_judges_find_nothing_in_three_real_servers(system: str) -> None:
+def test_the_harness_finds_no_violation_in_real_zookeeper_and_etcd(system: str) -> None:
     assert run(system, 4)["judged"] > 0
 
 
 @pytest.mark.timeout(1800)
-def test_one_run_goes_on_from_system_to_system_with_one_count() -> None:
-    """As `make torture` does. Each system has networks of its own, and etcd's clients have to reach them all."""
+def test_a_run_over_several_systems_adds_up_their_injections() -> None:
+    """`make torture` runs this way. Each system has its own network, and the etcd clients must reach every one."""
     assert run("core", 1, "--system", "core", "--only", "pause")["injections"] == 2
 
 
@@ -70,13 +70,13 @@ def test_a_run_that_is_stopped_leaves_no_server_behind(number: signal.Signals) -
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as torture:
         assert torture.stdout is not None
         if not any("pause of" in line for line in torture.stdout):
-            _, said = torture.communicate()
-            assert torture.returncode == CANNOT_RUN, said
-            refuse(said.strip())
+            _, errors = torture.communicate()
+            assert torture.returncode == CANNOT_RUN, errors
+            refuse(errors.strip())
         started = psutil.Process(torture.pid).children(recursive=True)
         assert any("serve" in process.cmdline() for process in started)
         torture.send_signal(number)
-        told, _ = torture.communicate(timeout=END_S_MAX)
+        output, _ = torture.communicate(timeout=END_S_MAX)
     wait_until(lambda: all(has_ended(process.pid) for process in started), END_S_MAX, "its processes have ended")
     if number == signal.SIGINT:
-        assert torture.returncode == 0 and "injections" in json.loads(told.splitlines()[-1])
+        assert torture.returncode == 0 and "injections" in json.loads(output.splitlines()[-1])

@@ -1,4 +1,4 @@
-"""The judges themselves: a correct history passes, and each planted error in it is found. No server runs here."""
+"""Tests that the checkers accept a correct history and detect each planted error. No server runs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def read(client: int, value: str, called: int, returned: int, version: int = -1)
     return Call("/r", client, False, value, called, returned, version=version)
 
 
-# Two clients write and one reads; nobody was told what became of "lost" and "late", and "late" was read afterwards.
+# The writes of "lost" and "late" got no reply, and "late" was read afterwards.
 CORRECT = [
     write(1, "a", 0, 10, version=1),
     write(2, "b", 5, 15, version=2),
@@ -42,14 +42,14 @@ PLANTED: dict[str, list[Call]] = {
     "a write applied twice": [*CORRECT, write(1, "e", 71, 80, version=6), read(2, "e", 81, 90, version=7)],
     "two writes with one version": [*CORRECT, write(1, "e", 71, 90, version=6), write(2, "f", 72, 89, version=6)],
     "a conditional write that came too late": [*CORRECT, write(1, "e", 71, 80, version=6, expected=4)],
-    "a version that nobody wrote": [*CORRECT, write(1, "e", 71, 80, version=7)],
-    "a value that nobody wrote": [*CORRECT, read(1, "x", 71, 80, version=6)],
+    "a version that no client wrote": [*CORRECT, write(1, "e", 71, 80, version=7)],
+    "a value that no client wrote": [*CORRECT, read(1, "x", 71, 80, version=6)],
     "a refusal without a reason": [write(1, "a", 0, 1, 1), replace(write(1, "b", 2, 3, expected=1), is_refused=True)],
 }
 
 
-def test_a_correct_history_has_an_order(tmp_path: Path) -> None:
-    assert require_linearizable(CORRECT, 0, tmp_path) == len(CORRECT) - 1, "only the write that nobody saw is left out"
+def test_a_correct_history_is_linearizable(tmp_path: Path) -> None:
+    assert require_linearizable(CORRECT, 0, tmp_path) == len(CORRECT) - 1, "only the unobserved write is left out"
 
 
 def test_a_register_without_versions_is_judged_by_its_values() -> None:
@@ -67,12 +67,12 @@ def test_a_planted_error_is_found(error: str, tmp_path: Path) -> None:
 
 
 def _recorded() -> History:
-    """Two clients on two shared nodes, a queue and a watch, as they would see it."""
+    """Returns a correct history of two clients with two shared znodes, a queue and a watch."""
     history = History()
 
-    def note(client: str, place: int, kind: Kind, path: str, zxid: int, at_s: float, **known: object) -> Operation:
+    def note(client: str, position: int, kind: Kind, path: str, zxid: int, at_s: float, **known: object) -> Operation:
         operation = Operation(len(history.operations), client, int(client[6:]), 1, kind, path, {}, at_s, at_s + 0.5)
-        operation.code, operation.zxid, operation.seen_zxid, operation.position = 0, zxid, zxid, place
+        operation.code, operation.zxid, operation.seen_zxid, operation.position = 0, zxid, zxid, position
         for name, value in known.items():
             setattr(operation, name, value)
         history.operations.append(operation)
@@ -121,10 +121,10 @@ def test_an_error_planted_in_sessions_is_found(error: str, plant: Callable[[Hist
         judge_history(history, ("/r0", "/r1"), READS, tmp_path)
 
 
-def test_where_writes_are_merged_unrelated_ones_share_a_zxid_and_no_others(tmp_path: Path) -> None:
+def test_with_merged_writes_only_unrelated_ones_may_share_a_zxid(tmp_path: Path) -> None:
     history = _recorded()
     for change in ({"zxid": 13, "seen_zxid": 13}, {"called_s": 4.0, "returned_s": 4.5}):
-        _set(2, **change)(history)  # a create in a queue, beside a multi that sets two nodes
+        _set(2, **change)(history)  # A create in the queue is concurrent with a multi that sets two other znodes.
     with pytest.raises(Broken, match="the same zxid"):
         judge_history(history, ("/r0", "/r1"), READS, tmp_path)
     history.shares_zxids = True

@@ -1,4 +1,4 @@
-"""The judge of the recipes finds each planted error, and none in what a lost connection explains. No server runs."""
+"""Tests that the recipe checks detect each planted error and accept the effects of a lost connection. No server runs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.simulation.harness.zookeeper.history import Broken
 
 
 def filled() -> tuple[QueueHistory, dict[str, bytes]]:
-    """The put of "?" got no answer, then "a", "b" and "c" were put. Nobody has put "x"."""
+    """Returns a history and its items. The put of "?" got no reply, "a", "b" and "c" followed, and "x" was never put."""
     history, put = QueueHistory(), Mock(side_effect=[ConnectionLoss, None, None, None])
     items = {"x": b"invented"}
     for name in "?abc":
@@ -77,5 +77,5 @@ def test_only_a_delete_without_an_answer_excuses_a_missing_item() -> None:
 def test_a_waiter_may_give_up_but_is_never_overtaken() -> None:
     holders = ["b__lock__0000000001", "a__lock__0000000004"]
     check_turns("lock", holders)
-    with pytest.raises(Broken, match="had its turn before"):
+    with pytest.raises(Broken, match="held the lock before"):
         check_turns("lock", [*holders, "c__lock__0000000003"])

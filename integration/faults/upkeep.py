@@ -1,6 +1,6 @@
-"""What operators do to a cluster in use, by etcd's calls: compact, defragment, move the lead, replace a member.
+"""An operator's maintenance tasks through the etcd API: compact, defragment, transfer leadership, replace a member.
 
-Each says what it has done, or nothing if it couldn't be done.
+Each task returns a description of what it did, or "" if it could not be done.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ from integration.faults.cluster import HEALTHY_S_MAX, POLL_S, Cluster
 from integration.faults.members import ETCD_PEER_PORT, ETCD_PORT, Member
 
 KEPT_REVISIONS: Final = 1000
-"""A watch that was cut off a moment ago still finds its place."""
+"""The history that a compaction keeps, so that a briefly disconnected watch can resume."""
 CALL_S_MAX: Final = 10.0
 Result = TypeVar("Result")
 
 
 def client_of(member: Member) -> Client:
-    """A client of this member alone."""
+    """Returns a client that connects only to this member."""
     return connect(f"{member.host.ip}:{ETCD_PORT}", timeout_s=CALL_S_MAX)
 
 
-async def until_taken(ask: Callable[[], Awaitable[Result]]) -> Result:
-    """Asks again while it is refused: the cluster may lack a leader, or not be sure of all its members yet."""
+async def retry_until_accepted(ask: Callable[[], Awaitable[Result]]) -> Result:
+    """Retries a call until it succeeds. The cluster may lack a leader, or consider itself unhealthy for a while."""
     async with asyncio.timeout(HEALTHY_S_MAX):
         while True:
             try:
@@ -36,59 +36,59 @@ async def until_taken(ask: Callable[[], Awaitable[Result]]) -> Result:
 
 
 async def find_leader(cluster: Cluster) -> Member | None:
-    """Who leads, if somebody does at the moment."""
+    """Returns the current leader, or None."""
     for member in cluster.members:
         if member.has_etcd:
             async with client_of(member) as client:
-                status = await until_taken(client.maintenance.status)
+                status = await retry_until_accepted(client.maintenance.status)
             if status.leader == status.header.member_id:
                 return member
-        elif await asyncio.to_thread(member.says_it_leads):
+        elif await asyncio.to_thread(member.reports_leadership):
             return member
     return None
 
 
 async def compact_and_defragment(member: Member) -> str:
-    """Gives up old history, and writes the member's store anew."""
+    """Compacts old history and defragments the member's store."""
     async with client_of(member) as client:
-        status = await until_taken(client.maintenance.status)
+        status = await retry_until_accepted(client.maintenance.status)
         revision = status.header.revision - KEPT_REVISIONS
         if revision <= 0:
             return ""
         try:
             await client.compact(revision, physical=True)
         except EtcdError:
-            return ""  # another member has been asked for more
-        await until_taken(client.maintenance.defragment)
-        return f"history up to revision {revision} is gone, {status.dbSize} bytes were written anew"
+            return ""  # The store is already compacted past this revision.
+        await retry_until_accepted(client.maintenance.defragment)
+        return f"history up to revision {revision} is compacted, {status.dbSize} bytes were defragmented"
 
 
 async def move_leader(cluster: Cluster, member: Member) -> str:
-    """The member takes the lead, if another has it."""
+    """Transfers leadership to `member`, unless it already leads."""
     async with client_of(member) as client:
-        status = await until_taken(client.maintenance.status)
+        status = await retry_until_accepted(client.maintenance.status)
     own, leader = status.header.member_id, status.leader
     for other in cluster.members:
         if not other.has_etcd or other is member:
             continue
         async with client_of(other) as client:
-            if (await until_taken(client.maintenance.status)).header.member_id == leader:
+            if (await retry_until_accepted(client.maintenance.status)).header.member_id == leader:
                 try:
                     await client.maintenance.move_leader(own)
                 except EtcdError:
-                    return ""  # the lead has moved by itself meanwhile
+                    return ""  # The leader has changed in the meantime.
                 return f"it leads instead of {other.name}"
     return ""
 
 
 async def replace(cluster: Cluster, member: Member) -> str:
-    """The member dies with its disk, is removed, and comes back empty under its old name."""
+    """Kills the member, erases its data, removes it from the cluster, and adds it again under its old name."""
     other = next(one for one in cluster.members if one.has_etcd and one is not member)
     member.child.kill()
     shutil.rmtree(member.disk.path / "data")
     url = f"http://{member.host.ip}:{ETCD_PEER_PORT}"
     async with client_of(other) as client:
-        members = (await until_taken(client.members.list)).members
+        members = (await retry_until_accepted(client.members.list)).members
         (old_id,) = [one.ID for one in members if url in one.peerURLs]
 
         async def remove() -> None:
@@ -99,9 +99,9 @@ async def replace(cluster: Cluster, member: Member) -> str:
             if not any(url in one.peerURLs for one in (await client.members.list()).members):
                 await client.members.add([url])
 
-        await until_taken(remove)
-        await until_taken(add)
+        await retry_until_accepted(remove)
+        await retry_until_accepted(add)
     if "existing" not in member.child.command:
         member.child.command += ["--initial-cluster-state", "existing"]
     member.child.spawn()
-    return f"{old_id:x} is gone with its disk, another one has its place"
+    return f"{old_id:x} was erased and replaced by a new member"

@@ -1,12 +1,12 @@
-// checker answers whether what clients noted of single keys is possible on one correct store.
+// Command checker decides whether the clients' operations on each key are linearizable.
 //
-// It reads one operation a line as JSON and writes one verdict a key. The search is porcupine's; the model is ours: a
-// value and a version that every write raises by one, as a znode has it and a key of etcd too. Where nobody was told a
-// version it is a plain register. No value may be written twice to one key.
+// It reads one JSON operation per line and writes one verdict per key. Porcupine does the search. The model is a value
+// and a version that every write increments, like a znode or an etcd key. Without versions it is a plain register. No
+// value may be written twice to one key.
 //
-// Writes without an answer make a search explode, since each may have taken effect at any later time or never. So what
-// is known of them is used: one whose value was read has the version that was read with it, and those that nobody saw
-// are all alike, so they are only counted: so many versions may be missing.
+// Unanswered writes make the search explode, because each may take effect at any later time or never. So an unanswered
+// write whose value was read gets the version that was read with it. The unobserved ones are interchangeable and are
+// only counted: that many versions may be missing.
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// unknown stands for a version that was not told, and as the expected one for "any".
+// unknown marks a version that the server did not report. As an expected version it means "any".
 const unknown = -1
 
 // operation is a line of the input. Times are microseconds of one clock.
@@ -29,13 +29,13 @@ type operation struct {
 	Key     string `json:"key"`
 	Client  int    `json:"client"`
 	IsWrite bool   `json:"is_write"`
-	// Value is what a write puts or a read was shown.
+	// Value is the value written or read.
 	Value string `json:"value"`
-	// Expected is the version that a write asks for.
+	// Expected is the version that a conditional write requires.
 	Expected int64 `json:"expected"`
-	// Version is that after the write, or the one that a read was shown.
+	// Version is the version after the write, or the version read.
 	Version int64 `json:"version"`
-	// IsRefused tells of a write that the version was another one.
+	// IsRefused marks a conditional write that failed on a version mismatch.
 	IsRefused bool  `json:"is_refused"`
 	Called    int64 `json:"called"`
 	// Returned is missing when no answer came: the write took effect at any later time, or never.
@@ -55,8 +55,8 @@ type verdict struct {
 	Operations int    `json:"operations"`
 }
 
-// step says whether the operation is possible in the state, and which state follows. So many unseen writes may have
-// come between, each once.
+// step returns whether the operation is legal in the state, and the next state. Over the whole history, at most
+// `unseen` unobserved writes may take effect.
 func step(before register, asked operation, unseen int64) (bool, register) {
 	if !asked.IsWrite {
 		return asked.Value == before.value && (asked.Version == unknown || asked.Version == before.version), before
@@ -87,8 +87,8 @@ func describe(input, _ any) string {
 	return fmt.Sprintf("write %s at %d: version %d, refused %t", asked.Value, asked.Expected, asked.Version, asked.IsRefused)
 }
 
-// prepare leaves out what tells nothing, and gives writes without an answer the version that a reader saw; how many
-// writes nobody saw.
+// prepare drops unanswered reads and unobserved writes, and gives each other unanswered write the version that a
+// reader saw. It also returns the number of unobserved writes.
 func prepare(operations []operation) ([]operation, int64) {
 	shown := map[string]int64{}
 	for _, done := range operations {
@@ -115,7 +115,7 @@ func prepare(operations []operation) ([]operation, int64) {
 	return known, unseen
 }
 
-// judge checks one key. A write without an answer may take effect after all others, so it ends with the last.
+// judge checks one key. An unanswered write may take effect after all others, so it returns last.
 func judge(key string, operations []operation, first register, limit time.Duration, picture string) verdict {
 	operations, unseen := prepare(operations)
 	var end int64
@@ -157,8 +157,8 @@ func fail(err error) {
 }
 
 func main() {
-	limit := flag.Duration("limit", time.Minute, "how long to search at one key before its verdict is Unknown")
-	picture := flag.String("picture", "", "an HTML file for the story of a key that is Illegal")
+	limit := flag.Duration("limit", time.Minute, "how long to search one key before its verdict is Unknown")
+	picture := flag.String("picture", "", "an HTML file for the visualization of a key that is Illegal")
 	version := flag.Int64("version", 0, "the version that every key has at first; its value is empty")
 	flag.Parse()
 	operations := map[string][]operation{}

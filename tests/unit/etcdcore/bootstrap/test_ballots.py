@@ -1,4 +1,4 @@
-"""Newcomers that propose at the same time choose the same founders."""
+"""Tests that members that propose at the same time agree on the initial members."""
 
 import asyncio
 from random import Random
@@ -9,20 +9,20 @@ from tests.unit.etcdcore.member.fakes import on_loop
 
 
 @on_loop
-async def test_one_table_is_chosen_though_messages_are_late_or_lost() -> None:
+async def test_one_set_of_initial_members_is_chosen_despite_late_and_lost_messages() -> None:
     for seed in range(200):
-        assert len(await chosen_tables(Random(seed))) == 1, f"seed {seed}"
+        assert len(await chosen_member_sets(Random(seed))) == 1, f"seed {seed}"
 
 
-async def chosen_tables(rng: Random) -> set[InitialMembers]:
+async def chosen_member_sets(rng: Random) -> set[InitialMembers]:
     voters = {name: Voter() for name in "abc"}
 
-    async def poll(ballot: Ballot, founders: InitialMembers) -> list[Vote]:
+    async def poll(ballot: Ballot, initial_members: InitialMembers) -> list[Vote]:
         votes = []
         for voter in rng.sample(list(voters.values()), rng.randint(1, 3)):
             for _ in range(rng.randrange(4)):
                 await asyncio.sleep(0)
-            votes.append(voter.vote(ballot, founders))
+            votes.append(voter.vote(ballot, initial_members))
         return [vote for vote in votes if rng.random() < 0.9]
 
     async def propose(name: str) -> InitialMembers:

@@ -1,11 +1,11 @@
-"""A roster is compared with the stored members."""
+"""Tests the comparison of the roster with the stored members."""
 
 from etcdcore.apply.members import ClusterMember
 from etcdcore.bootstrap.differences import roster_differences
 from etcdcore.config.initial_cluster import InitialMember, Roster
 
 
-def test_each_difference_is_told_but_not_a_guessed_address() -> None:
+def test_each_difference_is_reported_except_a_guessed_address() -> None:
     stored = [ClusterMember(number, name, [name.upper()], (), False) for number, name in enumerate("abcd")]
     listed = (
         InitialMember("a", ("guess",)),

@@ -1,4 +1,4 @@
-"""A member whose data directory can't be used asks nobody for a place: the others would remove its id for good."""
+"""Tests that a member with an unusable data directory does not ask to join: its peers would remove its id for good."""
 
 from contextlib import closing
 from pathlib import Path
@@ -11,7 +11,7 @@ from etcdcore.storage.errors import DataDirLocked, DataDirUnusable
 from tests.unit.etcdcore.member.fakes import on_loop
 
 
-async def _find_place(folder: Path) -> None:
+async def _bootstrap(folder: Path) -> None:
     config = ServerConfig(
         name="a",
         data_dir=str(folder),
@@ -24,16 +24,16 @@ async def _find_place(folder: Path) -> None:
 
 @pytest.mark.parametrize("left", ["db/data.mdb", "snap/1-1.snap", "format"])
 @on_loop
-async def test_a_damaged_directory_is_not_taken_for_an_erased_one(left: str, tmp_path: Path) -> None:
+async def test_a_damaged_directory_is_not_mistaken_for_an_erased_one(left: str, tmp_path: Path) -> None:
     DataDir.open(tmp_path).close()
     path = tmp_path / "member" / left
     path.parent.mkdir(exist_ok=True)
     path.write_bytes(b"x")
     with pytest.raises(DataDirUnusable):
-        await _find_place(tmp_path)
+        await _bootstrap(tmp_path)
 
 
 @on_loop
 async def test_a_directory_in_use_is_refused(tmp_path: Path) -> None:
     with closing(DataDir.open(tmp_path)), pytest.raises(DataDirLocked):
-        await _find_place(tmp_path)
+        await _bootstrap(tmp_path)

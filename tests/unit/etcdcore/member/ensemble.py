@@ -1,4 +1,4 @@
-"""Several members on one loop, whose messages and snapshots go straight from one to the other, or nowhere."""
+"""Runs several members on one event loop and delivers or drops their messages and snapshots without sockets."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -22,8 +22,8 @@ PATIENT: Final[dict[str, float]] = {"election_ticks": 30}
 """Settings for tests in which a busy machine should cause no election."""
 
 
-class Witness(Recorder):
-    """Also who writes, and at which revisions the state was replaced."""
+class WriterRecorder(Recorder):
+    """A recorder that also tracks whether its member is the writer, and the revisions of installed snapshots."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -38,7 +38,7 @@ class Witness(Recorder):
 
 
 class Peers(PeersPort):
-    """One member's way to the others."""
+    """One member's transport, which hands every message to the ensemble."""
 
     def __init__(self, ensemble: "Ensemble", name: str) -> None:
         self._ensemble: Final = ensemble
@@ -56,39 +56,39 @@ class Peers(PeersPort):
 
 
 class Ensemble:
-    """Members by their names. `cut` holds those who cannot be reached and reach nobody."""
+    """The members by name. A member whose name is in `isolated` neither sends nor receives."""
 
     def __init__(self, path: Path, group: asyncio.TaskGroup, names: str, settings: dict[str, float]) -> None:
         self._path: Final = path
         self._group: Final = group
-        self._founders: Final = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in names)
+        self._initial_members: Final = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in names)
         self._settings: Final = settings
         self.members: Final[dict[str, Member]] = {}
-        self.witnesses: Final[dict[str, Witness]] = {}
+        self.witnesses: Final[dict[str, WriterRecorder]] = {}
         self.cut: Final[set[str]] = set()
         self.lost: list[int] = []
-        """A message of each of these kinds gets lost, the next one."""
+        """Message kinds. For each item, the next message of that kind is dropped."""
         self.connected_s: Final[dict[int, float]] = {}
-        """For how long there has been a way to a member; always, if it is not there."""
+        """How long each member has been connected. A member that is not listed has always been connected."""
         self.breaks_after: list[int] = []
-        """Each snapshot to come breaks off after so many bytes of its transfer, as long as there are numbers."""
+        """Each item makes one snapshot transfer break after that many pieces."""
         self.transfers: Final[list[int]] = []
-        """The offset at which each began."""
+        """The starting offset of each snapshot transfer."""
         self.refused = 0
-        """Snapshots that were not wanted, or had no room."""
+        """The number of snapshots that the receiver refused, for example for lack of space."""
 
     async def start(self, name: str, file_ops: FileOps | None = None, data_dir: Path | None = None) -> Member:
         config = quick_config(
             data_dir or self._path / name,
             name=name,
-            founders=self._founders,
+            founders=self._initial_members,
             tick_ms=20,
-            **self._settings,  # type: ignore[arg-type]
+            **self._settings,
         )
         member = Member.open(config, file_ops, connect=lambda _: Peers(self, name))
         self.members[name] = member
-        witness = self.witnesses[name] = Witness()
-        member.subscribe(witness)
+        listener = self.witnesses[name] = WriterRecorder()
+        member.subscribe(listener)
         self._group.create_task(member.serve(), name=name)
         return member
 
@@ -97,7 +97,7 @@ class Ensemble:
         del self.members[name]
 
     async def leader(self) -> Member:
-        """Once there is one that takes commands."""
+        """Waits for a leader that accepts commands, and returns it."""
         await until(lambda: self._find_leader() is not None)
         found = self._find_leader()
         assert found is not None
@@ -113,7 +113,7 @@ class Ensemble:
         return next((name for name, member in self.members.items() if member.member_id == member_id), "")
 
     def carry_data(self, sender: str, target_id: MemberId, data: bytes) -> bool:
-        """What the bridge beside one member says to another's."""
+        """Delivers a message from one member's bridge to another's. Returns False if the target is unreachable."""
         target = self._name_of(target_id)
         if not target or {sender, target} & self.cut:
             return False
@@ -166,7 +166,7 @@ class Ensemble:
 
 @asynccontextmanager
 async def ensemble(path: Path, settings: dict[str, float], names: str = "abc") -> AsyncIterator[Ensemble]:
-    """All members started; those that are left at the end are stopped."""
+    """Starts the named members. On exit, stops those that still run."""
     async with asyncio.TaskGroup() as group:
         made = Ensemble(path, group, names, settings)
         for name in names:

@@ -1,4 +1,4 @@
-"""A member under test: run for the time of a `with`, its answers as futures, what its listener hears as a list."""
+"""Fakes and helpers for tests that run a real member."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
@@ -20,7 +20,7 @@ TEST_S_MAX: Final = TIMEOUT_S + 30
 
 
 def on_loop(test: Callable[Arguments, Coroutine[object, object, None]]) -> Callable[Arguments, None]:
-    """Runs a test on a loop of its own."""
+    """Runs an async test on a new event loop, with a timeout."""
 
     @wraps(test)
     def run(*args: Arguments.args, **kwargs: Arguments.kwargs) -> None:
@@ -30,7 +30,7 @@ def on_loop(test: Callable[Arguments, Coroutine[object, object, None]]) -> Calla
 
 
 class Answer(Proposal):
-    """`outcome` is set once, to the result or to the error; a second answer fails the test."""
+    """A proposal whose `future` resolves to the result or the error. A second outcome fails the test."""
 
     def __init__(self) -> None:
         self.future: Final[asyncio.Future[Outcome | int]] = asyncio.get_running_loop().create_future()
@@ -49,11 +49,11 @@ class Answer(Proposal):
 
 
 class Recorder(RevisionListener):
-    """Everything that a listener is told, in order."""
+    """A listener that records every notification, in order."""
 
     def __init__(self) -> None:
         self.revisions: Final[list[int]] = []
-        self.told: Final[list[object]] = []
+        self.changes: Final[list[object]] = []
         self.write_states: Final[list[CoreError | None]] = []
         self.expired: Final[list[int]] = []
         self.keeps: Final[set[int]] = set()
@@ -63,7 +63,7 @@ class Recorder(RevisionListener):
     def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
         assert events
         self.revisions.append(revision)
-        self.told.append((revision, [event.kv.key for event in events], proposal))
+        self.changes.append((revision, [event.kv.key for event in events], proposal))
         if note:
             self.notes.append((revision, note))
 
@@ -85,7 +85,7 @@ class Recorder(RevisionListener):
 
 
 class IdleHost(Host):
-    """Counts what it is told, and calls nobody."""
+    """A host that only counts the changes of the write refusal."""
 
     def __init__(self) -> None:
         self.refusals = 0
@@ -119,16 +119,16 @@ class IdleHost(Host):
 
 
 def quick_config(data_dir: Path, **settings: float) -> MemberConfig:
-    """Small files and short times; a setting may be given otherwise."""
+    """Returns a configuration with small files and short intervals. `settings` override it."""
     chosen: dict[str, float] = {"tick_ms": 5, "commit_interval_ms": 5, "segment_bytes": 1 << 16, **settings}
-    return MemberConfig(data_dir, **chosen)  # type: ignore[arg-type]  # integers where integers are wanted
+    return MemberConfig(data_dir, **chosen)
 
 
 @asynccontextmanager
 async def running(
     config: MemberConfig, file_ops: FileOps | None = None, engine: Engine | None = None
 ) -> AsyncIterator[tuple[Member, Recorder]]:
-    """Opened, subscribed and writable; stopped at the end."""
+    """Runs a member with a recorder. Waits until it is writable, and stops it on exit."""
     member = Member.open(config, file_ops, engine)
     recorder = Recorder()
     member.subscribe(recorder)

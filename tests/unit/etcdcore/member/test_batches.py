@@ -10,7 +10,7 @@ from etcdcore.types import MemberId
 
 
 def _puts(sizes: list[int]) -> list[Command]:
-    """Every second one in a transaction."""
+    """Returns puts with values of these sizes. Every second one is wrapped in a transaction."""
     puts = [Put(b"%d" % number, bytes(size)) for number, size in enumerate(sizes)]
     return [Txn((), (put,), ()) if number % 2 else put for number, put in enumerate(puts)]
 

@@ -1,4 +1,4 @@
-"""Members ask their leader what only it knows, and have it change the cluster."""
+"""Tests the calls that a member forwards to its leader: lease requests and membership changes."""
 
 import asyncio
 from pathlib import Path
@@ -35,7 +35,7 @@ async def test_leases_are_renewed_and_looked_up_through_a_follower(tmp_path: Pat
         left_s, granted_s = await _ask(follower, LEASE_TIMES, 7)
         assert granted_s == 100 and 0 < left_s <= 100
         assert await _ask(follower, LEASE_TIMES, 8) == [-1, 0]
-        # What got lost is asked again, of whoever leads then.
+        # A lost call is retried with the current leader.
         three.cut.add(name)
         reply = LeaderReply()
         follower.leader_calls.ask(RENEW, pack_numbers([7]), reply)
@@ -45,7 +45,7 @@ async def test_leases_are_renewed_and_looked_up_through_a_follower(tmp_path: Pat
 
 
 @on_loop
-async def test_the_cluster_is_changed_through_a_follower_which_knows_of_it_then(tmp_path: Path) -> None:
+async def test_a_membership_change_through_a_follower_is_visible_there_when_it_returns(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         _, follower = await _a_follower(three)
         leader = await three.leader()
@@ -53,18 +53,18 @@ async def test_the_cluster_is_changed_through_a_follower_which_knows_of_it_then(
             await member.admin.publish()
         added = await follower.admin.add_member(["http://d:1"], True, 5)
         assert added in follower.admin.members()
-        await until(lambda: added in leader.admin.members())  # its own turn may come later
+        await until(lambda: added in leader.admin.members())  # The leader may apply the change later.
         with pytest.raises(TooManyLearners):
             await follower.admin.add_member(["http://e:1"], True, 5)
-        with pytest.raises(MemberNotFound):  # the leader's own word
+        with pytest.raises(MemberNotFound):  # This error comes from the leader.
             await follower.admin.promote_member(5)
         await follower.admin.remove_member(added.member_id)
         assert added not in follower.admin.members()
 
 
 @on_loop
-async def test_a_change_whose_question_or_answer_is_lost_is_made_once_and_answered(tmp_path: Path) -> None:
-    """As when the connection is renewed that carries them. etcd answers from the member's own log, too."""
+async def test_a_change_whose_request_or_response_is_lost_is_applied_once_and_answered(tmp_path: Path) -> None:
+    """A reconnect loses such messages. As in etcd, the member answers from its own log."""
     async with ensemble(tmp_path, {}) as three:
         _, follower = await _a_follower(three)
         for member in three.members.values():
@@ -82,7 +82,7 @@ async def test_a_change_whose_question_or_answer_is_lost_is_made_once_and_answer
 
 @pytest.mark.parametrize("asks_leader", [False, True])
 @on_loop
-async def test_a_change_outlives_the_leader_that_was_asked_for_it(asks_leader: bool, tmp_path: Path) -> None:
+async def test_a_membership_change_survives_the_loss_of_the_leader(asks_leader: bool, tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         _, follower = await _a_follower(three)
         leader = await three.leader()
@@ -102,7 +102,7 @@ async def test_a_change_outlives_the_leader_that_was_asked_for_it(asks_leader: b
 
 
 @on_loop
-async def test_a_member_that_never_applies_its_own_removal_answers_when_a_peer_tells_of_it(tmp_path: Path) -> None:
+async def test_a_member_that_never_applies_its_own_removal_answers_when_a_peer_reports_it(tmp_path: Path) -> None:
     async with ensemble(tmp_path, PATIENT) as three:
         name, follower = await _a_follower(three)
         leader = await three.leader()
@@ -111,7 +111,7 @@ async def test_a_member_that_never_applies_its_own_removal_answers_when_a_peer_t
         await until(lambda: len({member.applied_index for member in three.members.values()}) == 1)
         async with asyncio.TaskGroup() as group:
             removing = group.create_task(follower.admin.remove_member(follower.member_id))
-            await asyncio.sleep(0)  # The question is on its way now.
+            await asyncio.sleep(0)  # The request is now in flight.
             three.cut.add(name)
             await until(lambda: len(leader.admin.members()) == 2)
             follower.changes.note_removal()
@@ -121,7 +121,7 @@ async def test_a_member_that_never_applies_its_own_removal_answers_when_a_peer_t
 
 
 @on_loop
-async def test_members_that_have_just_met_are_no_quorum_to_build_on(tmp_path: Path) -> None:
+async def test_recently_connected_members_do_not_count_towards_the_quorum_of_a_change(tmp_path: Path) -> None:
     """Source: etcd util.go, isConnectedToQuorumAfterAddingNewMemberSince, and server.go, mayRemoveMember."""
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
@@ -129,21 +129,21 @@ async def test_members_that_have_just_met_are_no_quorum_to_build_on(tmp_path: Pa
             await member.admin.publish()
         one, other = (member.member_id for member in three.members.values() if member is not leader)
         three.connected_s.update({one: HEALTHY_S, other: HEALTHY_S - 0.1})
-        for is_learner in (True, False):  # two of four would be no quorum
+        for is_learner in (True, False):  # Two healthy members of four would be no quorum.
             with pytest.raises(UnhealthyCluster):
                 await leader.admin.add_member(["http://d:1"], is_learner, 5)
         three.connected_s[other] = HEALTHY_S
         added = await leader.admin.add_member(["http://d:1"], True, 5)
         await leader.admin.remove_member(added.member_id)
         three.connected_s[other] = HEALTHY_S - 0.1
-        with pytest.raises(UnhealthyCluster):  # the other one is too young to do without this one
+        with pytest.raises(UnhealthyCluster):  # The remaining follower has not been connected for long enough.
             await leader.admin.remove_member(one)
         three.connected_s[other] = -1
-        await leader.admin.remove_member(other)  # whoever is away is no part of the quorum that there is
+        await leader.admin.remove_member(other)  # Removing a disconnected member does not shrink the live quorum.
 
 
 @on_loop
-async def test_who_reaches_no_leader_is_told_so_in_the_end(tmp_path: Path) -> None:
+async def test_a_call_without_a_leader_times_out_or_fails_when_the_member_stops(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         name, follower = await _a_follower(three)
         three.cut.add(name)

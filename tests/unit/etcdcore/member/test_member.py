@@ -1,4 +1,4 @@
-"""The member's loop: order, exactly one answer, restarts, and what happens when the disk or an assertion fails."""
+"""Tests a running member: ordering, exactly one outcome per command, restarts, and failures of disk and listeners."""
 
 import asyncio
 import errno
@@ -39,10 +39,10 @@ from tests.waiting import until
 
 
 @on_loop
-async def test_a_put_is_told_to_the_listener_before_it_is_answered(tmp_path: Path) -> None:
+async def test_the_listener_is_notified_of_a_put_before_the_put_is_answered(tmp_path: Path) -> None:
     order: list[str] = []
 
-    class Told(Recorder):
+    class OrderedListener(Recorder):
         def revision_applied(
             self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes
         ) -> None:
@@ -51,15 +51,15 @@ async def test_a_put_is_told_to_the_listener_before_it_is_answered(tmp_path: Pat
         def batch_applied(self) -> None:
             order.append("batch")
 
-    class Noted(Answer):
+    class OrderedAnswer(Answer):
         def applied(self, result: object) -> None:
             order.append("answer")
             self.future.set_result(0)
 
     async with running(quick_config(tmp_path, tick_ms=10_000)) as (member, _):
-        member.subscribe(Told())
+        member.subscribe(OrderedListener())
         order.clear()
-        first, second = Noted(), Noted()
+        first, second = OrderedAnswer(), OrderedAnswer()
         member.submit(Put(b"a", b"1"), first)
         member.submit(Put(b"b", b"2"), second)
         await second.future
@@ -78,7 +78,7 @@ async def test_commands_are_decided_in_the_order_of_their_submission(tmp_path: P
 
 
 @on_loop
-async def test_commands_of_turns_that_each_bring_more_share_an_entry_and_one_alone_waits_for_nobody(
+async def test_commands_of_consecutive_iterations_share_an_entry_and_a_single_command_is_not_delayed(
     tmp_path: Path,
 ) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
@@ -99,7 +99,7 @@ async def test_commands_of_turns_that_each_bring_more_share_an_entry_and_one_alo
 
 @on_loop
 @pytest.mark.parametrize(("count", "goes_at_once"), [(1, False), (127, False), (128, True)])
-async def test_commands_that_came_during_a_sync_go_to_the_log_before_what_it_made_durable_is_applied_if_they_are_many(
+async def test_a_large_backlog_is_logged_before_the_synced_entries_are_applied(
     tmp_path: Path, count: int, goes_at_once: bool
 ) -> None:
     file_ops = FaultyFileOps()
@@ -134,11 +134,11 @@ async def test_each_revision_names_the_local_proposal_that_caused_it(tmp_path: P
         answer = submit(member, Put(b"a", b"1"))
         member.submit(Put(b"b", b"2"), None)
         await decide(member, Put(b"c", b"3"))
-        assert recorder.told[:2] == [(2, [b"a"], answer), (3, [b"b"], None)]
+        assert recorder.changes[:2] == [(2, [b"a"], answer), (3, [b"b"], None)]
 
 
 @on_loop
-async def test_what_changes_nothing_is_answered_without_a_revision(tmp_path: Path) -> None:
+async def test_a_command_that_changes_nothing_creates_no_revision(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, recorder):
         failed = await decide(member, Txn([Compare(1, 2, b"a", 0)], [Put(b"a", b"1")], []))
         assert isinstance(failed, TxnResult) and not failed.succeeded
@@ -148,7 +148,7 @@ async def test_what_changes_nothing_is_answered_without_a_revision(tmp_path: Pat
 
 
 @on_loop
-async def test_what_was_answered_is_there_after_a_stop_and_a_start(tmp_path: Path) -> None:
+async def test_acknowledged_writes_survive_a_restart(tmp_path: Path) -> None:
     config = quick_config(tmp_path)
     async with running(config) as (member, _):
         for number in range(50):
@@ -162,7 +162,7 @@ async def test_what_was_answered_is_there_after_a_stop_and_a_start(tmp_path: Pat
 
 
 @on_loop
-async def test_the_first_start_of_a_member_is_reported_as_such_and_the_second_is_not(tmp_path: Path) -> None:
+async def test_only_the_first_start_is_reported_as_new(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         assert member.recovery_report.is_new
         first_id = member.member_id
@@ -172,7 +172,7 @@ async def test_the_first_start_of_a_member_is_reported_as_such_and_the_second_is
 
 
 @on_loop
-async def test_a_stop_lets_what_is_in_flight_be_answered(tmp_path: Path) -> None:
+async def test_a_stop_waits_for_the_commands_in_flight(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         answers = [submit(member, Put(b"k", b"v")) for _ in range(500)]
     assert all(isinstance(answer.future.result(), PutResult) for answer in answers)
@@ -193,13 +193,13 @@ async def test_after_a_stop_everything_is_dropped_as_decided(tmp_path: Path) -> 
 
 
 @on_loop
-async def test_who_waits_to_write_goes_on_when_writable_and_hears_of_a_stop(tmp_path: Path) -> None:
+async def test_wait_writable_returns_when_writes_resume_and_raises_after_a_stop(tmp_path: Path) -> None:
     file_ops = FaultyFileOps()
     async with running(quick_config(tmp_path), file_ops) as (member, recorder):
         file_ops.is_write_full = True
         submit(member, Put(b"b", b"2"))
         await until(lambda: recorder.write_states[-1:] == [NoSpace()])
-        waiting = [asyncio.ensure_future(member.wait_writable()) for _ in range(2)]  # awaited below  # noqa: TID251  # awaited below
+        waiting = [asyncio.ensure_future(member.wait_writable()) for _ in range(2)]  # noqa: TID251  # awaited below
         await asyncio.sleep(0.02)
         assert not any(task.done() for task in waiting)
         file_ops.is_write_full = False
@@ -216,7 +216,7 @@ async def test_a_member_that_never_served_can_be_stopped_and_opened_again(tmp_pa
 
 
 @on_loop
-async def test_a_barrier_is_answered_with_the_revision_of_all_that_was_answered_before(tmp_path: Path) -> None:
+async def test_a_barrier_returns_the_revision_of_the_last_acknowledged_write(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         await decide(member, Put(b"a", b"1"))
         barrier = Answer()
@@ -225,7 +225,7 @@ async def test_a_barrier_is_answered_with_the_revision_of_all_that_was_answered_
 
 
 @on_loop
-async def test_a_member_is_current_but_for_the_time_in_which_what_is_committed_is_being_applied(tmp_path: Path) -> None:
+async def test_a_running_member_is_current_except_while_it_applies_committed_entries(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path, tick_ms=10_000, entry_commands_max=1)) as (member, _):
         seen: list[tuple[int, bool]] = []
 
@@ -245,7 +245,7 @@ async def test_a_member_is_current_but_for_the_time_in_which_what_is_committed_i
 
 
 @on_loop
-async def test_an_error_of_a_listener_stops_the_member_and_answers_everybody(tmp_path: Path) -> None:
+async def test_a_listener_error_stops_the_member_and_drops_every_pending_command(tmp_path: Path) -> None:
     class Broken(Recorder):
         def revision_applied(
             self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes
@@ -267,7 +267,7 @@ async def test_an_error_of_a_listener_stops_the_member_and_answers_everybody(tmp
 
 
 @on_loop
-async def test_a_failed_sync_stops_the_member_and_a_restart_has_what_was_answered(tmp_path: Path) -> None:
+async def test_a_failed_sync_stops_the_member_and_acknowledged_writes_survive(tmp_path: Path) -> None:
     file_ops = FaultyFileOps()
     member = Member.open(quick_config(tmp_path), file_ops)
     recorder = Recorder()
@@ -287,25 +287,25 @@ async def test_a_failed_sync_stops_the_member_and_a_restart_has_what_was_answere
 
 
 class _FailsOnce(OsFileOps):
-    """The first sync of a checkpoint's marker, held until `goes_on`, meets an error that the system tells only once."""
+    """Blocks the first sync of a checkpoint marker until `may_fail` is set, and then fails it. Later syncs succeed."""
 
     def __init__(self) -> None:
         super().__init__()
         self.marker_count = 0
-        self.goes_on = threading.Event()
+        self.may_fail = threading.Event()
 
     def sync(self, descriptor: int) -> None:
         if os.readlink(f"/proc/self/fd/{descriptor}").endswith("marker.tmp"):
             self.marker_count += 1
             if self.marker_count == 1:
-                assert self.goes_on.wait(WAIT_TIMEOUT_S)
+                assert self.may_fail.wait(WAIT_TIMEOUT_S)
                 raise OSError(errno.EIO, "Input/output error, injected")
         super().sync(descriptor)
 
 
 @on_loop
-async def test_a_checkpoint_that_fails_while_the_member_stops_is_not_tried_again(tmp_path: Path) -> None:
-    """The next sync would succeed though the pages are lost, and the log that still has them would be cut."""
+async def test_a_checkpoint_that_fails_while_the_member_stops_is_not_retried(tmp_path: Path) -> None:
+    """A retry would succeed although the pages are lost, and the log that still has their data would be truncated."""
     file_ops = _FailsOnce()
     member = Member.open(quick_config(tmp_path, checkpoint_interval_s=0.01), file_ops)
     with pytest.raises(ExceptionGroup) as raised:
@@ -316,7 +316,7 @@ async def test_a_checkpoint_that_fails_while_the_member_stops_is_not_tried_again
             await until(lambda: file_ops.marker_count == 1)
             stopping = group.create_task(member.stop())
             await until(lambda: member._lifecycle.state is LifecycleState.CLOSED)
-            file_ops.goes_on.set()
+            file_ops.may_fail.set()
             await stopping
     assert "injected" in str(raised.value.exceptions[0])
     assert file_ops.marker_count == 1
@@ -325,18 +325,18 @@ async def test_a_checkpoint_that_fails_while_the_member_stops_is_not_tried_again
 
 
 @on_loop
-async def test_a_store_that_fails_at_the_very_end_leaves_no_thread_of_the_log(tmp_path: Path) -> None:
+async def test_a_store_failure_during_the_stop_leaks_no_wal_thread(tmp_path: Path) -> None:
     others = set(threading.enumerate())
     with pytest.raises(ExceptionGroup) as raised:
         async with running(quick_config(tmp_path)) as (member, _):
             await decide(member, Put(b"a", b"1"))
-            (tmp_path / "member" / "db" / f"{SYNCED_FILE_NAME}.tmp").mkdir()  # where the store is to write
+            (tmp_path / "member" / "db" / f"{SYNCED_FILE_NAME}.tmp").mkdir()  # This blocks the store's last write.
     assert raised.group_contains(EngineError)
     assert "wal_writer" not in {thread.name for thread in set(threading.enumerate()) - others}
 
 
 @on_loop
-async def test_on_a_full_disk_writes_are_refused_reads_go_on_and_it_recovers(tmp_path: Path) -> None:
+async def test_a_full_disk_refuses_writes_serves_reads_and_recovers(tmp_path: Path) -> None:
     file_ops = FaultyFileOps()
     async with running(quick_config(tmp_path), file_ops) as (member, recorder):
         await decide(member, Put(b"a", b"1"))
@@ -374,7 +374,7 @@ async def test_a_slow_disk_changes_neither_order_nor_answers(tmp_path: Path) -> 
 
 
 @on_loop
-async def test_checkpoints_cut_the_log_in_memory_and_on_disk(tmp_path: Path) -> None:
+async def test_checkpoints_truncate_the_log_in_memory_and_on_disk(tmp_path: Path) -> None:
     config = quick_config(tmp_path, checkpoint_interval_s=0.01, kept_entries=4, segment_bytes=1 << 14)
     async with running(config) as (member, _):
         for _ in range(60):
@@ -382,7 +382,7 @@ async def test_checkpoints_cut_the_log_in_memory_and_on_disk(tmp_path: Path) -> 
         segments = list((tmp_path / "member" / "wal").glob("*.wal"))
         await until(lambda: member._log.first_index() > 30)
         await until(lambda: len(list((tmp_path / "member" / "wal").glob("*.wal"))) <= 2)
-        assert segments, "the log is where this test looks"
+        assert segments, "the test watches the right directory"
 
 
 @on_loop
@@ -395,7 +395,7 @@ async def test_the_first_checkpoint_does_not_depend_on_how_long_the_machine_has_
 
 
 @on_loop
-async def test_history_past_the_bound_is_compacted_and_the_present_is_kept(tmp_path: Path) -> None:
+async def test_history_past_the_bound_is_compacted_and_current_values_are_kept(tmp_path: Path) -> None:
     config = quick_config(tmp_path, compaction_revisions_max=100, compaction_retention_s=0)
     async with running(config) as (member, _):
         for number in range(300):
@@ -410,7 +410,7 @@ async def test_history_past_the_bound_is_compacted_and_the_present_is_kept(tmp_p
 
 
 @on_loop
-async def test_pages_read_a_revision_while_it_is_written_to(tmp_path: Path) -> None:
+async def test_paged_reads_see_one_revision_despite_concurrent_writes(tmp_path: Path) -> None:
     async with running(quick_config(tmp_path)) as (member, _):
         for number in range(10):
             await decide(member, Put(b"k%d" % number, b"old"))
@@ -435,15 +435,15 @@ async def test_a_read_at_a_compacted_revision_is_refused(tmp_path: Path) -> None
 
 
 @on_loop
-async def test_the_log_tells_who_leads_and_when_nobody_does(tmp_path: Path) -> None:
-    """In the words of etcd's raft, node.go."""
+async def test_every_member_logs_the_election_and_the_loss_of_a_leader(tmp_path: Path) -> None:
+    """The texts are those of etcd's raft, node.go."""
     with capture_logs() as lines:
 
-        def told(words: str) -> int:
+        def count_logged(words: str) -> int:
             return sum([words in str(line["event"]) for line in lines])
 
         async with ensemble(tmp_path, {}) as three:
             leader = await three.leader()
-            await until(lambda: told(f"elected leader {leader.member_id:x} at term") == 3)
+            await until(lambda: count_logged(f"elected leader {leader.member_id:x} at term") == 3)
             three.cut.update(three.members)
-            await until(lambda: told(f"lost leader {leader.member_id:x} at term") == 3)
+            await until(lambda: count_logged(f"lost leader {leader.member_id:x} at term") == 3)

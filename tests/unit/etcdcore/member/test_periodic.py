@@ -34,7 +34,7 @@ async def test_a_huge_batch_yields_to_the_loop_and_does_not_pause(tmp_path, monk
 
 
 @on_loop
-async def test_a_huge_batch_ends_while_a_reader_holds_the_compaction_back(tmp_path):
+async def test_a_huge_batch_ends_its_slice_while_a_reader_blocks_the_compaction(tmp_path):
     async with running(MemberConfig(tmp_path, compaction_step=1 << 62, compaction_pause_s=0.05)) as (member, _):
         for _ in range(3):
             await decide(member, Put(b"k", b"v"))

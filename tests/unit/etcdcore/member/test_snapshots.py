@@ -1,4 +1,4 @@
-"""Members that were away are brought up to date by a snapshot, whatever breaks meanwhile."""
+"""Tests that a lagging member catches up by snapshot, despite broken transfers, full disks and crashes."""
 
 import shutil
 from pathlib import Path
@@ -21,7 +21,7 @@ from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 from tests.waiting import until
 
 SETTINGS: dict[str, float] = {"kept_entries": 0, "checkpoint_interval_s": 0.02}
-"""The log is cut at once, so that whoever is away for a moment needs a snapshot."""
+"""The log is truncated at once, so a member that misses an entry needs a snapshot."""
 
 
 async def write(leader: Member, count: int, value: bytes = b"x" * 500) -> None:
@@ -30,95 +30,95 @@ async def write(leader: Member, count: int, value: bytes = b"x" * 500) -> None:
 
 
 async def leave_behind(three: Ensemble, value: bytes = b"x" * 500) -> str:
-    """One who is not the leader misses what the leader's log does not hold any more. Returns his name."""
+    """Isolates a follower and truncates the leader's log past it. Returns the follower's name."""
     leader = await three.leader()
-    away = next(name for name, member in three.members.items() if member is not leader)
+    lagging = next(name for name, member in three.members.items() if member is not leader)
     await decide(leader, Put(b"before", b""))
-    await until(lambda: contents(three.members[away]).get(b"before") == b"")
-    three.cut.add(away)
+    await until(lambda: contents(three.members[lagging]).get(b"before") == b"")
+    three.cut.add(lagging)
     await write(leader, 50, value)
     await until(lambda: leader.counts.checkpoint_revision == leader.revision())
-    return away
+    return lagging
 
 
-async def caught_up(three: Ensemble, away: str) -> None:
+async def caught_up(three: Ensemble, lagging: str) -> None:
     leader = await three.leader()
     await decide(leader, Put(b"after", b"1"))
-    await until(lambda: contents(three.members[away]) == contents(leader))
+    await until(lambda: contents(three.members[lagging]) == contents(leader))
 
 
 @on_loop
-async def test_a_member_that_was_away_gets_a_snapshot_and_goes_on_from_it(tmp_path: Path) -> None:
+async def test_a_lagging_member_installs_a_snapshot_and_continues_from_it(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
-        away = await leave_behind(three)
+        lagging = await leave_behind(three)
         three.cut.clear()
-        await caught_up(three, away)
+        await caught_up(three, lagging)
         assert three.transfers == [0]
-        assert three.witnesses[away].replaced, "the listeners have heard of it"
+        assert three.witnesses[lagging].replaced, "the listeners were notified"
         leader = await three.leader()
-        assert three.members[away].revision() == leader.revision()
-        await three.stop(away)
-        again = await three.start(away)
-        await caught_up(three, away)
+        assert three.members[lagging].revision() == leader.revision()
+        await three.stop(lagging)
+        again = await three.start(lagging)
+        await caught_up(three, lagging)
         assert again.recovery_report.applied_index > 50
 
 
 @on_loop
-async def test_a_broken_transfer_goes_on_where_it_was(tmp_path: Path) -> None:
+async def test_a_broken_transfer_resumes_at_its_offset(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
-        away = await leave_behind(three)
+        lagging = await leave_behind(three)
         three.breaks_after = [3]
         three.cut.clear()
-        await caught_up(three, away)
+        await caught_up(three, lagging)
         assert three.transfers == [0, 3 * PIECE_BYTES]
 
 
-class Quiet(WatchOutlet):
-    """Nobody is to be woken."""
+class SilentOutlet(WatchOutlet):
+    """An outlet that ignores its notifications."""
 
     def responses_ready(self) -> None:
         return
 
 
-def told(member: Member, stream: WatchStream) -> list[WatchResponse]:
-    """Everything that the stream's watchers hear until they are up to date."""
+def take_all_responses(member: Member, stream: WatchStream) -> list[WatchResponse]:
+    """Catches up all watchers and returns the stream's responses."""
     while member.watch_hub.unsynced_count:
         member.watch_hub.catch_up()
     return stream.take_responses()
 
 
 @on_loop
-async def test_watchers_hear_what_the_snapshot_skipped_from_its_history(tmp_path: Path) -> None:
+async def test_watchers_receive_the_events_that_a_snapshot_skipped(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
-        away = await leave_behind(three)
-        stream = three.members[away].watch_hub.open_stream(Quiet())
-        three.members[away].watch_hub.create(stream, b"0", b"9")
+        lagging = await leave_behind(three)
+        stream = three.members[lagging].watch_hub.open_stream(SilentOutlet())
+        three.members[lagging].watch_hub.create(stream, b"0", b"9")
         stream.take_responses()
         three.cut.clear()
-        await until(lambda: bool(three.witnesses[away].replaced))
-        responses = told(three.members[away], stream)
+        await until(lambda: bool(three.witnesses[lagging].replaced))
+        responses = take_all_responses(three.members[lagging], stream)
         keys = [event.kv.key for response in responses for event in response.events]
         assert keys == [b"%d" % number for number in range(50) if number != 9]
 
 
 @on_loop
-async def test_watchers_hear_that_what_the_snapshot_skipped_was_compacted(tmp_path: Path) -> None:
+async def test_watchers_are_cancelled_if_the_skipped_events_were_compacted(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
-        away = await leave_behind(three)
-        stream = three.members[away].watch_hub.open_stream(Quiet())
-        three.members[away].watch_hub.create(stream, b"0", b"9")
+        lagging = await leave_behind(three)
+        stream = three.members[lagging].watch_hub.open_stream(SilentOutlet())
+        three.members[lagging].watch_hub.create(stream, b"0", b"9")
         stream.take_responses()
         leader = await three.leader()
         compacted = leader.revision()
         await decide(leader, Compaction(compacted))
         three.cut.clear()
-        await until(lambda: bool(three.witnesses[away].replaced))
-        (response,) = told(three.members[away], stream)
+        await until(lambda: bool(three.witnesses[lagging].replaced))
+        (response,) = take_all_responses(three.members[lagging], stream)
         assert (response.canceled, response.compact_revision) == (True, compacted)
 
 
-class LittleRoom(OsFileOps):
-    """A disk on which there is room for the log only, until somebody makes more."""
+class FullDisk(OsFileOps):
+    """Reports no free space while `is_full` is set. Writes to the log still succeed."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -129,29 +129,29 @@ class LittleRoom(OsFileOps):
 
 
 @on_loop
-async def test_a_member_without_room_is_asked_again_later(tmp_path: Path) -> None:
+async def test_a_snapshot_refused_for_lack_of_space_is_sent_again_later(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
-        away = await leave_behind(three)
-        await three.stop(away)
-        disk = LittleRoom()
-        member = await three.start(away, disk)
+        lagging = await leave_behind(three)
+        await three.stop(lagging)
+        disk = FullDisk()
+        member = await three.start(lagging, disk)
         three.cut.clear()
         await until(lambda: three.refused > 0)
         await write(await three.leader(), 5, b"the others serve")
         assert b"4" in contents(await three.leader())
         assert contents(member) == {b"before": b""}
         disk.is_full = False
-        await caught_up(three, away)
+        await caught_up(three, lagging)
 
 
 @on_loop
-async def test_nothing_takes_the_place_of_a_snapshot_that_the_log_is_about_to_name(tmp_path: Path) -> None:
-    """A newer one, of another leader, would remove the files of the state that the log leads to after a crash."""
+async def test_a_newer_snapshot_is_refused_while_one_is_being_installed(tmp_path: Path) -> None:
+    """The newer snapshot would delete the files that the log refers to after a crash."""
     async with ensemble(tmp_path, SETTINGS) as three:
-        away = await leave_behind(three)
-        await three.stop(away)
+        lagging = await leave_behind(three)
+        await three.stop(lagging)
         disk = FaultyFileOps()
-        member = await three.start(away, disk)
+        member = await three.start(lagging, disk)
         three.cut.clear()
         await until(lambda: member.snapshots.is_complete)
         disk.gate.clear()
@@ -163,12 +163,12 @@ async def test_nothing_takes_the_place_of_a_snapshot_that_the_log_is_about_to_na
             assert member.snapshots.open_sink(newer) is None
         finally:
             disk.gate.set()
-        await caught_up(three, away)
+        await caught_up(three, lagging)
 
 
 @on_loop
-async def test_the_end_of_a_snapshot_that_comes_to_a_member_that_stops_is_refused(tmp_path: Path) -> None:
-    """The way to the peers ends after the member, which may have a checkpoint to write."""
+async def test_a_stopped_member_refuses_to_finish_a_snapshot(tmp_path: Path) -> None:
+    """The transport stops after the member, which may still have a checkpoint to write."""
     async with ensemble(tmp_path, SETTINGS) as three:
         leader = await three.leader()
         name, member = next((name, member) for name, member in three.members.items() if member is not leader)
@@ -184,7 +184,7 @@ async def test_the_end_of_a_snapshot_that_comes_to_a_member_that_stops_is_refuse
 
 
 class CopyingFileOps(OsFileOps):
-    """Before each change of names and each write of the log, a copy of the directory as a killed process leaves it."""
+    """Copies the data directory before each rename, unlink and log write. Each copy is what a kill would leave."""
 
     def __init__(self, data_dir: Path, copies: Path) -> None:
         super().__init__()
@@ -193,7 +193,7 @@ class CopyingFileOps(OsFileOps):
         self.copies: Final[list[tuple[str, Path]]] = []
         self.is_on = False
         self._lock: Final = Lock()
-        """Several threads change names."""
+        """Several threads rename files."""
 
     def _copy(self, step: str) -> None:
         if self.is_on:
@@ -203,12 +203,12 @@ class CopyingFileOps(OsFileOps):
 
     def rename(self, source: Path, target: Path) -> None:
         with self._lock:
-            self._copy(f"{source.name} becomes {target.name}")
+            self._copy(f"{source.name} renamed to {target.name}")
             super().rename(source, target)
 
     def unlink(self, path: Path) -> None:
         with self._lock:
-            self._copy(f"{path.name} goes")
+            self._copy(f"{path.name} deleted")
             super().unlink(path)
 
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
@@ -220,34 +220,34 @@ class CopyingFileOps(OsFileOps):
 @on_loop
 async def test_a_member_killed_at_any_step_of_an_installation_starts_and_catches_up(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
-        away = await leave_behind(three, b"small")
-        await three.stop(away)
-        disk = CopyingFileOps(tmp_path / away, tmp_path / "copies")
-        await three.start(away, disk)
+        lagging = await leave_behind(three, b"small")
+        await three.stop(lagging)
+        disk = CopyingFileOps(tmp_path / lagging, tmp_path / "copies")
+        await three.start(lagging, disk)
         disk.is_on = True
         three.cut.clear()
-        await until(lambda: bool(three.witnesses[away].replaced))
-        await until(lambda: disk.copies[-1][0] == "former.mdb goes")
+        await until(lambda: bool(three.witnesses[lagging].replaced))
+        await until(lambda: disk.copies[-1][0] == "former.mdb deleted")
         disk.is_on = False
-        await three.stop(away)
+        await three.stop(lagging)
         steps = [step for step, _ in disk.copies]
-        assert steps.index("data.mdb becomes data.mdb") < steps.index("data.mdb becomes former.mdb")
+        assert steps.index("data.mdb renamed to data.mdb") < steps.index("data.mdb renamed to former.mdb")
         resumed = 0
         for _, copy in disk.copies:
-            # Leaders of a new term know nothing of what this member had acknowledged after the copy was made.
+            # Restart the others: a new leader does not know what this member acknowledged after the copy was made.
             for name in list(three.members):
                 await three.stop(name)
                 await three.start(name)
-            member = await three.start(away, data_dir=copy)
+            member = await three.start(lagging, data_dir=copy)
             resumed += member.recovery_report.applied_index > 50
-            await caught_up(three, away)
-            await three.stop(away)
-        assert resumed > 3, "from where the log named the snapshot on, it was there at the start"
+            await caught_up(three, lagging)
+            await three.stop(lagging)
+        assert resumed > 3, "a start recovers a snapshot once it is logged"
 
 
 @on_loop
-async def test_a_copy_that_nobody_reads_makes_room_for_a_newcomer_s(tmp_path: Path) -> None:
-    """Members that join one after the other need a copy each: the older ones do not name them."""
+async def test_an_unused_state_copy_is_evicted_for_a_joining_member(tmp_path: Path) -> None:
+    """Members that join one after another each need a new copy, because older copies do not list them."""
     async with running(quick_config(tmp_path)) as (leader, _):
         *earlier, last = (
             Message(MSG_SNAPSHOT, MemberId(number), leader.member_id, leader.term) for number in range(COPIES_MAX + 1)
@@ -259,5 +259,5 @@ async def test_a_copy_that_nobody_reads_makes_room_for_a_newcomer_s(tmp_path: Pa
         assert leader.snapshots.open_source(last) is None
         await leader.snapshots._remove_unused()
         assert await slow.read(0, 1)
-        # The one who was refused has to pause, so another one asks.
+        # The refused member has to back off, so the test uses another one.
         assert leader.snapshots.open_source(earlier[0]) is not None

@@ -1,4 +1,4 @@
-"""One Machine with a durable log, and short ways to make it lead and to talk to it."""
+"""Builds one Raft `Machine` with a durable log, and has helpers that elect it and send it messages."""
 
 from random import Random
 
@@ -31,7 +31,7 @@ def machine(
     inflight_max: int = 8,
     max_message_bytes: int = 1000,
 ) -> Machine:
-    """Member 1, with these terms in its log."""
+    """Returns member 1, whose log has one entry for each of `terms`."""
     storage = MemoryStorage(ConfState(tuple(MemberId(i) for i in voters), tuple(MemberId(i) for i in learners)))
     storage.append([Entry(LogIndex(i + 1), Term(t), data=b"old") for i, t in enumerate(terms)])
     storage.set_hard_state(HardState(Term(term), MemberId(vote), LogIndex(commit)))
@@ -39,15 +39,15 @@ def machine(
     return Machine(config, storage, Random(1))
 
 
-def say(one: Machine, kind: int, sender: int, term: int | None = None, **fields: object) -> list[Message]:
-    """Steps one message, in the current term unless another is given; returns all that it causes."""
-    message = Message(kind, ME, MemberId(sender), Term(one.term if term is None else term), **fields)  # type: ignore[arg-type]  # fields are checked where they are read
+def deliver(one: Machine, kind: int, sender: int, term: int | None = None, **fields: object) -> list[Message]:
+    """Delivers one message, by default in the current term, and returns the messages that it causes."""
+    message = Message(kind, ME, MemberId(sender), Term(one.term if term is None else term), **fields)
     one.step(message)
     return take(one)
 
 
 def take(one: Machine) -> list[Message]:
-    """All messages that wait, before and after the disk."""
+    """Removes and returns all outgoing messages, including those that wait for the disk."""
     one.flush_appends()
     messages = one.before_persist + one.after_persist
     one.before_persist = []
@@ -57,7 +57,7 @@ def take(one: Machine) -> list[Message]:
 
 
 def write(one: Machine) -> None:
-    """Makes everything durable."""
+    """Persists all unstable entries."""
     entries = one.log.unstable.take_entries()
     assert isinstance(one.log.storage, MemoryStorage)
     one.log.storage.append(entries)
@@ -67,13 +67,13 @@ def write(one: Machine) -> None:
 
 
 def apply_all(one: Machine) -> None:
-    """Applies what is committed, but for membership changes."""
+    """Marks all committed entries as applied. Membership changes do not take effect."""
     for entry in one.log.take_committed():
         one.applied(entry.index)
 
 
 def elect(one: Machine) -> None:
-    """Makes it the leader by the votes of all voters; its first appends are dropped."""
+    """Makes the machine the leader and discards its first appends."""
     one.campaign()
     for role, kind, ahead in (
         (ROLE_PRE_CANDIDATE, MSG_PRE_VOTE_RESPONSE, 1),
@@ -81,15 +81,15 @@ def elect(one: Machine) -> None:
     ):
         for voter in one.tracker.config.all_voters():
             if one.role == role and voter != ME:
-                say(one, kind, voter, one.term + ahead)
+                deliver(one, kind, voter, one.term + ahead)
     take(one)
     write(one)
     take(one)
 
 
 def acknowledge(one: Machine, sender: int, index: int) -> list[Message]:
-    """A follower has everything up to the index."""
-    return say(one, MSG_APPEND_RESPONSE, sender, index=LogIndex(index))
+    """Delivers a follower's acknowledgement of the entries up to `index`."""
+    return deliver(one, MSG_APPEND_RESPONSE, sender, index=LogIndex(index))
 
 
 def kinds(messages: list[Message]) -> list[int]:

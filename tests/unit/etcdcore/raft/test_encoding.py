@@ -1,4 +1,4 @@
-"""The binary form of Raft's records and messages."""
+"""Tests the binary encoding of Raft's records and messages."""
 
 import pytest
 
@@ -84,25 +84,25 @@ def test_the_payload_is_never_encoded() -> None:
     assert decode_entry(encode_entry(ENTRY)).payload is None
 
 
-def test_no_bytes_are_the_empty_change() -> None:
+def test_empty_bytes_decode_to_the_change_that_leaves_a_joint_configuration() -> None:
     assert decode_conf_change(b"").is_leave_joint()
 
 
-def test_every_cut_of_a_message_is_refused() -> None:
+def test_every_truncation_of_a_message_is_refused() -> None:
     data = encode_message(full_message())
     for length in range(len(data)):
         with pytest.raises(DecodeError):
             decode_message(data[:length])
 
 
-def test_bytes_behind_a_record_are_refused() -> None:
+def test_trailing_bytes_are_refused() -> None:
     with pytest.raises(DecodeError):
         decode_message(encode_message(full_message()) + b"\x00")
     with pytest.raises(DecodeError):
         decode_entry(encode_entry(ENTRY) + b"\x00")
 
 
-def test_any_changed_byte_gives_a_message_or_the_one_typed_error() -> None:
+def test_a_changed_byte_raises_nothing_but_decode_error() -> None:
     data = encode_message(full_message())
     refused = 0
     for position in range(len(data)):

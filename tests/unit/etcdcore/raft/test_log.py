@@ -1,4 +1,4 @@
-"""The log as Raft sees it: storage, unstable end, commit and applied."""
+"""Tests the Raft log: storage, unstable entries, and the commit and applied indexes."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def entries(*positions: tuple[int, int]) -> list[Entry]:
 
 
 def log_of(*terms: int, commit: int = 0, applied: int = 0) -> RaftLog:
-    """A durable log with these terms from index 1 on."""
+    """Returns a durable log with one entry for each of `terms`, from index 1."""
     storage = MemoryStorage()
     storage.append(entries(*((position + 1, term) for position, term in enumerate(terms))))
     return RaftLog(storage, LogIndex(commit), LogIndex(applied))
@@ -27,7 +27,7 @@ def append(log: RaftLog, index: int, term: int, commit: int, *positions: tuple[i
 
 
 def write(log: RaftLog) -> None:
-    """The shell's part: what is new goes to the storage and to the disk."""
+    """Persists the unstable entries, as the driver would."""
     new = log.unstable.take_entries()
     assert isinstance(log.storage, MemoryStorage)
     log.storage.append(new)
@@ -41,27 +41,27 @@ def test_an_append_that_matches_extends_the_log_and_moves_the_commit() -> None:
     assert (log.last_index(), log.last_term(), log.committed) == (4, 2, 3)
 
 
-def test_an_append_behind_a_gap_or_another_term_is_refused() -> None:
+def test_an_append_after_a_gap_or_a_mismatched_term_is_refused() -> None:
     log = log_of(1, 1)
     assert append(log, 3, 1, 0) == NO_MATCH
     assert append(log, 2, 2, 0) == NO_MATCH
     assert log.last_index() == 2
 
 
-def test_a_late_shorter_append_does_not_cut_the_log() -> None:
+def test_a_late_shorter_append_does_not_truncate_the_log() -> None:
     log = log_of(1, 1, 1, 1)
     assert append(log, 1, 1, 0, (2, 1)) == 2
     assert log.last_index() == 4
 
 
-def test_a_conflict_cuts_the_log_from_there_on() -> None:
+def test_a_conflict_truncates_the_log_at_its_index() -> None:
     log = log_of(1, 1, 1, 1)
     assert append(log, 1, 1, 0, (2, 1), (3, 2)) == 3
     assert (log.last_index(), log.last_term()) == (3, 2)
     assert log.stable_index() == 2
 
 
-def test_the_commit_never_passes_what_the_append_has_proven() -> None:
+def test_the_commit_index_never_passes_the_last_matched_entry() -> None:
     log = log_of(1, 1, 1, 1)
     append(log, 2, 1, 4)
     assert log.committed == 2
@@ -107,7 +107,7 @@ def test_entries_are_read_across_the_storage_and_the_unstable_end() -> None:
 
 
 def test_the_hint_skips_whole_terms() -> None:
-    """Raft paper §5.3: terms 1 1 4 4 4 against a leader whose entry at 5 has term 3 may agree at 2."""
+    """Raft paper §5.3. A log with terms 1 1 4 4 4 can match a leader whose entry 5 has term 3 only up to index 2."""
     log = log_of(1, 1, 4, 4, 4)
     assert log.find_conflict_by_term(LogIndex(5), Term(3)) == (2, 1)
     assert log.find_conflict_by_term(LogIndex(9), Term(4)) == (5, 4)

@@ -1,4 +1,4 @@
-"""Configurations and the changes between them."""
+"""Tests Raft configurations and membership changes."""
 
 import pytest
 
@@ -48,7 +48,7 @@ def test_voters_and_learners_are_added_promoted_demoted_and_removed_one_at_a_tim
     assert after(config((1,), (2,)), change((REMOVE, 2))).learners == ()
 
 
-def test_a_change_of_nobody_or_of_an_address_changes_nothing() -> None:
+def test_an_address_update_or_a_change_of_no_member_keeps_the_configuration() -> None:
     for one in (change((ADD, 0)), change((CHANGE_UPDATE, 2)), change((REMOVE, 9))):
         assert after(config((1, 2)), one) == config((1, 2)).conf_state()
 
@@ -69,14 +69,14 @@ def test_a_joint_change_keeps_the_old_half_until_it_is_left() -> None:
     assert not left.auto_leave
 
 
-def test_the_transition_says_whether_the_leader_leaves_by_itself() -> None:
+def test_the_transition_decides_whether_a_joint_configuration_is_left_automatically() -> None:
     assert after(config((1,)), change((ADD, 2), transition=TRANSITION_JOINT_IMPLICIT)).auto_leave
     explicit = after(config((1,)), change((ADD, 2), transition=TRANSITION_JOINT_EXPLICIT))
     assert not explicit.auto_leave
     assert explicit.voters_outgoing == (1,)
 
 
-def test_only_leaving_is_possible_in_a_joint_configuration_and_only_there() -> None:
+def test_a_joint_configuration_allows_only_leaving_and_a_simple_one_cannot_be_left() -> None:
     joint = apply_change(config((1, 2)), change((ADD, 3), (ADD, 4)))
     for one in (change((ADD, 5)), change((ADD, 5), (ADD, 6))):
         with pytest.raises(ConfChangeRefused):
@@ -90,6 +90,6 @@ def test_a_learner_made_voter_again_within_a_joint_change_is_no_learner_later() 
     assert (state.voters, state.learners) == ((1, 2), ())
 
 
-def test_a_configuration_survives_its_conf_state() -> None:
+def test_a_configuration_round_trips_through_its_conf_state() -> None:
     state = apply_change(config((1, 2, 3)), change((REMOVE, 3), (LEARN, 2))).conf_state()
     assert configuration_from(state).conf_state() == state

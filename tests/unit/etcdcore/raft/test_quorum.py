@@ -1,4 +1,4 @@
-"""Majorities."""
+"""Tests commit indexes and votes under simple and joint majorities."""
 
 from etcdcore.raft.progress import Progress
 from etcdcore.raft.quorum import (
@@ -28,7 +28,7 @@ def votes(granted: tuple[int, ...], refused: tuple[int, ...] = ()) -> dict[Membe
     return {MemberId(i): True for i in granted} | {MemberId(i): False for i in refused}
 
 
-def test_a_majority_has_what_is_committed() -> None:
+def test_the_commit_index_is_the_highest_that_a_majority_has() -> None:
     assert committed(7) == 7
     assert committed(7, 3) == 3
     assert committed(7, 3, 5) == 5
@@ -36,7 +36,7 @@ def test_a_majority_has_what_is_committed() -> None:
     assert committed(1, 2, 3, 4, 5) == 3
 
 
-def test_no_voters_agree_to_everything() -> None:
+def test_an_empty_voter_set_agrees_to_everything() -> None:
     assert committed() == EVERYTHING
     assert majority_vote((), {}) == VOTE_WON
 
@@ -49,7 +49,7 @@ def test_a_vote_is_won_lost_or_pending() -> None:
     assert majority_vote(voters(1, 2, 3, 4), votes((1, 2), (3, 4))) == VOTE_LOST
 
 
-def test_votes_of_strangers_do_not_count() -> None:
+def test_votes_of_non_members_do_not_count() -> None:
     assert majority_vote(voters(1, 2, 3), votes((1, 8, 9))) == VOTE_PENDING
 
 

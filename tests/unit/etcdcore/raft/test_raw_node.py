@@ -1,4 +1,4 @@
-"""The facade: what a Ready holds, and when."""
+"""Tests what the `Ready` of a `RawNode` holds, and when."""
 
 from random import Random
 
@@ -13,7 +13,7 @@ ME = MemberId(1)
 
 
 class Shell:
-    """A single member and its loop, one Ready at a time."""
+    """Drives a single member, one Ready at a time."""
 
     def __init__(self, storage: MemoryStorage | None = None, applied: int = 0) -> None:
         self.storage = MemoryStorage(ConfState((ME,))) if storage is None else storage
@@ -32,7 +32,7 @@ class Shell:
             self.node.persisted(ready.entries[-1].index, ready.entries[-1].term)
 
     def run(self) -> list[object]:
-        """Works everything off; returns the payloads applied."""
+        """Processes every pending Ready and returns the applied payloads."""
         payloads: list[object] = []
         while self.node.has_ready():
             ready = self.take()
@@ -62,7 +62,7 @@ def test_a_single_member_elects_itself_and_reports_it() -> None:
     assert ready.committed_entries == []
 
 
-def test_a_command_goes_out_once_to_the_disk_and_once_to_be_applied() -> None:
+def test_a_command_is_handed_out_once_to_persist_and_once_to_apply() -> None:
     shell = Shell()
     shell.elect()
     command = object()
@@ -124,13 +124,13 @@ def test_a_proposal_on_a_follower_is_dropped_and_leaves_no_trace() -> None:
         raise AssertionError("a follower took a proposal")
 
 
-def test_a_message_for_somebody_else_is_ignored() -> None:
+def test_a_message_for_another_member_is_ignored() -> None:
     shell = Shell()
     shell.node.step(Message(MSG_HEARTBEAT, MemberId(7), MemberId(2), Term(9)))
     assert shell.node.term == 0
 
 
-def test_a_heartbeat_says_what_is_committed_beyond_the_own_log() -> None:
+def test_a_heartbeat_reports_a_commit_index_beyond_the_local_log() -> None:
     shell = Shell(MemoryStorage(ConfState((ME, MemberId(2)))))
     shell.node.step(Message(MSG_HEARTBEAT, ME, MemberId(2), Term(1), LogIndex(7)))
     assert (shell.node.commit_index, shell.node.known_commit_index) == (0, 7)

@@ -1,4 +1,4 @@
-"""Rounds of reads."""
+"""Tests how ReadIndex requests are grouped into heartbeat rounds."""
 
 from etcdcore.raft.read_index import WAITING_MAX, ReadRequest, ReadRounds
 from etcdcore.types import LogIndex, MemberId
@@ -34,7 +34,7 @@ def test_an_answer_of_an_earlier_round_does_not_count() -> None:
     assert rounds.acks == {ME: True, PEER: True}
 
 
-def test_a_round_of_a_former_term_does_not_count_either() -> None:
+def test_an_answer_from_an_earlier_term_does_not_count() -> None:
     rounds = ReadRounds()
     rounds.add(ReadRequest(ME, b"a"))
     rounds.start(LogIndex(5), ME)

@@ -1,4 +1,4 @@
-"""The log's tail in memory."""
+"""Tests the in-memory storage of the log's tail."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def test_a_new_log_is_empty_and_has_term_zero_before_its_first_entry() -> None:
     assert memory.snapshot() is None
 
 
-def test_append_replaces_conflicting_entries_and_all_behind_them() -> None:
+def test_append_replaces_a_conflicting_entry_and_all_later_ones() -> None:
     memory = storage()
     memory.append(entries((3, 3)))
     assert memory.last_index() == 3
@@ -66,7 +66,7 @@ def test_reading_past_the_end_is_refused() -> None:
         storage().entries(LogIndex(4), LogIndex(6), NO_LIMIT)
 
 
-def test_entries_stop_at_the_limit_but_one_always_comes() -> None:
+def test_a_read_stops_at_the_byte_limit_but_returns_at_least_one_entry() -> None:
     memory = storage()
     assert len(memory.entries(LogIndex(1), LogIndex(5), NO_LIMIT)) == 4
     assert len(memory.entries(LogIndex(1), LogIndex(5), 62)) == 2
@@ -74,7 +74,7 @@ def test_entries_stop_at_the_limit_but_one_always_comes() -> None:
     assert len(memory.entries(LogIndex(1), LogIndex(5), 0)) == 1
 
 
-def test_a_received_snapshot_starts_the_log_anew() -> None:
+def test_a_received_snapshot_resets_the_log() -> None:
     memory = storage()
     state = ConfState((MemberId(7),))
     memory.apply_snapshot(Snapshot(SnapshotMeta(LogIndex(9), Term(4), state)))
@@ -82,7 +82,7 @@ def test_a_received_snapshot_starts_the_log_anew() -> None:
     assert memory.initial_state()[1] == state
 
 
-def test_a_made_snapshot_is_what_is_sent() -> None:
+def test_a_created_snapshot_is_the_one_to_send() -> None:
     memory = storage()
     made = memory.create_snapshot(LogIndex(3), ConfState((MemberId(1),)), b"state")
     assert made.meta.term == 2
@@ -96,9 +96,11 @@ def test_the_initial_state_is_what_was_set() -> None:
     assert memory.initial_state() == (HardState(Term(3), MemberId(1), LogIndex(2)), ConfState((MemberId(2),)))
 
 
-@pytest.mark.parametrize(("entries_max", "bytes_max", "cut"), [(0, 999, 8), (3, 999, 5), (3, 250, 6), (99, 999, 2)])
-def test_what_is_kept_is_bound_in_entries_and_in_bytes(entries_max: int, bytes_max: int, cut: int) -> None:
+@pytest.mark.parametrize(
+    ("entries_max", "bytes_max", "expected"), [(0, 999, 8), (3, 999, 5), (3, 250, 6), (99, 999, 2)]
+)
+def test_the_kept_tail_is_bounded_in_entries_and_in_bytes(entries_max: int, bytes_max: int, expected: int) -> None:
     log = MemoryStorage()
     log.append([Entry(LogIndex(index), Term(1), data=bytes(100)) for index in range(1, 11)])
     log.compact(LogIndex(2))
-    assert log.compaction_index(LogIndex(8), entries_max, bytes_max) == cut
+    assert log.compaction_index(LogIndex(8), entries_max, bytes_max) == expected

@@ -1,4 +1,4 @@
-"""Counting in the configuration in force."""
+"""Tests how votes and match indexes are counted in the current configuration."""
 
 from etcdcore.raft.membership import apply_change, configuration_from
 from etcdcore.raft.messages import (
@@ -67,7 +67,7 @@ def test_learners_do_not_count() -> None:
     assert one.is_quorum_active()
 
 
-def test_a_change_keeps_what_is_known_of_those_who_stay() -> None:
+def test_a_change_keeps_the_progress_of_the_remaining_members() -> None:
     one = tracker(1, 2, 3)
     set_matches(one, (2, 6))
     change(one, (CHANGE_REMOVE, 3))
@@ -77,7 +77,7 @@ def test_a_change_keeps_what_is_known_of_those_who_stay() -> None:
     assert one.peers == [2, 4]
 
 
-def test_only_a_single_voter_is_alone() -> None:
+def test_is_alone_holds_only_for_the_single_voter() -> None:
     assert tracker(1).is_alone()
     assert not tracker(2).is_alone()
     assert not tracker(1, 2).is_alone()

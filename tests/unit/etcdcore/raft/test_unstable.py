@@ -1,4 +1,4 @@
-"""The end of the log that is not durable yet."""
+"""Tests the log entries and the snapshot that are not durable yet."""
 
 from etcdcore.raft.messages import ConfState, Entry, Snapshot, SnapshotMeta
 from etcdcore.raft.unstable import Unstable
@@ -52,8 +52,8 @@ def test_a_conflicting_append_makes_entries_new_again() -> None:
     assert unstable.take_entries() == entries((2, 2))
 
 
-def test_an_overtaken_write_vouches_for_nothing_above_the_conflict() -> None:
-    """Entry 2 of term 1 is written, overwritten and written again; only the last write may speak for it."""
+def test_a_superseded_write_makes_nothing_durable_from_the_conflict_on() -> None:
+    """Entry 2 of term 1 is written, overwritten and written again. Only the last write makes it durable."""
     unstable = Unstable(LogIndex(1))
     unstable.append(entries((1, 1), (2, 1)))
     unstable.take_entries()
@@ -68,7 +68,7 @@ def test_an_overtaken_write_vouches_for_nothing_above_the_conflict() -> None:
     assert unstable.offset == 3
 
 
-def test_an_append_below_all_replaces_all() -> None:
+def test_an_append_below_the_offset_replaces_all_entries() -> None:
     unstable = Unstable(LogIndex(5))
     unstable.append(entries((5, 1), (6, 1)))
     unstable.append(entries((3, 2)))
@@ -92,7 +92,7 @@ def test_a_snapshot_is_handed_out_once_and_gone_when_installed() -> None:
     assert unstable.last_index() == 9
 
 
-def test_entries_behind_a_snapshot_become_durable_with_the_same_report() -> None:
+def test_entries_after_a_snapshot_become_durable_with_the_same_report() -> None:
     unstable = Unstable(LogIndex(1))
     unstable.restore(Snapshot(SnapshotMeta(LogIndex(9), Term(2), ConfState())))
     unstable.append(entries((10, 2)))

@@ -1,4 +1,4 @@
-"""The stream of a snapshot, cut and damaged in every way."""
+"""Tests the block stream of a snapshot when it is split or damaged."""
 
 import pytest
 from hypothesis import given
@@ -20,20 +20,20 @@ def stream_of(blocks: list[tuple[int, Pairs]]) -> list[bytes]:
 
 
 @given(st.lists(st.integers(1, 400)))
-def test_the_stream_may_be_cut_anywhere(cuts: list[int]) -> None:
+def test_the_stream_may_be_split_anywhere(sizes: list[int]) -> None:
     data = b"".join(stream_of(BLOCKS))
     reader = BlockReader()
     found = []
-    for cut in [*cuts, len(data)]:
+    for size in [*sizes, len(data)]:
         assert not reader.is_complete or not data
-        found += reader.feed(data[:cut])
-        data = data[cut:]
+        found += reader.feed(data[:size])
+        data = data[size:]
     assert found == BLOCKS
     assert reader.is_complete
 
 
 @given(st.integers(0, 10_000), st.integers(1, 255))
-def test_no_changed_byte_goes_unseen(position: int, change: int) -> None:
+def test_every_changed_byte_is_detected(position: int, change: int) -> None:
     data = bytearray(b"".join(stream_of(BLOCKS)))
     data[position % len(data)] ^= change
     reader = BlockReader()
@@ -44,7 +44,7 @@ def test_no_changed_byte_goes_unseen(position: int, change: int) -> None:
     assert not reader.is_complete, "a length grew: the rest of that block never comes"
 
 
-def test_a_block_that_is_missing_repeated_or_moved_is_seen() -> None:
+def test_a_missing_repeated_or_reordered_block_is_detected() -> None:
     first, second, third, end = stream_of(BLOCKS)
     for wrong in ([first, third, end], [first, first], [second], [first, end], [first, second, third, end, end]):
         with pytest.raises(StreamDamaged):
@@ -65,6 +65,6 @@ def test_keys_and_tables_must_be_in_order(blocks: list[tuple[int, Pairs]]) -> No
         BlockReader().feed(b"".join(stream_of(blocks)))
 
 
-def test_a_length_beyond_all_reason_is_not_waited_for() -> None:
+def test_an_oversized_block_length_is_refused_at_once() -> None:
     with pytest.raises(StreamDamaged, match="none is larger"):
         BlockReader().feed((BLOCK_BYTES_MAX + 1).to_bytes(4, "little") + bytes(4))

@@ -1,4 +1,4 @@
-"""A copy keeps its pace: slow while little is written, and complete before the log has outrun it."""
+"""Tests the rate limit of a state copy: slow under light load, but complete before the log grows past its bound."""
 
 import asyncio
 from pathlib import Path
@@ -23,7 +23,7 @@ GROWTH_BYTES_MAX = 1000
 
 
 class Leader:
-    """Its clock and its log stand still until the test moves them."""
+    """A fake leader whose clock and log size change only when the test sets them."""
 
     def __init__(self, state_bytes: int = STATE_BYTES) -> None:
         self.now_s = 5.0
@@ -49,14 +49,14 @@ def test_a_larger_state_is_copied_faster_within_bounds(state_bytes: int, due_byt
 
 
 @on_loop
-async def test_the_growth_of_the_log_alone_drives_a_copy_to_its_end(tmp_path: Path) -> None:
+async def test_log_growth_is_enough_to_complete_a_copy(tmp_path: Path) -> None:
     leader = Leader()
     copy = leader.copy(tmp_path)
     async with asyncio.TaskGroup() as group:
         group.create_task(copy.make())
         leader.log_bytes += GROWTH_BYTES_MAX // 2
         assert await copy.read(STATE_BYTES // 2 - WRITE_BYTES_MIN, 1)
-        await asyncio.sleep(10 * PAUSE_S)  # It would go further now if it did not keep its pace.
+        await asyncio.sleep(10 * PAUSE_S)  # Without the rate limit, the copy would advance during this sleep.
         assert len(await copy.read(0, STATE_BYTES)) / STATE_BYTES < 0.6
         leader.log_bytes += GROWTH_BYTES_MAX // 2
     stream, reader = await copy.read(0, STATE_BYTES), BlockReader()

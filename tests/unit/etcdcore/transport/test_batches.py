@@ -1,4 +1,4 @@
-"""Messages as bytes for peers: entries encoded once, in the lane where they belong."""
+"""Tests that Raft messages are encoded into the right lane of a peer's outbox."""
 
 from etcdcore.raft.encoding import decode_message
 from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Entry, Message
@@ -13,7 +13,7 @@ def append(target: int, entries: list[Entry]) -> Message:
     return Message(MSG_APPEND, MemberId(target), MemberId(1), Term(2), LogIndex(entries[0].index - 1), entries=entries)
 
 
-def test_each_peer_gets_its_message_and_heartbeats_go_first() -> None:
+def test_messages_survive_encoding_and_heartbeats_are_sent_first() -> None:
     encoder, outbox = Encoder(), Outbox()
     messages = [append(2, list(ENTRIES)), append(2, ENTRIES[1:]), append(2, ENTRIES)]
     heartbeat = Message(MSG_HEARTBEAT, MemberId(2), MemberId(1), Term(2))

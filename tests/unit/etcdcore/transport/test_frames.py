@@ -1,4 +1,4 @@
-"""Frames between members: what goes in comes out, in order, and what is urgent overtakes."""
+"""Tests the framing between members: each lane keeps its order, and urgent records overtake bulk records."""
 
 import random
 
@@ -33,7 +33,7 @@ def drain(outbox: Outbox) -> bytes:
     st.lists(st.tuples(st.sampled_from((URGENT, BULK)), st.binary(max_size=40), st.integers(0, 3)), max_size=12),
     st.randoms(use_true_random=False),
 )
-def test_records_of_each_lane_arrive_whole_and_in_order_however_they_are_cut(
+def test_records_of_each_lane_arrive_intact_and_in_order_however_the_stream_is_split(
     added: list[tuple[int, bytes, int]], rng: random.Random
 ) -> None:
     outbox, reader = Outbox(), FrameReader()
@@ -53,7 +53,7 @@ def test_records_of_each_lane_arrive_whole_and_in_order_however_they_are_cut(
         assert [record for record in received if record[0] == MESSAGE + lane] == expected
 
 
-def test_what_is_urgent_waits_for_one_frame_of_a_long_record_at_most() -> None:
+def test_an_urgent_record_waits_for_at_most_one_frame_of_a_long_record() -> None:
     outbox, reader = Outbox(), FrameReader()
     outbox.add(BULK, DATA, b"", b"b" * (3 * FRAME_BYTES_MAX))
     assert reader.receive_bytes(outbox.take_frame()) == []
@@ -77,7 +77,7 @@ def frame(payload: bytes, lane: int = BULK, damage: int = 0) -> bytes:
     ],
     ids=["damaged", "unknown lane", "empty", "too long", "record too long"],
 )
-def test_what_is_no_frame_is_refused(data: bytes) -> None:
+def test_an_invalid_frame_is_refused(data: bytes) -> None:
     with pytest.raises(DecodeError):
         FrameReader().receive_bytes(data)
 

@@ -1,4 +1,4 @@
-"""Who is let in by a member, and what the others are told."""
+"""Tests the peer handshake: which peers a member accepts, and the reason that it gives the others."""
 
 from dataclasses import replace
 
@@ -26,7 +26,7 @@ OWN = Identity(0xC, 0xA, 50, ("http://a:2380",))
 HELLO = Hello(0xC, 0xB, 0xA, 7, 3, ("http://b:2380", "unix://b"))
 
 
-def test_hello_and_answer_arrive_as_they_were() -> None:
+def test_hello_and_answer_survive_encoding() -> None:
     encoded = encode_hello(HELLO)
     assert encoded.startswith(PREFACE)
     found = split_object(encoded[len(PREFACE) :] + b"frames")
@@ -51,15 +51,16 @@ def test_hello_and_answer_arrive_as_they_were() -> None:
         (HELLO, (), 8, "older", "an older incarnation of the member b"),
     ],
 )
-def test_who_may_come_in(hello: Hello, removed: tuple[int, ...], connected_since: int, kind: str, words: str) -> None:
-    """Another cluster, a removed member, a wrong address, an older start, another release: each has its own words."""
+def test_a_hello_is_accepted_or_refused_with_a_specific_reason(
+    hello: Hello, removed: tuple[int, ...], connected_since: int, kind: str, words: str
+) -> None:
     answer = answer_to(hello, OWN, removed, connected_since)
     assert answer.kind == kind
     assert words in answer.refusal and bool(words) == bool(answer.refusal)
     assert answer.version == (0 if words else 1)
 
 
-def test_a_hello_is_bounded() -> None:
+def test_an_oversized_hello_is_refused() -> None:
     with pytest.raises(DecodeError, match="hello of 65536 bytes at most"):
         split_object(LENGTH.pack(HELLO_BYTES_MAX + 1))
 

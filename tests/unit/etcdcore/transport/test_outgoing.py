@@ -8,12 +8,12 @@ from tests.unit.etcdcore.member.fakes import on_loop
 
 class Owner(LinkOwner):
     def outgoing_lost(self, link: OutgoingLink, reason: str) -> None:
-        raise AssertionError("it never was a link")
+        raise AssertionError("the link was never established")
 
 
 @on_loop
-async def test_a_connection_whose_answer_nobody_waits_for_any_more_ends_without_a_word() -> None:
-    """As when this member stops while a peer thinks about its hello."""
+async def test_a_connection_closes_silently_after_the_wait_for_its_answer_is_cancelled() -> None:
+    """This happens when the member stops before the peer has answered its hello."""
     link = OutgoingLink(Owner(), Hello(1, 2, 3, 4, 5, ()), PeerCounts())
     async with asyncio.TaskGroup() as group:
 

@@ -1,4 +1,4 @@
-"""Snapshot connections: their hand-over behind the hello, and their end when the peer dies."""
+"""Tests how a snapshot connection is handed over after the hello, and how it ends when the peer dies."""
 
 import asyncio
 import socket
@@ -23,7 +23,7 @@ STATUS_FINE = bytes(13)
 
 @pytest.fixture(autouse=True)
 def _without_timeouts(monkeypatch):
-    """A transfer that waits for its timeout fails the test."""
+    """Raises the timeouts, so that a transfer that relies on one fails the test."""
     monkeypatch.setattr(snapshot_transfer, "STALL_TIMEOUT_S", 3600)
     monkeypatch.setattr(snapshot_transfer, "FINISH_TIMEOUT_S", 3600)
 
@@ -81,7 +81,7 @@ async def test_data_that_follows_the_hello_at_once_belongs_to_the_snapshot():
 
 
 @on_loop
-async def test_a_connection_that_ends_right_behind_its_hello_ends_the_transfer():
+async def test_a_connection_that_ends_right_after_its_hello_ends_the_transfer():
     receiver = Endpoint(2, snapshots=Store())
     async with receiver.served(), AsyncExitStack() as stack:
         transport, reader = await _accept_snapshot(receiver, stack)

@@ -50,7 +50,7 @@ async def _add_learner(member: Member) -> int:
 
 
 @on_loop
-async def test_alarms_are_there_after_a_restart_until_they_are_taken_back(tmp_path: Path) -> None:
+async def test_an_alarm_survives_restarts_until_it_is_deactivated(tmp_path: Path) -> None:
     async with running(_config(tmp_path)) as (member, recorder):
         own = member.member_id
         assert await member.admin.activate_alarm(own, ALARM_NOSPACE) == [Alarm(own, ALARM_NOSPACE)]
@@ -59,7 +59,7 @@ async def test_alarms_are_there_after_a_restart_until_they_are_taken_back(tmp_pa
         assert member.admin_state.alarms.listed() == [Alarm(own, ALARM_NOSPACE)]
         assert await decide(member, AsUser("", 0, Put(b"a", b""))) == NoSpace()
         assert isinstance(await decide(member, Put(b"a", b"")), PutResult), (
-            "the server's own writes are told, not refused"
+            "the server's own writes are not refused; its listener is notified instead"
         )
         assert await member.admin.deactivate_alarm(0, ALARM_NOSPACE) == []
         assert await member.admin.deactivate_alarm(own, ALARM_NOSPACE) == [Alarm(own, ALARM_NOSPACE)]
@@ -69,7 +69,7 @@ async def test_alarms_are_there_after_a_restart_until_they_are_taken_back(tmp_pa
 
 
 @on_loop
-async def test_past_the_quota_growth_is_refused_and_the_alarm_raised_once(tmp_path: Path) -> None:
+async def test_growth_past_the_quota_is_refused_and_raises_the_alarm_once(tmp_path: Path) -> None:
     engine = MemoryEngine()
     async with running(_config(tmp_path, quota_bytes=2000), engine=engine) as (member, _):
         assert member.admin.check_quota(1000) is None
@@ -85,8 +85,8 @@ async def test_past_the_quota_growth_is_refused_and_the_alarm_raised_once(tmp_pa
 
 
 @on_loop
-async def test_what_the_bridge_writes_past_the_quota_raises_the_alarm_too(tmp_path: Path) -> None:
-    """etcd's check at apply: whoever wrote, and though it was not refused."""
+async def test_a_bridge_write_past_the_quota_raises_the_alarm_too(tmp_path: Path) -> None:
+    """As in etcd, the quota is also checked when a write is applied. That write still succeeds."""
     async with running(_config(tmp_path, quota_bytes=2000), engine=MemoryEngine()) as (member, recorder):
         assert isinstance(await decide(member, Put(b"a", b"x" * 3000)), PutResult)
         await until(lambda: member.admin_state.alarms.is_full)
@@ -94,8 +94,8 @@ async def test_what_the_bridge_writes_past_the_quota_raises_the_alarm_too(tmp_pa
 
 
 @on_loop
-async def test_an_alarm_that_was_taken_back_stays_away_until_the_store_grows(tmp_path: Path) -> None:
-    """The commit of the taking back itself once raised it again, and so did each deletion's."""
+async def test_a_deactivated_alarm_stays_off_until_the_store_grows(tmp_path: Path) -> None:
+    """Neither the commit of the deactivation nor that of a deletion may raise the alarm again."""
     async with running(_config(tmp_path, quota_bytes=2000), engine=MemoryEngine()) as (member, _):
         own = member.member_id
         await decide(member, Put(b"a", b"x" * 3000))
@@ -112,7 +112,7 @@ async def test_an_alarm_that_was_taken_back_stays_away_until_the_store_grows(tmp
 
 
 @on_loop
-async def test_no_quota_is_never_exceeded(tmp_path: Path) -> None:
+async def test_without_a_quota_no_size_is_refused(tmp_path: Path) -> None:
     async with running(_config(tmp_path)) as (member, _):
         assert member.admin.check_quota(1 << 60) is None
 
@@ -125,7 +125,7 @@ async def test_a_learner_is_added_listed_kept_over_restarts_and_removed(tmp_path
             member.member_id: False,
             learner: True,
         }
-        assert isinstance(await decide(member, Put(b"a", b"")), PutResult), "its absence stops nobody"
+        assert isinstance(await decide(member, Put(b"a", b"")), PutResult), "an absent learner does not block writes"
         assert member.raft_status().conf_state.learners == (learner,)
     for _ in range(2):
         async with running(_config(tmp_path)) as (member, _):
@@ -139,12 +139,12 @@ async def test_a_learner_is_added_listed_kept_over_restarts_and_removed(tmp_path
             await member.admin.remove_member(learner)
     async with running(_config(tmp_path)) as (member, _):
         assert len(member.admin.members()) == 1
-        with pytest.raises(MemberNotFound):  # its id never comes back
+        with pytest.raises(MemberNotFound):  # The id of a removed member is never reused.
             await _add_learner(member)
 
 
 @on_loop
-async def test_membership_changes_that_cannot_be(tmp_path: Path) -> None:
+async def test_invalid_membership_changes_are_refused(tmp_path: Path) -> None:
     async with running(_config(tmp_path)) as (member, _):
         admin, own = member.admin, member.member_id
         with pytest.raises(PeerUrlsExist):
@@ -157,7 +157,7 @@ async def test_membership_changes_that_cannot_be(tmp_path: Path) -> None:
             await admin.promote_member(own)
         with pytest.raises(BadLeaderTransferee):
             await admin.move_leader(5)
-        with pytest.raises(NoPeerPort):  # nobody could reach a second voter
+        with pytest.raises(NoPeerPort):  # Without a peer port, this member cannot talk to a second voter.
             await admin.add_member(["http://127.0.0.1:2"], False, 5)
         learner = await _add_learner(member)
         with pytest.raises(MemberExists):
@@ -178,7 +178,7 @@ async def test_membership_changes_that_cannot_be(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_changes_made_at_once_are_made_one_after_the_other(tmp_path: Path) -> None:
+async def test_concurrent_membership_changes_are_applied_one_at_a_time(tmp_path: Path) -> None:
     config = MemberConfig(tmp_path, tick_ms=5, commit_interval_ms=5, segment_bytes=1 << 16, learners_max=20)
     async with running(config) as (member, _):
         async with asyncio.TaskGroup() as group:
@@ -205,7 +205,7 @@ async def test_a_failed_commit_loses_no_membership_change(tmp_path: Path) -> Non
 
 
 @on_loop
-async def test_a_member_publishes_itself_once(tmp_path: Path) -> None:
+async def test_a_member_publishes_its_attributes_only_once(tmp_path: Path) -> None:
     config = MemberConfig(tmp_path, tick_ms=5, segment_bytes=1 << 16, name="n1", client_urls=("http://a:1",))
     async with running(config) as (member, _):
         await member.admin.publish()
@@ -250,26 +250,26 @@ async def test_downgrades_go_one_minor_version_down(tmp_path: Path) -> None:
 
 @on_loop
 @pytest.mark.usefixtures("one_step_per_slice")
-async def test_hashes_leave_the_loop_to_others(tmp_path: Path) -> None:
+async def test_hashing_yields_to_the_event_loop(tmp_path: Path) -> None:
     async with running(_config(tmp_path)) as (member, _):
         for number in range(3000):
             member.submit(Put(b"k%d" % number, b"v"), None)
         await decide(member, Put(b"last", b"v"))
-        turns = 0
+        iterations = 0
 
         async def count() -> None:
-            nonlocal turns
+            nonlocal iterations
             while True:
-                turns += 1
+                iterations += 1
                 await asyncio.sleep(0)
 
         counting = asyncio.get_running_loop().create_task(count())
         first = await member.admin.hash_kv(0)
-        whole = await member.admin.hash_all()
+        full_hash = await member.admin.hash_all()
         counting.cancel()
-        assert turns >= 5
+        assert iterations >= 5
         assert (await member.admin.hash_kv(0)).hash == first.hash
-        assert await member.admin.hash_all() == whole
+        assert await member.admin.hash_all() == full_hash
         await decide(member, Put(b"last", b"other"))
         assert (await member.admin.hash_kv(0)).hash != first.hash
         assert (await member.admin.hash_kv(first.revision)).hash == first.hash
@@ -280,7 +280,7 @@ async def test_hashes_leave_the_loop_to_others(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_compaction_leaves_its_hash_behind_where_it_is_to(tmp_path: Path) -> None:
+async def test_a_compaction_keeps_its_hash_only_if_configured_to(tmp_path: Path) -> None:
     for name, is_kept in (("kept", True), ("not", False)):
         config = MemberConfig(
             tmp_path / name, tick_ms=5, segment_bytes=1 << 16, hash_compactions=is_kept, compaction_step=2
@@ -290,7 +290,7 @@ async def test_a_compaction_leaves_its_hash_behind_where_it_is_to(tmp_path: Path
                 await decide(member, Put(b"k%d" % (number % 3), b"v"))
             before = await member.admin.hash_kv(15)
             await decide(member, Compaction(15))
-            await until(lambda member=member: member.store.compaction is None)  # type: ignore[misc]  # bound at once
+            await until(lambda member=member: member.store.compaction is None)
             after = await member.admin.hash_kv(15)
             assert (after.hash == before.hash) == is_kept
             assert after.compacted_revision == (-1 if is_kept else 15)
@@ -312,7 +312,7 @@ async def test_the_hash_at_a_compaction_is_the_same_before_during_and_after_it(t
                 await decide(member, Put(b"k%d" % (number % 3), b"v"))
             await decide(member, Compaction(8))
             if name == "one by one":
-                await until(lambda member=member: member.store.compaction is None)  # type: ignore[misc]  # bound at once
+                await until(lambda member=member: member.store.compaction is None)
             await decide(member, Compaction(15))
             while member.store.compaction is not None:
                 seen.append(await hashes(member))
@@ -323,8 +323,8 @@ async def test_the_hash_at_a_compaction_is_the_same_before_during_and_after_it(t
 
 
 @on_loop
-async def test_a_compaction_that_goes_on_after_a_start_has_no_hash(tmp_path: Path) -> None:
-    """Some of what it would go by is gone, and other members would call this one a deviant."""
+async def test_a_compaction_that_resumes_after_a_restart_has_no_hash(tmp_path: Path) -> None:
+    """Some of the records to hash are already deleted, so other members would report a hash mismatch."""
     slow = MemberConfig(tmp_path, tick_ms=5, segment_bytes=1 << 16, compaction_step=2, compaction_pause_s=60)
 
     def removed(member: Member) -> int:
@@ -343,7 +343,7 @@ async def test_a_compaction_that_goes_on_after_a_start_has_no_hash(tmp_path: Pat
 
 
 @on_loop
-async def test_defragmenting_gives_room_back_and_loses_nothing(tmp_path: Path) -> None:
+async def test_defragmentation_frees_space_and_loses_no_data(tmp_path: Path) -> None:
     config = _config(tmp_path)
     async with running(config) as (member, _):
         for number in range(300):
@@ -369,20 +369,20 @@ async def test_defragmenting_gives_room_back_and_loses_nothing(tmp_path: Path) -
 
 
 @on_loop
-async def test_who_asks_for_a_defragmentation_may_go(tmp_path: Path) -> None:
+async def test_cancelling_a_defragmentation_request_leaves_the_member_working(tmp_path: Path) -> None:
     async with running(_config(tmp_path)) as (member, _):
         await decide(member, Put(b"a", b"1"))
-        asking = asyncio.get_running_loop().create_task(member.admin.defragment())
+        request = asyncio.get_running_loop().create_task(member.admin.defragment())
         await asyncio.sleep(0)
-        asking.cancel()
-        await asyncio.gather(asking, return_exceptions=True)
+        request.cancel()
+        await asyncio.gather(request, return_exceptions=True)
         assert isinstance(await decide(member, Put(b"b", b"2")), PutResult)
         await member.admin.defragment()
         assert contents(member) == {b"a": b"1", b"b": b"2"}
 
 
 @on_loop
-async def test_a_copy_that_cannot_be_made_leaves_everything_as_it_was(tmp_path: Path) -> None:
+async def test_a_defragmentation_that_cannot_create_its_copy_changes_nothing(tmp_path: Path) -> None:
     async with running(_config(tmp_path)) as (member, _):
         (tmp_path / "member" / "db" / REWRITTEN_NAME).write_bytes(b"in the way")
         with pytest.raises(EngineError):
@@ -394,10 +394,11 @@ async def test_a_copy_that_cannot_be_made_leaves_everything_as_it_was(tmp_path: 
 
 
 @on_loop
-async def test_a_member_without_an_engine_stops(tmp_path: Path) -> None:
+async def test_the_member_stops_if_the_defragmented_file_cannot_be_swapped_in(tmp_path: Path) -> None:
     with pytest.raises(ExceptionGroup) as failed:
         async with running(_config(tmp_path)) as (member, recorder):
-            (tmp_path / "member" / "db" / f"{SYNCED_FILE_NAME}.tmp").mkdir()  # where the new file's state is written
+            # This blocks the write of the new file's sync state.
+            (tmp_path / "member" / "db" / f"{SYNCED_FILE_NAME}.tmp").mkdir()
             with pytest.raises(ServerStopped):
                 await member.admin.defragment()
             assert recorder.failures
@@ -405,7 +406,7 @@ async def test_a_member_without_an_engine_stops(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_users_and_roles_are_there_after_a_restart_and_tokens_are_not(tmp_path: Path) -> None:
+async def test_users_and_roles_survive_a_restart_and_simple_tokens_do_not(tmp_path: Path) -> None:
     config = _config(tmp_path)
     async with running(config) as (member, _):
         for command in (
@@ -427,7 +428,7 @@ async def test_users_and_roles_are_there_after_a_restart_and_tokens_are_not(tmp_
 
 
 @on_loop
-async def test_a_refusal_is_raised_to_whoever_waits(tmp_path: Path) -> None:
+async def test_a_refused_command_raises_its_error_in_the_caller(tmp_path: Path) -> None:
     async with running(_config(tmp_path)) as (member, _):
         with pytest.raises(CoreError, match="user name is empty"):
             await member.admin.decide(commands.user_add("", b""))

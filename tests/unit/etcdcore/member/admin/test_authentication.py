@@ -1,4 +1,4 @@
-"""etcdcore.member.admin.authentication: logging in (docs/etcd-api.md#users)."""
+"""Tests logins, password hashing and tokens (docs/etcd-api.md#users)."""
 
 import asyncio
 import threading
@@ -31,7 +31,7 @@ def _config(folder: Path, token: str = "simple") -> MemberConfig:
 
 
 async def _enable(member: Member) -> None:
-    """root and u with passwords, and n without."""
+    """Enables authentication. The users root and u have passwords, and n has none."""
     for name in ("root", "u"):
         await member.admin.decide(commands.user_add(name, await member.authentication.hash_password(f"{name}-secret")))
     await member.admin.decide(commands.user_add("n", b"", no_password=True))
@@ -55,7 +55,7 @@ async def test_the_right_password_gives_a_token_that_names_its_user(tmp_path: Pa
         assert (len(letters), dot, int(index)) == (16, ".", member.applied_index)
         assert member.authentication.identify(token) == ("u", member.admin_state.auth.revision)
         assert await login("u", "u-secret") != token
-        for name, password in (("u", "wrong"), ("u", ""), ("nobody", "u-secret")):
+        for name, password in (("u", "wrong"), ("u", ""), ("unknown", "u-secret")):
             with pytest.raises(AuthenticationFailed):
                 await login(name, password)
         with pytest.raises(NoPasswordUser):
@@ -65,8 +65,8 @@ async def test_the_right_password_gives_a_token_that_names_its_user(tmp_path: Pa
 
 
 @on_loop
-async def test_a_token_given_before_the_first_tick_has_its_full_time(tmp_path: Path) -> None:
-    """The clock is that of the machine, which has run for longer than a token lives."""
+async def test_a_token_issued_before_the_first_tick_gets_its_full_ttl(tmp_path: Path) -> None:
+    """The monotonic clock counts from the machine's boot, so it is already past the token's TTL."""
     config = replace(_config(tmp_path), tick_ms=10_000, auth_token_ttl_s=5)
     async with running(config) as (member, _):
         await _enable(member)
@@ -77,7 +77,7 @@ async def test_a_token_given_before_the_first_tick_has_its_full_time(tmp_path: P
 
 @on_loop
 async def test_passwords_are_neither_in_the_log_nor_in_the_store(tmp_path: Path) -> None:
-    """CVE-2021-28235."""
+    """etcd once had this leak (CVE-2021-28235)."""
     async with running(_config(tmp_path)) as (member, _):
         await _enable(member)
         await member.authentication.login("u", "u-secret")
@@ -101,7 +101,7 @@ async def test_a_password_verified_once_is_not_hashed_again_until_it_changes(
         for _ in range(3):
             await member.authentication.login("u", "u-secret")
         assert len(compared) == 1
-        assert threading.get_ident() not in compared, "never on the loop"
+        assert threading.get_ident() not in compared, "bcrypt never runs on the event loop"
         changed = await member.authentication.hash_password("new")
         await member.admin.decide(commands.user_change_password("u", changed))
         with pytest.raises(AuthenticationFailed):
@@ -110,18 +110,18 @@ async def test_a_password_verified_once_is_not_hashed_again_until_it_changes(
 
 
 @on_loop
-async def test_a_change_of_users_while_a_password_is_compared_begins_the_login_anew(
+async def test_a_login_restarts_if_the_users_change_while_its_password_is_compared(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The token must not stand for what was so before the change."""
+    """Otherwise the old password would get a token after the change."""
     async with running(_config(tmp_path)) as (member, _):
         await _enable(member)
         compare = module._compare
-        started, go_on = threading.Event(), threading.Event()
+        started, may_proceed = threading.Event(), threading.Event()
 
         def held(password: bytes, stored: bytes) -> bool:
             started.set()
-            go_on.wait(60)
+            may_proceed.wait(60)
             return compare(password, stored)
 
         monkeypatch.setattr(module, "_compare", held)
@@ -129,13 +129,15 @@ async def test_a_change_of_users_while_a_password_is_compared_begins_the_login_a
         assert await asyncio.to_thread(started.wait, 60)
         changed = bcrypt.hashpw(b"new", bcrypt.gensalt(COST))
         await member.admin.decide(commands.user_change_password("u", changed))
-        go_on.set()
+        may_proceed.set()
         with pytest.raises(AuthenticationFailed):
             await login
 
 
 @on_loop
-async def test_hashing_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_hashing_queue_and_the_password_length_are_bounded(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(module, "PASSWORDS_WAITING_MAX", 2)
     async with running(_config(tmp_path)) as (member, _):
         hashing = [asyncio.ensure_future(member.authentication.hash_password("x")) for _ in range(3)]  # noqa: TID251
@@ -147,7 +149,7 @@ async def test_hashing_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 @on_loop
-async def test_signed_tokens_carry_the_auth_revision_and_need_no_memory(tmp_path: Path) -> None:
+async def test_signed_tokens_carry_the_auth_revision_and_are_not_stored(tmp_path: Path) -> None:
     (tmp_path / "public.pem").write_bytes(RSA[0])
     (tmp_path / "private.pem").write_bytes(RSA[1])
     options = f"jwt,pub-key={tmp_path}/public.pem,sign-method=RS256"
@@ -160,12 +162,12 @@ async def test_signed_tokens_carry_the_auth_revision_and_need_no_memory(tmp_path
         assert member.authentication.identify(token) == ("u", revision)
         assert len(member.admin_state.tokens) == 0
     async with running(_config(tmp_path / "member", options)) as (member, _):
-        assert member.authentication.identify(token) == ("u", revision), "over a restart, with the public key alone"
+        assert member.authentication.identify(token) == ("u", revision), "the public key suffices after a restart"
         with pytest.raises(TokenVerifyOnly):
             await member.authentication.login("u", "u-secret")
 
 
 @pytest.mark.parametrize("options", ["", "other", "jwt,sign-method=RS256,priv-key=/nowhere", "jwt,sign-method=RS256"])
-def test_options_that_cannot_be_used_stop_the_start(tmp_path: Path, options: str) -> None:
+def test_invalid_token_options_prevent_the_start(tmp_path: Path, options: str) -> None:
     with pytest.raises(ConfigError):
         Member.open(_config(tmp_path, options))

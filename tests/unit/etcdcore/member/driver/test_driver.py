@@ -1,4 +1,4 @@
-"""The driver without a loop: what it asks of its ports, in which order, and when it answers."""
+"""Tests the driver without an event loop: which calls it makes on its ports, in which order, and when it answers."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -30,50 +30,50 @@ from etcdcore.types import LogIndex, MemberId, Term
 from tests.unit.etcdcore.member.fakes import IdleHost
 
 
-class Told:
-    """What happened, in order."""
+class Trace:
+    """The calls that the fakes received, in order."""
 
     def __init__(self) -> None:
         self.lines: Final[list[str]] = []
 
 
 class RecordingLog(LogPort):
-    """A log whose disk is as slow as the test wants: it tells the driver nothing by itself."""
+    """A log that records its calls. It never reports durability: the test calls `Driver.durable`."""
 
-    def __init__(self, told: Told) -> None:
-        self._told: Final = told
+    def __init__(self, trace: Trace) -> None:
+        self._trace: Final = trace
         self.token = 0
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
         self.token = token
         if entries:
-            self._told.lines.append(f"log {[entry.index for entry in entries]}")
+            self._trace.lines.append(f"log {[entry.index for entry in entries]}")
 
     def append_snapshot(self, meta: SnapshotMeta, is_installed: bool, token: int) -> None:
         self.token = token
-        self._told.lines.append(f"marker {meta.index}")
+        self._trace.lines.append(f"marker {meta.index}")
 
     def release_before(self, index: LogIndex) -> None:
-        self._told.lines.append(f"release {index}")
+        self._trace.lines.append(f"release {index}")
 
 
 class RecordingPeers(PeersPort):
-    """Keeps what was sent."""
+    """Records the messages that the driver sends."""
 
-    def __init__(self, told: Told) -> None:
-        self._told: Final = told
+    def __init__(self, trace: Trace) -> None:
+        self._trace: Final = trace
         self.sent: Final[list[Message]] = []
 
     def send(self, messages: Sequence[Message]) -> None:
-        self._told.lines.append(f"send {len(messages)}")
+        self._trace.lines.append(f"send {len(messages)}")
         self.sent.extend(messages)
 
     def send_data(self, member_id: MemberId, data: bytes) -> bool:
         return False
 
 
-class HandClock(Clock):
-    """Time is what the test says."""
+class ManualClock(Clock):
+    """A clock that the test advances."""
 
     def __init__(self) -> None:
         self.time_s = 100.0
@@ -82,11 +82,11 @@ class HandClock(Clock):
         return self.time_s
 
 
-class Waiting(Proposal):
-    """One who waits for an answer."""
+class RecordingProposal(Proposal):
+    """A proposal that records its outcome and fails on a second one."""
 
-    def __init__(self, told: Told, name: str) -> None:
-        self._told: Final = told
+    def __init__(self, trace: Trace, name: str) -> None:
+        self._trace: Final = trace
         self._name: Final = name
         self.result: Outcome | int | None = None
         self.is_decided: bool | None = None
@@ -94,24 +94,24 @@ class Waiting(Proposal):
     def applied(self, result: Outcome | int) -> None:
         assert self.result is None, "answered twice"
         self.result = result
-        self._told.lines.append(f"answer {self._name}")
+        self._trace.lines.append(f"answer {self._name}")
 
     def dropped(self, error: CoreError, is_decided: bool) -> None:
         assert self.result is None, "answered twice"
         self.result, self.is_decided = error, is_decided
 
 
-class Listening(RevisionListener):
-    """Notes revisions among the rest."""
+class RecordingListener(RevisionListener):
+    """Adds revisions, leadership changes and failures to the trace."""
 
-    def __init__(self, told: Told) -> None:
-        self._told: Final = told
+    def __init__(self, trace: Trace) -> None:
+        self._trace: Final = trace
 
     def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
-        self._told.lines.append(f"revision {revision}")
+        self._trace.lines.append(f"revision {revision}")
 
     def leadership_changed(self, leader_id: MemberId, term: Term, is_writer: bool) -> None:
-        self._told.lines.append(f"leader {leader_id} term {term} writer {is_writer}")
+        self._trace.lines.append(f"leader {leader_id} term {term} writer {is_writer}")
 
     def batch_applied(self) -> None:
         return
@@ -123,158 +123,158 @@ class Listening(RevisionListener):
         return
 
     def member_failed(self, error: BaseException) -> None:
-        self._told.lines.append("failed")
+        self._trace.lines.append("failed")
 
 
-class Scene:
-    """A driver among ports of the test's own; `voters` members, of which it is number 1."""
+class Harness:
+    """A driver with fake ports. It is member 1 of `voters` members."""
 
     def __init__(self, voters: int = 1) -> None:
-        self.told: Final = Told()
+        self.trace: Final = Trace()
         storage = MemoryStorage(ConfState(voters=tuple(MemberId(number + 1) for number in range(voters))))
-        self.log: Final = RecordingLog(self.told)
-        self.peers: Final = RecordingPeers(self.told)
-        self.clock: Final = HandClock()
-        self.life: Final = Lifecycle()
-        self.life.move(LifecycleState.SERVING)
+        self.log: Final = RecordingLog(self.trace)
+        self.peers: Final = RecordingPeers(self.trace)
+        self.clock: Final = ManualClock()
+        self.lifecycle: Final = Lifecycle()
+        self.lifecycle.move(LifecycleState.SERVING)
         self.driver: Final = Driver(
             MemberConfig(Path("nowhere")),
             RawNode(RaftConfig(MemberId(1)), storage, Random(1)),
             storage,
             AppliedState(MemoryEngine(), storage),
-            self.life,
+            self.lifecycle,
             self.log,
             self.peers,
             self.clock,
             IdleHost(),
             1,
         )
-        self.driver.listeners.append(Listening(self.told))
+        self.driver.listeners.append(RecordingListener(self.trace))
 
     def lead(self) -> None:
-        """The only voter, elected and writable."""
+        """Elects the single voter and clears the trace."""
         self.elect()
-        self.told.lines.clear()
+        self.trace.lines.clear()
 
     def elect(self) -> None:
         self.driver.start()
         while not self.driver.write_state.is_writer:
             self.driver.durable(self.log.token)
 
-    def submit(self, name: str) -> Waiting:
-        waiting = Waiting(self.told, name)
+    def submit(self, name: str) -> RecordingProposal:
+        waiting = RecordingProposal(self.trace, name)
         self.driver.submit(Put(name.encode(), b"v"), waiting)
         return waiting
 
 
-def test_a_put_is_logged_durable_applied_told_and_answered_in_this_order() -> None:
-    scene = Scene()
-    scene.lead()
-    put = scene.submit("a")
-    assert scene.told.lines == [] and scene.driver.state.store.current_revision == 1
-    scene.driver.run_flush()
-    assert scene.told.lines == ["log [2]"]
-    assert put.result is None and scene.driver.state.store.current_revision == 1, "nothing before it is on the disk"
-    scene.driver.durable(scene.log.token)
-    assert scene.told.lines == ["log [2]", "revision 2", "answer a"]
+def test_a_put_is_logged_then_synced_then_applied_then_answered() -> None:
+    harness = Harness()
+    harness.lead()
+    put = harness.submit("a")
+    assert harness.trace.lines == [] and harness.driver.state.store.current_revision == 1
+    harness.driver.run_flush()
+    assert harness.trace.lines == ["log [2]"]
+    assert put.result is None and harness.driver.state.store.current_revision == 1, "not applied before the sync"
+    harness.driver.durable(harness.log.token)
+    assert harness.trace.lines == ["log [2]", "revision 2", "answer a"]
     assert isinstance(put.result, PutResult)
 
 
 def test_a_leader_is_the_writer_once_it_has_applied_an_entry_of_its_term() -> None:
-    scene = Scene()
-    scene.elect()
-    assert scene.told.lines == ["leader 1 term 1 writer False", "log [1]", "leader 1 term 1 writer True"]
+    harness = Harness()
+    harness.elect()
+    assert harness.trace.lines == ["leader 1 term 1 writer False", "log [1]", "leader 1 term 1 writer True"]
 
 
-def test_what_comes_during_a_sync_is_one_entry_behind_it() -> None:
-    scene = Scene()
-    scene.lead()
-    scene.submit("a")
-    scene.driver.run_flush()
-    token = scene.log.token
-    others = [scene.submit(name) for name in "bc"]
-    scene.driver.run_flush()
-    assert scene.told.lines == ["log [2]"]
-    scene.driver.durable(token)
-    scene.driver.run_flush()
-    assert [line for line in scene.told.lines if line.startswith("log [3")] == ["log [3]"]
+def test_commands_that_arrive_during_a_sync_share_the_next_entry() -> None:
+    harness = Harness()
+    harness.lead()
+    harness.submit("a")
+    harness.driver.run_flush()
+    token = harness.log.token
+    others = [harness.submit(name) for name in "bc"]
+    harness.driver.run_flush()
+    assert harness.trace.lines == ["log [2]"]
+    harness.driver.durable(token)
+    harness.driver.run_flush()
+    assert [line for line in harness.trace.lines if line.startswith("log [3")] == ["log [3]"]
     assert all(other.result is None for other in others)
-    scene.driver.durable(scene.log.token)
+    harness.driver.durable(harness.log.token)
     assert all(isinstance(other.result, PutResult) for other in others)
 
 
-def test_a_barrier_is_asked_for_at_once_while_commands_wait_for_the_log() -> None:
-    scene = Scene()
-    scene.lead()
-    scene.submit("a")
-    scene.driver.run_flush()
-    command, barrier = scene.submit("b"), Waiting(scene.told, "barrier")
-    scene.driver.read_index(barrier)
-    scene.driver.run_flush()
-    assert scene.told.lines == ["log [2]", "answer barrier"]
+def test_a_barrier_is_not_delayed_by_commands_that_wait_for_the_log() -> None:
+    harness = Harness()
+    harness.lead()
+    harness.submit("a")
+    harness.driver.run_flush()
+    command, barrier = harness.submit("b"), RecordingProposal(harness.trace, "barrier")
+    harness.driver.read_index(barrier)
+    harness.driver.run_flush()
+    assert harness.trace.lines == ["log [2]", "answer barrier"]
     assert command.result is None
 
 
-def test_a_vote_is_asked_for_only_when_the_term_is_on_the_disk() -> None:
-    scene = Scene(voters=3)
-    scene.driver.start()
-    while not scene.told.lines:
-        scene.driver.tick()
-        scene.driver.process_ready()
-    # Pre-votes change nothing on this member, so they go at once; the candidate's own term must be written first.
-    assert scene.told.lines == ["send 1"] or scene.told.lines == ["send 2"]
-    assert not scene.driver.raft.is_leader
-    waiting = scene.submit("a")
-    scene.driver.run_flush()
+def test_pre_votes_are_sent_without_a_log_write_and_commands_wait_for_a_leader() -> None:
+    harness = Harness(voters=3)
+    harness.driver.start()
+    while not harness.trace.lines:
+        harness.driver.tick()
+        harness.driver.process_ready()
+    # A pre-vote changes no durable state, so it is sent at once. A real vote request would wait for the term's sync.
+    assert harness.trace.lines == ["send 1"] or harness.trace.lines == ["send 2"]
+    assert not harness.driver.raft.is_leader
+    waiting = harness.submit("a")
+    harness.driver.run_flush()
     assert waiting.result is None, "it waits for a leader"
 
 
-def test_a_leader_s_own_command_that_no_log_has_seen_is_dropped_with_the_term_too() -> None:
-    scene = Scene()
-    scene.lead()
-    own, common = Waiting(scene.told, "own"), scene.submit("common")
-    scene.driver.submit(Put(b"own", b""), own, leader_only=True)
-    scene.driver.submissions.term_applied(Term(2))
+def test_a_leader_only_command_that_is_not_logged_yet_is_dropped_when_the_term_ends() -> None:
+    harness = Harness()
+    harness.lead()
+    own, common = RecordingProposal(harness.trace, "own"), harness.submit("common")
+    harness.driver.submit(Put(b"own", b""), own, leader_only=True)
+    harness.driver.submissions.term_applied(Term(2))
     assert (own.result, own.is_decided) == (NotLeader(), True)
     assert common.result is None, "it goes to the next leader"
 
 
-def test_a_failure_drops_what_is_in_flight_undecided_and_what_waits_decided() -> None:
-    scene = Scene()
-    scene.lead()
-    logged = scene.submit("a")
-    scene.driver.run_flush()
-    waiting = scene.submit("b")
-    scene.life.move(LifecycleState.FAILED)
-    scene.driver.fail(RuntimeError("injected"))
+def test_a_failure_drops_logged_commands_as_undecided_and_queued_ones_as_decided() -> None:
+    harness = Harness()
+    harness.lead()
+    logged = harness.submit("a")
+    harness.driver.run_flush()
+    waiting = harness.submit("b")
+    harness.lifecycle.move(LifecycleState.FAILED)
+    harness.driver.fail(RuntimeError("injected"))
     assert (logged.result, logged.is_decided) == (ServerStopped(), False)
     assert (waiting.result, waiting.is_decided) == (ServerStopped(), True)
-    assert scene.told.lines[-1] == "failed"
+    assert harness.trace.lines[-1] == "failed"
 
 
-def test_proposals_are_overdue_by_the_port_s_clock() -> None:
-    scene = Scene()
-    scene.lead()
-    logged = scene.submit("a")
-    scene.driver.run_flush()
-    scene.clock.time_s += 5
-    waiting = scene.submit("b")
-    assert scene.driver.submissions.overdue(4) == [logged]
-    scene.clock.time_s += 5
-    assert scene.driver.submissions.overdue(4) == [logged, waiting]
+def test_proposals_become_overdue_by_the_injected_clock() -> None:
+    harness = Harness()
+    harness.lead()
+    logged = harness.submit("a")
+    harness.driver.run_flush()
+    harness.clock.time_s += 5
+    waiting = harness.submit("b")
+    assert harness.driver.submissions.overdue(4) == [logged]
+    harness.clock.time_s += 5
+    assert harness.driver.submissions.overdue(4) == [logged, waiting]
 
 
-def test_a_life_makes_only_legal_moves() -> None:
-    life = Lifecycle()
-    assert (life.accepts_requests, life.is_running) == (True, True)
-    life.move(LifecycleState.SERVING)
-    life.move(LifecycleState.STOPPING)
-    assert (life.accepts_requests, life.is_running) == (False, True)
-    life.move(LifecycleState.CLOSED)
-    assert (life.accepts_requests, life.is_running) == (False, False)
+def test_the_lifecycle_allows_only_legal_transitions() -> None:
+    lifecycle = Lifecycle()
+    assert (lifecycle.accepts_requests, lifecycle.is_running) == (True, True)
+    lifecycle.move(LifecycleState.SERVING)
+    lifecycle.move(LifecycleState.STOPPING)
+    assert (lifecycle.accepts_requests, lifecycle.is_running) == (False, True)
+    lifecycle.move(LifecycleState.CLOSED)
+    assert (lifecycle.accepts_requests, lifecycle.is_running) == (False, False)
     for state in LifecycleState:
         try:
-            life.move(state)
+            lifecycle.move(state)
         except AssertionError:
             continue
         raise AssertionError(f"a closed member became {state}")

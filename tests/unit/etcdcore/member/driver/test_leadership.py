@@ -1,4 +1,4 @@
-"""A leader that leaves, or whose disk stands still, hands over; followers serve linearizable reads."""
+"""Tests that a leader hands over when it stops or its disk stalls, and that followers serve linearizable reads."""
 
 from pathlib import Path
 from threading import Event
@@ -15,7 +15,7 @@ def _name_of(three: Ensemble, member: Member) -> str:
 
 
 @on_loop
-async def test_a_leader_that_stops_is_followed_at_once_by_one_that_has_all(tmp_path: Path) -> None:
+async def test_a_stopping_leader_hands_over_to_an_up_to_date_follower(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         term = leader.term
@@ -24,19 +24,19 @@ async def test_a_leader_that_stops_is_followed_at_once_by_one_that_has_all(tmp_p
         await three.stop(_name_of(three, leader))
         assert isinstance(await last.future, PutResult)
         assert isinstance(await decide(other, Put(b"next", b"")), PutResult)
-        assert other.term == term + 1, "one election, which the old leader has asked for"
+        assert other.term == term + 1, "the only election is the leadership transfer"
 
 
 class StallingDisk(OsFileOps):
-    """Its syncs take as long as the test wants."""
+    """Blocks synced writes while `may_write` is clear."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.goes_on = Event()
-        self.goes_on.set()
+        self.may_write = Event()
+        self.may_write.set()
 
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
-        self.goes_on.wait(60)
+        self.may_write.wait(60)
         super().write_synced(descriptor, data, offset)
 
 
@@ -48,17 +48,17 @@ async def test_a_leader_whose_disk_stalls_hands_over(tmp_path: Path) -> None:
             await three.start(name, disk)
         leader = await three.leader()
         name = _name_of(three, leader)
-        disks[name].goes_on.clear()
+        disks[name].may_write.clear()
         try:
             put = submit(leader, Put(b"k", b""))
-            await until(lambda: any(witness.is_writer for other, witness in three.witnesses.items() if other != name))
+            await until(lambda: any(listener.is_writer for other, listener in three.witnesses.items() if other != name))
         finally:
-            disks[name].goes_on.set()
+            disks[name].may_write.set()
         assert isinstance(await put.future, PutResult)
 
 
 @on_loop
-async def test_every_member_answers_barriers_with_all_that_was_decided_before(tmp_path: Path) -> None:
+async def test_a_barrier_on_any_member_covers_every_earlier_write(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         for number in range(10):

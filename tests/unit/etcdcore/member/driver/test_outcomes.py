@@ -46,7 +46,7 @@ async def _leader_and_follower(three):
 
 
 @on_loop
-async def test_a_put_that_a_snapshot_contains_times_out(tmp_path):
+async def test_a_put_that_reaches_its_member_only_in_a_snapshot_times_out(tmp_path):
     async with ensemble(tmp_path, SETTINGS) as three:
         leader, follower = await _leader_and_follower(three)
         async with client_of(follower) as client, asyncio.TaskGroup() as group:

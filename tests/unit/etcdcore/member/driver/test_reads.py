@@ -1,4 +1,4 @@
-"""Barriers share a round and wait for its index; they are asked for again when it is lost."""
+"""Tests that barriers share a ReadIndex round, wait until its index is applied, and retry a lost round."""
 
 from random import Random
 
@@ -13,7 +13,7 @@ from etcdcore.statistics import MemberCounts
 from etcdcore.types import LogIndex, MemberId
 
 
-class Note(Proposal):
+class Barrier(Proposal):
     def __init__(self) -> None:
         self.answers: list[object] = []
 
@@ -34,42 +34,42 @@ def _leader() -> RawNode:
     return raft
 
 
-def test_all_that_asked_share_one_round_and_are_answered_once_its_index_is_applied() -> None:
+def test_concurrent_barriers_share_a_round_and_are_answered_once_its_index_is_applied() -> None:
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
-    notes = [Note(), Note()]
-    barriers.asked.extend(notes)
+    waiting = [Barrier(), Barrier()]
+    barriers.asked.extend(waiting)
     barriers.propose(raft)
     states = raft.ready().read_states
     assert len(states) == 1
     barriers.take_states(states)
     barriers.answer(LogIndex(0), 5)
-    assert [note.answers for note in notes] == [[], []]
+    assert [barrier.answers for barrier in waiting] == [[], []]
     barriers.answer(LogIndex(1), 6)
-    assert [note.answers for note in notes] == [[6], [6]]
+    assert [barrier.answers for barrier in waiting] == [[6], [6]]
     assert not barriers.is_waiting
 
 
-def test_without_a_leader_they_wait_for_one_until_their_time_is_over() -> None:
+def test_barriers_wait_for_a_leader_until_they_time_out() -> None:
     barriers = ReadBarriers(MemberCounts(), 70, 1)
-    note, later = Note(), Note()
-    barriers.asked.append(note)
+    barrier, later = Barrier(), Barrier()
+    barriers.asked.append(barrier)
     storage = MemoryStorage(ConfState(voters=(MemberId(1), MemberId(2))))
     raft = RawNode(RaftConfig(MemberId(1)), storage, Random(1))
     barriers.propose(raft)
     for _ in range(69):
         barriers.tick(raft)
-    assert note.answers == []
+    assert barrier.answers == []
     barriers.asked.append(later)
     barriers.tick(raft)
-    assert (note.answers, later.answers) == ([RequestTimedOut()], [])
+    assert (barrier.answers, later.answers) == ([RequestTimedOut()], [])
     barriers.drop_all(ServerStopped())
-    assert (note.answers, later.answers) == ([RequestTimedOut()], [ServerStopped()])
+    assert (barrier.answers, later.answers) == ([RequestTimedOut()], [ServerStopped()])
 
 
-def test_a_lost_round_is_asked_for_again() -> None:
+def test_a_lost_round_is_retried() -> None:
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
-    note = Note()
-    barriers.asked.append(note)
+    barrier = Barrier()
+    barriers.asked.append(barrier)
     barriers.propose(raft)
     (lost,) = raft.ready().read_states
     for _ in range(RETRY_TICKS):
@@ -78,13 +78,13 @@ def test_a_lost_round_is_asked_for_again() -> None:
     for states in ([found], [lost, found]):
         barriers.take_states(states)
         barriers.answer(LogIndex(9), 9)
-        assert note.answers == [9]
+        assert barrier.answers == [9]
 
 
-def test_an_answer_that_is_slower_than_the_retry_serves_those_who_came_before_its_round() -> None:
-    """Else no read ends on a link with a long round trip."""
+def test_a_response_that_arrives_after_a_retry_answers_the_barriers_older_than_its_round() -> None:
+    """Otherwise no read would complete on a link whose round trip exceeds the retry interval."""
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
-    before, after = Note(), Note()
+    before, after = Barrier(), Barrier()
     barriers.asked.append(before)
     barriers.propose(raft)
     slow = raft.ready().read_states
@@ -96,26 +96,26 @@ def test_an_answer_that_is_slower_than_the_retry_serves_those_who_came_before_it
     assert (before.answers, after.answers) == ([9], [])
 
 
-def test_an_answer_to_the_process_before_is_no_answer_to_this_one() -> None:
+def test_a_response_to_an_earlier_process_is_ignored() -> None:
     before, barriers, raft = ReadBarriers(MemberCounts(), 70, 1), ReadBarriers(MemberCounts(), 70, 2), _leader()
-    note = Note()
-    before.asked.append(Note())
+    barrier = Barrier()
+    before.asked.append(Barrier())
     before.propose(raft)
     late = raft.ready().read_states
-    barriers.asked.append(note)
+    barriers.asked.append(barrier)
     barriers.propose(raft)
     barriers.take_states(late)
     barriers.answer(LogIndex(9), 9)
-    assert note.answers == []
+    assert barrier.answers == []
 
 
-def test_those_who_were_answered_together_ask_together_again() -> None:
+def test_the_next_round_is_delayed_until_it_has_as_many_barriers_as_the_last() -> None:
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
-    barriers.asked.extend([Note(), Note()])
+    barriers.asked.extend([Barrier(), Barrier()])
     barriers.propose(raft)
-    barriers.asked.append(Note())
+    barriers.asked.append(Barrier())
     assert barriers.is_delaying()
-    barriers.asked.append(Note())
+    barriers.asked.append(Barrier())
     assert not barriers.is_delaying()
     barriers.propose(raft)
     assert len(raft.ready().read_states) == 2

@@ -1,4 +1,4 @@
-"""Commands submitted to any member are decided once and in order, whoever leads meanwhile."""
+"""Tests that commands submitted to any member are applied once and in order, across leader changes."""
 
 import asyncio
 from pathlib import Path
@@ -14,7 +14,7 @@ from tests.waiting import until
 
 
 @on_loop
-async def test_a_follower_s_commands_are_decided_in_order_and_answered_by_itself(tmp_path: Path) -> None:
+async def test_commands_submitted_to_a_follower_are_applied_in_order_and_answered_there(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
@@ -26,7 +26,7 @@ async def test_a_follower_s_commands_are_decided_in_order_and_answered_by_itself
 
 
 @on_loop
-async def test_what_a_lost_leader_was_given_is_decided_by_the_next_one_once(tmp_path: Path) -> None:
+async def test_commands_sent_to_a_partitioned_leader_are_applied_once_under_the_next(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         name = next(name for name, member in three.members.items() if member is leader)
@@ -39,7 +39,7 @@ async def test_what_a_lost_leader_was_given_is_decided_by_the_next_one_once(tmp_
                 answers.append(submit(member, Put(b"%x/%d" % (member.member_id, number), b"v")))
             await asyncio.sleep(0.002)
         await until(lambda: all(answers[3 * number + 1].future.done() for number in range(60)))
-        assert not all(answers[3 * number].future.done() for number in range(60)), "nobody decides for the one cut off"
+        assert not all(answers[3 * number].future.done() for number in range(60)), "an isolated leader commits nothing"
         three.cut.clear()
         results = [await answer.future for answer in answers]
         assert all(isinstance(result, PutResult) for result in results)
@@ -50,7 +50,7 @@ async def test_what_a_lost_leader_was_given_is_decided_by_the_next_one_once(tmp_
 
 
 @on_loop
-async def test_a_leader_s_own_commands_are_dropped_as_decided_when_another_leads(tmp_path: Path) -> None:
+async def test_leader_only_commands_are_dropped_as_decided_when_another_member_leads(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         name = next(name for name, member in three.members.items() if member is leader)
@@ -58,7 +58,7 @@ async def test_a_leader_s_own_commands_are_dropped_as_decided_when_another_leads
         own, common = Answer(), Answer()
         leader.submit(Txn((), (Put(b"own", b""),), ()), own, leader_only=True)
         leader.submit(Put(b"common", b""), common)
-        await until(lambda: any(witness.is_writer for other, witness in three.witnesses.items() if other != name))
+        await until(lambda: any(listener.is_writer for other, listener in three.witnesses.items() if other != name))
         assert not own.future.done()
         three.cut.clear()
         assert (await own.future, own.is_decided) == (NotLeader(), True)
@@ -70,14 +70,14 @@ async def test_a_leader_s_own_commands_are_dropped_as_decided_when_another_leads
 
 
 @on_loop
-async def test_what_a_follower_gave_before_a_snapshot_is_not_taken_after_what_it_gave_since(tmp_path: Path) -> None:
-    """A late message: its commands were submitted first, and whoever waits for them has heard that nobody knows."""
+async def test_a_batch_forwarded_before_a_snapshot_is_ignored_after_one_forwarded_since(tmp_path: Path) -> None:
+    """The late batch would be applied out of order. Its callers already got an unknown outcome."""
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
         origin = BatchNumbering(follower.member_id, 1)
 
-        def given(value: bytes, snapshots: int) -> Message:
+        def forwarded(value: bytes, snapshots: int) -> Message:
             (batch,) = pack_batches([Put(b"k", value)], [None], 1000, 10, origin)
             term = leader.term
             entry = Entry(LogIndex(1), term, ENTRY_NORMAL, batch.data)
@@ -86,15 +86,15 @@ async def test_what_a_follower_gave_before_a_snapshot_is_not_taken_after_what_it
                 MSG_FORWARD, leader.member_id, follower.member_id, term, LogIndex(0), entries=[entry], context=stream
             )
 
-        before, after = given(b"before", 0), given(b"after", 1)
+        before, after = forwarded(b"before", 0), forwarded(b"after", 1)
         leader.inbox.messages_received([after, before])
         assert isinstance(await submit(leader, Put(b"behind", b"")).future, PutResult)
         assert contents(leader) == {b"k": b"after", b"behind": b""}
 
 
 @on_loop
-async def test_a_lone_command_goes_to_a_leader_that_was_lost_and_is_back(tmp_path: Path) -> None:
-    """Nothing else happens that would send it on: no term begins, nobody submits more."""
+async def test_a_single_command_is_forwarded_when_the_same_leader_is_reachable_again(tmp_path: Path) -> None:
+    """No new term and no further command triggers the forwarding."""
     async with ensemble(tmp_path, {"checkpoint_interval_s": 1000.0}) as three:
         leader = await three.leader()
         name, follower = next((name, member) for name, member in three.members.items() if member is not leader)
@@ -102,15 +102,15 @@ async def test_a_lone_command_goes_to_a_leader_that_was_lost_and_is_back(tmp_pat
         three.cut.add(name)
         await until(lambda: follower.leader_id == NO_MEMBER)
         answer = submit(follower, Put(b"k", b""))
-        await asyncio.sleep(0)  # a turn, in which it finds no leader
+        await asyncio.sleep(0)  # In this event-loop iteration the follower finds no leader.
         await asyncio.sleep(0)
         three.cut.clear()
         assert isinstance(await answer.future, PutResult)
 
 
 @on_loop
-async def test_a_follower_that_is_never_quiet_gives_again_what_was_lost(tmp_path: Path) -> None:
-    """Lost were its command and then the leader's word that it lacks one."""
+async def test_a_continuously_busy_follower_resends_a_lost_command(tmp_path: Path) -> None:
+    """Both the forwarded command and the leader's report of the gap are lost."""
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)

@@ -1,4 +1,4 @@
-"""One answer to whether commands are taken, told once for each change."""
+"""Tests whether a member accepts commands, and that listeners are notified once of each change."""
 
 from etcdcore import CoreError, NoSpace, ServerStopped
 from etcdcore.errors import NoLeader
@@ -11,40 +11,40 @@ def _state() -> tuple[WriteState, list[CoreError | None]]:
     return WriteState([recorder], IdleHost()), recorder.write_states
 
 
-def test_without_a_leader_commands_are_taken_and_get_nowhere() -> None:
-    state, told = _state()
+def test_without_a_leader_commands_are_accepted_but_the_state_is_not_open() -> None:
+    state, reported = _state()
     assert (state.refusal, state.is_open) == (None, False)
-    assert told == []
+    assert reported == []
     state.set_role(None, True)
     assert (state.refusal, state.is_open, state.is_writer) == (None, True, True)
     state.set_role(NoLeader(), False)
     assert (state.refusal, state.is_open, state.is_writer) == (None, False, False)
-    assert told == [None, NoLeader()]
+    assert reported == [None, NoLeader()]
 
 
-def test_room_counts_for_both_log_and_engine() -> None:
-    state, told = _state()
+def test_writes_are_refused_until_both_log_and_engine_have_space() -> None:
+    state, reported = _state()
     state.set_role(None, True)
     state.set_log_full(True)
     state.set_engine_full(True)
     state.set_log_full(False)
     assert state.refusal == NoSpace()
     state.set_engine_full(False)
-    assert told == [None, NoSpace(), None]
+    assert reported == [None, NoSpace(), None]
 
 
-def test_the_gravest_reason_counts_and_a_stop_is_for_good() -> None:
-    state, told = _state()
+def test_the_most_severe_refusal_wins_and_a_stop_is_final() -> None:
+    state, reported = _state()
     state.set_role(None, True)
     state.set_log_full(True)
     state.set_role(NoLeader(), False)
     state.stop(ServerStopped())
     state.set_role(None, True)
     state.set_log_full(False)
-    assert told == [None, NoSpace(), ServerStopped()]
+    assert reported == [None, NoSpace(), ServerStopped()]
 
 
-def test_the_host_hears_of_each_other_refusal_and_of_nothing_else() -> None:
+def test_the_host_is_notified_only_when_the_refusal_changes() -> None:
     host = IdleHost()
     state = WriteState([], host)
     state.set_role(NoLeader(), False)

@@ -1,4 +1,4 @@
-"""A commit that finds no room loses nothing, is told to nobody, and is made good later."""
+"""Tests how commands are applied, and that an engine commit that fails for lack of space loses nothing."""
 
 from pathlib import Path
 
@@ -24,7 +24,7 @@ def _applied(state: AppliedState, log: MemoryStorage, number: int) -> None:
     state.applied_index = LogIndex(number)
 
 
-def test_after_a_failed_commit_the_state_is_where_it_was_and_the_next_commit_holds_it_all() -> None:
+def test_a_failed_commit_keeps_the_applied_state_and_the_next_commit_stores_it() -> None:
     engine, log = MemoryEngine(), MemoryStorage()
     state = AppliedState(engine, log)
     for number in (1, 2):
@@ -45,7 +45,7 @@ def test_after_a_failed_commit_the_state_is_where_it_was_and_the_next_commit_hol
 
 
 class _KnowingAnswer(Answer):
-    """Knows from the result what was changed."""
+    """A proposal that already knows which keys its command changes."""
 
     def knows_changes(self) -> bool:
         return True
@@ -63,25 +63,25 @@ class _Indifferent(Recorder):
 
 
 @on_loop
-async def test_changes_that_their_proposal_knows_are_told_only_if_a_listener_wants_them() -> None:
+async def test_changes_that_the_proposal_knows_are_reported_only_if_a_listener_wants_them() -> None:
     state = AppliedState(MemoryEngine(), MemoryStorage())
-    curious, indifferent = Recorder(), _Indifferent()
+    interested, indifferent = Recorder(), _Indifferent()
     plain = Txn((), (Put(b"a", b"1"), DeleteRange(b"none")), ())
     listeners: list[RevisionListener] = [indifferent]
     result = await _apply_known(state, plain, listeners)
     assert result == 2, "its proposal needs no results"
     assert indifferent.revisions == []
-    listeners.append(curious)
+    listeners.append(interested)
     result = await _apply_known(state, plain, listeners)
     assert result == 3
-    assert indifferent.revisions == curious.revisions == [3]
+    assert indifferent.revisions == interested.revisions == [3]
     result = await _apply_known(state, Txn((), (Put(b"a", b"1", 0, True),), ()), listeners)
-    assert isinstance(result, TxnResult) and result.revision == 4, "the former pair has to be told"
+    assert isinstance(result, TxnResult) and result.revision == 4, "prev_kv needs the full result"
     state.applier.check_invariants()
 
 
 @on_loop
-async def test_a_full_engine_refuses_writes_until_there_is_room_and_tells_no_revision_twice(tmp_path: Path) -> None:
+async def test_a_full_engine_refuses_writes_until_it_has_space_and_reports_no_revision_twice(tmp_path: Path) -> None:
     engine = MemoryEngine()
     async with running(quick_config(tmp_path, commit_interval_ms=10_000), engine=engine) as (member, recorder):
         for number in range(10):
@@ -96,8 +96,8 @@ async def test_a_full_engine_refuses_writes_until_there_is_room_and_tells_no_rev
         assert recorder.revisions == list(range(2, 13))
 
 
-class _Told(Proposal):
-    """Notes what it is told."""
+class _RecordingProposal(Proposal):
+    """Records its outcomes."""
 
     def __init__(self) -> None:
         self.results: list[Outcome | int] = []
@@ -109,7 +109,7 @@ class _Told(Proposal):
         self.results.append(error)
 
 
-def test_a_note_is_heard_on_every_member_if_its_transaction_succeeded_with_or_without_a_revision() -> None:
+def test_the_note_of_a_successful_transaction_reaches_every_member_even_without_a_revision() -> None:
     fails = (Compare(TARGET_VERSION, GREATER, b"none", 0),)
     batch = encode_batch(
         [
@@ -118,29 +118,29 @@ def test_a_note_is_heard_on_every_member_if_its_transaction_succeeded_with_or_wi
             Txn(fails, (), (Put(b"b", b"1"),), b"fails"),
         ]
     )
-    here, there = Recorder(), Recorder()
+    local, remote = Recorder(), Recorder()
     AppliedState(MemoryEngine(), MemoryStorage()).apply_batch(
-        Batch(decode_batch(batch), [_Told() for _ in range(3)], b""), [here]
+        Batch(decode_batch(batch), [_RecordingProposal() for _ in range(3)], b""), [local]
     )
-    AppliedState(MemoryEngine(), MemoryStorage()).apply_batch(Batch(decode_batch(batch), [], b""), [there])
-    assert here.notes == there.notes == [(2, b"changes"), (2, b"changes nothing")]
-    assert there.revisions == [2, 3]
+    AppliedState(MemoryEngine(), MemoryStorage()).apply_batch(Batch(decode_batch(batch), [], b""), [remote])
+    assert local.notes == remote.notes == [(2, b"changes"), (2, b"changes nothing")]
+    assert remote.revisions == [2, 3]
 
 
 class _Failing(Recorder):
-    """Fails at one key's event."""
+    """A listener that raises on the key `broken`."""
 
     def revision_applied(self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes) -> None:
         if events[0].kv.key == b"broken":
             raise EngineError("broken")
 
 
-def test_a_command_leaves_its_batch_when_it_is_done_and_those_that_a_failure_meets_stay() -> None:
-    told = [_Told(), _Told(), _Told()]
+def test_after_a_failure_the_batch_holds_only_the_unanswered_commands() -> None:
+    proposals = [_RecordingProposal(), _RecordingProposal(), _RecordingProposal()]
     puts = [Put(key, b"") for key in (b"a", b"broken", b"c")]
-    batch = Batch([*puts], [*told], b"")
+    batch = Batch([*puts], [*proposals], b"")
     with pytest.raises(EngineError):
         AppliedState(MemoryEngine(), MemoryStorage()).apply_batch(batch, [_Failing()])
-    assert batch.proposals == told[1:]
-    assert [len(proposal.results) for proposal in told] == [1, 0, 0]
+    assert batch.proposals == proposals[1:]
+    assert [len(proposal.results) for proposal in proposals] == [1, 0, 0]
     assert puts[0] not in batch.commands and batch.commands[2] is puts[2]

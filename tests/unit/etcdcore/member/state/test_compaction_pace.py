@@ -1,4 +1,4 @@
-"""A compaction's share of the loop, alone and beside others."""
+"""Tests the share of the event loop that a compaction takes, on an idle and on a busy loop."""
 
 import pytest
 
@@ -8,19 +8,22 @@ PAUSE_S_MIN = 0.0005
 
 
 def pause_after(pace: CompactionPace, now_s: float, used_by_others: float, step_s: float = STEP_S) -> float:
-    """One pause of 10 ms, of which others use a part, and a step: the pause that follows it."""
+    """Simulates a pause of 10 ms and one step, and returns the next pause.
+
+    `used_by_others` is the fraction of the first pause that other tasks spend on the CPU.
+    """
     pace.step_ends(now_s - 0.01, 100.0)
     pace.step_begins(now_s, 100.0 + 0.01 * used_by_others)
     return pace.step_ends(now_s + step_s, 100.0 + 0.01 * used_by_others + step_s)
 
 
-def test_alone_it_only_makes_room_between_its_steps() -> None:
+def test_on_an_idle_loop_a_compaction_takes_only_the_minimum_pause() -> None:
     pace = CompactionPace(PAUSE_S_MIN)
     pace.begin(50.0)
     assert pause_after(pace, 50.0, 0.1) == PAUSE_S_MIN
 
 
-def test_beside_others_it_takes_a_tenth_at_first_and_more_with_time() -> None:
+def test_on_a_busy_loop_a_compaction_starts_with_a_tenth_and_its_share_grows() -> None:
     pace = CompactionPace(PAUSE_S_MIN)
     pace.begin(50.0)
     assert pause_after(pace, 50.0, 0.9) == pytest.approx(STEP_S * (1 / SHARE_MIN - 1), rel=0.01)
@@ -31,7 +34,7 @@ def test_beside_others_it_takes_a_tenth_at_first_and_more_with_time() -> None:
         assert pause_after(pace, much_later, 0.9) == PAUSE_S_MIN
 
 
-def test_it_holds_back_again_for_what_becomes_due_later() -> None:
+def test_a_later_compaction_starts_with_the_minimum_share_again() -> None:
     pace = CompactionPace(PAUSE_S_MIN)
     pace.begin(50.0)
     pause_after(pace, 5000.0, 0.9)
@@ -39,14 +42,14 @@ def test_it_holds_back_again_for_what_becomes_due_later() -> None:
     assert pause_after(pace, 5000.0, 0.9) == pytest.approx(STEP_S * (1 / SHARE_MIN - 1), rel=0.01)
 
 
-def test_until_it_knows_better_it_is_not_alone() -> None:
+def test_the_loop_counts_as_busy_until_it_is_measured() -> None:
     pace = CompactionPace(PAUSE_S_MIN)
     pace.begin(50.0)
     pace.step_begins(50.0, 7.0)
     assert pace.step_ends(50.0 + STEP_S, 7.0) == pytest.approx(STEP_S * (1 / SHARE_MIN - 1), rel=0.01)
 
 
-def test_a_step_is_over_when_its_time_is() -> None:
+def test_a_step_ends_when_its_time_is_used_up() -> None:
     pace = CompactionPace(PAUSE_S_MIN)
     pace.begin(50.0)
     pace.step_begins(50.0, 7.0)
@@ -54,7 +57,7 @@ def test_a_step_is_over_when_its_time_is() -> None:
     assert pace.is_step_over(50.0 + STEP_S * 1.1)
 
 
-def test_what_is_awaited_is_not_held_back() -> None:
+def test_a_compaction_that_a_caller_awaits_is_not_throttled() -> None:
     pace = CompactionPace(PAUSE_S_MIN)
     pace.begin(50.0)
     pace.step_ends(50.0, 100.0)
@@ -63,8 +66,8 @@ def test_what_is_awaited_is_not_held_back() -> None:
     assert pace.step_ends(50.11, 100.109) == PAUSE_S_MIN
 
 
-def test_a_long_least_pause_makes_longer_steps_and_in_the_end_only_their_records_bound_them() -> None:
-    """Else what is to be removed could grow without end: 1 ms in 11 would be all there ever is."""
+def test_a_long_minimum_pause_lengthens_the_steps_until_they_have_no_time_limit() -> None:
+    """Otherwise the compaction would never get more than 1 ms in 11, and its backlog could grow without bound."""
     pace = CompactionPace(0.01)
     pace.begin(50.0)
     pause_after(pace, 50.0 + FULL_SHARE_AFTER_S / 2, 0.9)

@@ -1,4 +1,4 @@
-"""etcdcore.member.state.conf_state: as etcd's meta table has it."""
+"""Tests that the Raft configuration is stored as in etcd's meta table."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId
 
 
-def test_it_is_etcds_json() -> None:
+def test_the_encoding_is_etcds_json() -> None:
     state = ConfState((MemberId(1), MemberId(2)), (MemberId(3),))
     assert encode_conf_state(state) == b'{"voters":[1,2],"learners":[3],"auto_leave":false}'
 
@@ -21,11 +21,11 @@ def test_it_is_etcds_json() -> None:
         ConfState(),
     ],
 )
-def test_what_is_read_is_what_was_written(state: ConfState) -> None:
+def test_a_configuration_survives_encoding(state: ConfState) -> None:
     assert decode_conf_state(encode_conf_state(state)) == state
 
 
 @pytest.mark.parametrize("data", [b"", b"{", b"[]", b'{"voters":["x"]}', b'{"voters":5}'])
-def test_anything_else_is_damage(data: bytes) -> None:
+def test_malformed_json_is_reported_as_corruption(data: bytes) -> None:
     with pytest.raises(EngineCorrupt):
         decode_conf_state(data)

@@ -1,4 +1,4 @@
-"""Members that begin together agree on all ids; one that joins knows the others, and waits for their log."""
+"""Tests the member ids and the cluster id of initial members and of joining members."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -13,31 +13,33 @@ from etcdcore.member.state.identity import new_identity, read_identity
 from etcdcore.raft.messages import ConfState
 from etcdcore.types import MemberId
 
-FOUNDERS: Final = tuple(InitialMember(f"infra{number}", (f"http://127.0.0.1:{number}2380",)) for number in (1, 2, 3))
+INITIAL_MEMBERS: Final = tuple(
+    InitialMember(f"infra{number}", (f"http://127.0.0.1:{number}2380",)) for number in (1, 2, 3)
+)
 IDS: Final = (MemberId(0x8211F1D0F64F3269), MemberId(0x91BC3C398FB3C146), MemberId(0xFD422379FDA50E48))
 
 
 def _config(name: str) -> MemberConfig:
-    return MemberConfig(Path("nowhere"), name=name, cluster_token="etcd-cluster-1", founders=FOUNDERS)
+    return MemberConfig(Path("nowhere"), name=name, cluster_token="etcd-cluster-1", founders=INITIAL_MEMBERS)
 
 
-def test_founders_derive_the_ids_that_etcd_gives_them() -> None:
-    """Those of the Procfile cluster in etcd's own documentation."""
-    identities = [new_identity(_config(founder.name)) for founder in FOUNDERS]
+def test_initial_members_derive_the_same_ids_as_in_etcd() -> None:
+    """The ids are those of the Procfile cluster in etcd's documentation."""
+    identities = [new_identity(_config(initial.name)) for initial in INITIAL_MEMBERS]
     assert tuple(identity.member_id for identity in identities) == IDS
     assert {identity.cluster_id for identity in identities} == {0xEF37AD9DC622A7C4}
     assert {identity.first_configuration() for identity in identities} == {ConfState(IDS)}
     assert {identity.members for identity in identities} == {identities[0].members}
 
 
-def test_who_began_is_read_again_whatever_the_configuration_says_later() -> None:
+def test_the_stored_identity_overrides_a_changed_configuration() -> None:
     identity = new_identity(_config("infra2"))
     again = read_identity(identity.encode(), MemberConfig(Path("nowhere"), name="other"))
     assert (again.member_id, again.cluster_id, again.members) == (IDS[1], identity.cluster_id, identity.members)
     assert again.first_configuration() == identity.first_configuration()
 
 
-def test_a_member_that_joins_has_no_configuration_and_knows_the_others() -> None:
+def test_a_joining_member_knows_its_peers_but_has_no_raft_configuration() -> None:
     known = (KnownMember(7, "", ("http://b:2380",)), KnownMember(5, "a", ("http://a:2380",), ("http://a:2379",)))
     config = replace(_config("b"), founders=(), joined=JoinedCluster(99, 7, known))
     for identity in (new_identity(config), read_identity(new_identity(config).encode(), config)):
@@ -45,9 +47,9 @@ def test_a_member_that_joins_has_no_configuration_and_knows_the_others() -> None
         assert [(member.member_id, member.name) for member in identity.members] == [(5, "a"), (7, "")]
 
 
-def test_an_initial_cluster_that_cannot_be_one_is_refused() -> None:
+def test_an_invalid_initial_cluster_is_refused() -> None:
     with pytest.raises(ConfigError, match="must name 'elsewhere', this member, once"):
         new_identity(_config("elsewhere"))
-    twice = (*FOUNDERS, InitialMember("infra4", FOUNDERS[0].peer_urls))
+    twice = (*INITIAL_MEMBERS, InitialMember("infra4", INITIAL_MEMBERS[0].peer_urls))
     with pytest.raises(ConfigError, match="the same peer URLs"):
         new_identity(replace(_config("infra1"), founders=twice))

@@ -1,4 +1,7 @@
-"""A directory whose parts do not fit together is refused; but a log that lost its end costs the only voter nothing."""
+"""Tests starts on a data directory whose log and store disagree.
+
+Most such directories are refused. A single voter recovers from a log that has lost entries that its store has applied.
+"""
 
 import asyncio
 import errno
@@ -38,7 +41,7 @@ async def test_a_store_without_its_log_is_refused(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_a_log_without_its_store_is_refused_once_the_log_was_cut(tmp_path: Path) -> None:
+async def test_a_truncated_log_without_its_store_is_refused(tmp_path: Path) -> None:
     await _written(tmp_path)
     shutil.rmtree(tmp_path / "member" / "db")
     with pytest.raises(DataDirUnusable, match="but the log begins at"):
@@ -46,14 +49,14 @@ async def test_a_log_without_its_store_is_refused_once_the_log_was_cut(tmp_path:
 
 
 @on_loop
-async def test_a_store_in_memory_is_refused_once_the_log_lacks_what_was_in_it(tmp_path: Path) -> None:
+async def test_an_in_memory_store_is_refused_on_a_truncated_log(tmp_path: Path) -> None:
     await _written(tmp_path)
     with pytest.raises(DataDirUnusable, match="begin with an empty data directory"):
         Member.open(quick_config(tmp_path, in_memory=True))
 
 
 @on_loop
-async def test_a_refused_start_leaves_the_directory_free_for_the_next(tmp_path: Path) -> None:
+async def test_a_refused_start_releases_the_directory(tmp_path: Path) -> None:
     await _written(tmp_path)
     (tmp_path / "member" / "db").rename(tmp_path / "kept")
     with pytest.raises(DataDirUnusable):
@@ -65,8 +68,8 @@ async def test_a_refused_start_leaves_the_directory_free_for_the_next(tmp_path: 
 
 
 @on_loop
-async def test_ids_are_those_that_etcd_gives_a_member_alone_with_its_defaults(tmp_path: Path) -> None:
-    """Known from etcd's own logs: member 8e9e05c52164694d of cluster cdf818194e3a8c32."""
+async def test_a_default_single_member_has_the_same_ids_as_in_etcd(tmp_path: Path) -> None:
+    """etcd logs these defaults as member 8e9e05c52164694d of cluster cdf818194e3a8c32."""
     async with running(quick_config(tmp_path)) as (member, _):
         assert (member.member_id, member.cluster_id) == (0x8E9E05C52164694D, 0xCDF818194E3A8C32)
 
@@ -76,7 +79,7 @@ def _config(data_dir: Path) -> MemberConfig:
 
 
 async def _write_image(tmp_path: Path) -> Path:
-    """What a kill leaves when the engine has synced everything, and no snapshot marker says so yet."""
+    """Returns a directory as a kill leaves it after the engine's sync and before the snapshot marker is logged."""
     image = tmp_path / "image"
     async with running(_config(tmp_path / "data")) as (member, _):
         for number in range(PUTS):
@@ -92,20 +95,20 @@ def _segment(image: Path) -> Path:
     return segment
 
 
-def _cut(image: Path, cut: int) -> None:
-    whole = _segment(image).read_bytes()
-    _segment(image).write_bytes(whole[:cut] + bytes(len(whole) - cut))
+def _tear(image: Path, offset: int) -> None:
+    intact = _segment(image).read_bytes()
+    _segment(image).write_bytes(intact[:offset] + bytes(len(intact) - offset))
 
 
 @on_loop
-async def test_a_log_torn_below_what_the_engine_has_applied_costs_nothing(tmp_path: Path) -> None:
+async def test_a_log_torn_below_the_applied_index_loses_no_data(tmp_path: Path) -> None:
     image = await _write_image(tmp_path)
-    whole = _segment(image).read_bytes()
+    intact = _segment(image).read_bytes()
     losses: list[int] = []
-    for cut in (whole.index(b"value 1") + 3, whole.index(b"value 4"), whole.index(b"value 7") + 6):
-        torn = tmp_path / f"torn{cut}"
+    for offset in (intact.index(b"value 1") + 3, intact.index(b"value 4"), intact.index(b"value 7") + 6):
+        torn = tmp_path / f"torn{offset}"
         await asyncio.to_thread(shutil.copytree, image, torn)
-        _cut(torn, cut)
+        _tear(torn, offset)
         async with running(_config(torn)) as (member, _):
             assert len(contents(member)) == PUTS
             losses.append(member.recovery_report.lost_entries)
@@ -118,9 +121,9 @@ async def test_a_log_torn_below_what_the_engine_has_applied_costs_nothing(tmp_pa
 
 
 @on_loop
-async def test_a_crash_while_the_new_log_begins_is_made_good_by_the_next_start(tmp_path: Path) -> None:
+async def test_the_next_start_recovers_from_a_crash_while_the_torn_log_is_replaced(tmp_path: Path) -> None:
     image = await _write_image(tmp_path)
-    _cut(image, _segment(image).read_bytes().index(b"value 3"))
+    _tear(image, _segment(image).read_bytes().index(b"value 3"))
     ops = FaultyFileOps()
     ops.errors["write_synced"] = errno.EIO
     with pytest.raises(WalWriteFailed):
@@ -148,9 +151,9 @@ async def test_a_killed_member_without_a_quorum_starts_with_what_it_had_applied(
 
 
 @on_loop
-async def test_a_voter_of_several_whose_log_lost_entries_is_refused(tmp_path: Path) -> None:
+async def test_a_voter_with_peers_is_refused_if_its_log_lost_entries(tmp_path: Path) -> None:
     image = await _write_image(tmp_path)
-    _cut(image, _segment(image).read_bytes().index(b"value 3"))
+    _tear(image, _segment(image).read_bytes().index(b"value 3"))
     parts = open_parts(_config(image), None, None)
     parts.log.set_conf_state(ConfState(voters=(parts.identity.member_id, MemberId(7))))
     with pytest.raises(DataDirUnusable, match="but the log ends at"):
@@ -160,7 +163,7 @@ async def test_a_voter_of_several_whose_log_lost_entries_is_refused(tmp_path: Pa
 
 
 @on_loop
-async def test_a_member_that_lost_the_others_goes_on_alone_with_all_that_its_log_holds(tmp_path: Path) -> None:
+async def test_force_new_cluster_makes_a_survivor_the_only_member_and_keeps_its_data(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         survivor = next(member for member in three.members.values() if member is not leader)
@@ -169,14 +172,14 @@ async def test_a_member_that_lost_the_others_goes_on_alone_with_all_that_its_log
         name = survivor.config.name
         await until(lambda: survivor.revision() == 21)
     for _ in range(2):
-        async with running(quick_config(tmp_path / name, name=name, force_new_cluster=True)) as (alone, _recorder):  # type: ignore[arg-type]  # not all are numbers
-            assert [member.member_id for member in alone.admin.members()] == [alone.member_id]
-            assert isinstance(await decide(alone, Put(b"after", b"")), PutResult)
-            assert len(contents(alone)) == 21
+        async with running(quick_config(tmp_path / name, name=name, force_new_cluster=True)) as (single, _recorder):
+            assert [member.member_id for member in single.admin.members()] == [single.member_id]
+            assert isinstance(await decide(single, Put(b"after", b"")), PutResult)
+            assert len(contents(single)) == 21
 
 
 @on_loop
-async def test_a_member_that_never_had_a_cluster_cannot_go_on_alone(tmp_path: Path) -> None:
+async def test_force_new_cluster_is_refused_without_a_stored_configuration(tmp_path: Path) -> None:
     known = (KnownMember(7, "", ("http://b:2380",)), KnownMember(5, "a", ("http://a:2380",)))
     config = replace(quick_config(tmp_path), joined=JoinedCluster(99, 7, known), force_new_cluster=True)
     with pytest.raises(DataDirUnusable, match="holds no cluster configuration"):

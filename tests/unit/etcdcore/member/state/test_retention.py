@@ -1,9 +1,9 @@
-"""History is cut by age and by count, and never sooner than promised."""
+"""Tests that history is compacted by age and by revision count, and never earlier than configured."""
 
 from etcdcore.member.state.retention import SAMPLES_MAX, RevisionRetention
 
 
-def test_a_revision_is_given_up_once_it_is_older_than_the_retention() -> None:
+def test_a_revision_is_compacted_once_it_is_older_than_the_retention() -> None:
     retention = RevisionRetention(retention_ms=60_000, revisions_max=0)
     assert retention.target(0, 5, 0) == 0
     assert retention.target(30_000, 9, 0) == 0
@@ -19,14 +19,14 @@ def test_nothing_is_proposed_that_has_been_compacted_already() -> None:
     assert retention.target(200_000, 5, 5) == 0
 
 
-def test_samples_are_bounded_however_often_it_is_asked() -> None:
+def test_the_number_of_samples_is_bounded() -> None:
     retention = RevisionRetention(retention_ms=3_600_000, revisions_max=0)
     for second in range(20_000):
         retention.target(second * 1000, second, 0)
         assert len(retention._samples) <= SAMPLES_MAX + 1
 
 
-def test_more_revisions_than_the_bound_and_a_tenth_are_cut_to_the_bound() -> None:
+def test_history_is_compacted_to_the_bound_once_it_exceeds_it_by_a_tenth() -> None:
     retention = RevisionRetention(retention_ms=0, revisions_max=1000)
     assert retention.target(0, 1100, 0) == 0
     assert retention.target(0, 1101, 0) == 101
