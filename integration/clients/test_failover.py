@@ -10,7 +10,7 @@ from pathlib import Path
 from kazoo.client import KazooClient
 from kazoo.recipe.lock import Lock
 
-from integration.faults.recipe_judge import QueueHistory, check_turns
+from integration.faults.recipe_judge import QueueHistory, check_holder_order
 from integration.peers.quorum import OurMember, Quorum
 from tests.waiting import wait_until
 
@@ -76,5 +76,5 @@ def test_locks_elections_and_queues_survive_a_killed_leader(tmp_path: Path) -> N
                 client.stop()
                 client.close()
         for what, order in holders.items():
-            check_turns(what, order)
+            check_holder_order(what, order)
             assert len(order) >= ROUNDS_AFTER * len(clients)

@@ -25,7 +25,7 @@ ANYONE: Final = wire.acl_vector([(31, b"world", b"anyone")])
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """The expected state of a znode. `birth` exists only in the model, and distinguishes successive znodes at one path."""
+    """The expected state of a znode. `birth` exists only in the model, and distinguishes znodes at one path."""
 
     data: bytes
     version: int = 0

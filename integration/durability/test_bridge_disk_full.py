@@ -164,7 +164,7 @@ def test_a_start_on_a_full_disk_serves_or_logs_why_not_and_loses_no_data(small_d
         wait_until(has_started_or_failed, RECOVERY_S_MAX, "it serves, or the log names what blocks the start")
         if bridge.child.is_running():
             for event in _events(bridge, "store_not_writable"):
-                assert event["level"] == "error" and "no room" in str(event["reason"])
+                assert event["level"] == "error" and "the disk is full" in str(event["reason"])
                 assert int(str(event["free_bytes"])) < 1 << 20
             assert bridge.stop() == 0, "a start that waits can be stopped"
         else:

@@ -70,7 +70,7 @@ async def test_a_full_disk_refuses_writes_and_recovers_with_every_answered_write
     puts = Puts()
     with capture_logs() as lines:
         await _fill_and_free(config, puts)
-    events = [line["event"] for line in lines if "room on the disk" in line["event"]]
+    events = [line["event"] for line in lines if line["event"] in (DISK_FULL_EVENT, DISK_FREED_EVENT)]
     assert len(events) >= 6 and events == [DISK_FULL_EVENT, DISK_FREED_EVENT] * (len(events) // 2), (
         "each change is logged once"
     )

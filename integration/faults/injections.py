@@ -104,14 +104,15 @@ class Injections:
         gap_s = max(load.write_gap_s(began_s) for load in loads)
         if seen:
             self.gaps_s[kind].append(gap_s)
-        took = f"no write for {gap_s:.2f} s, {ended_s - began_s:.1f} s, healthy {loads[0].time.now_s - ended_s:.1f} s later"
+        recovery_s = loads[0].time.now_s - ended_s
+        took = f"no write for {gap_s:.2f} s, {ended_s - began_s:.1f} s, healthy {recovery_s:.1f} s later"
         print(f"  {kind} of {member.name}: {seen or 'no visible effect'}; {took}", flush=True)
 
     async def _prolong(self) -> None:
         await asyncio.sleep(self._rng.uniform(*PROLONG_S))
 
     async def _wait_for_effect(self, sign: Callable[[], int]) -> int:
-        """Waits until `sign` is nonzero, lets the fault continue a while, and returns that value. Returns 0 on timeout."""
+        """Waits until `sign` is nonzero, prolongs the fault, and returns that value. Returns 0 on timeout."""
         deadline = asyncio.get_running_loop().time() + EFFECT_S_MAX
         while not (found := sign()):
             if asyncio.get_running_loop().time() > deadline:
@@ -207,7 +208,7 @@ class Injections:
         wrote_s = 0.0
 
         def has_reported() -> int:
-            """Returns 1 if the server exited or logged the full disk. Keeps writing to use up its preallocated space."""
+            """Returns 1 if the server exited or logged the full disk. Keeps writing to use up its reserve."""
             nonlocal wrote_s
             if loads[0].time.now_s > wrote_s + 1:
                 wrote_s = loads[0].time.now_s

@@ -26,7 +26,7 @@ class NotLinearizable(AssertionError):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One operation on one key, in the checker's format. Times are microseconds. `returned` is None if no reply came."""
+    """One operation on one key, in the checker's format. Times are microseconds. `returned` is None if unanswered."""
 
     key: str
     client: int
@@ -97,6 +97,6 @@ def _call(operation: Operation, key: str, value: bytes, is_write: bool) -> Call:
 
 
 def judge_history(history: History, registers: Sequence[str], reads: frozenset[Kind], folder: Path) -> int:
-    """Runs every check that needs only the clients' history. Returns the number of operations that porcupine verified."""
+    """Runs every check that needs only the history. Returns the number of operations that porcupine verified."""
     check_all(history)
     return require_linearizable(list(calls_of(history, registers, reads)), 0, folder)

@@ -12,7 +12,7 @@ from tests.simulation.harness.zookeeper.history import Broken
 SEQUENCE_DIGITS: Final = 10
 
 
-def check_turns(name: str, holders: Iterable[str]) -> None:
+def check_holder_order(name: str, holders: Iterable[str]) -> None:
     """Raises Broken unless the znodes in `holders` held the lock in the order of their sequence numbers."""
     for earlier, later in pairwise(holders):
         if int(earlier[-SEQUENCE_DIGITS:]) >= int(later[-SEQUENCE_DIGITS:]):
@@ -20,7 +20,7 @@ def check_turns(name: str, holders: Iterable[str]) -> None:
 
 
 class QueueHistory:
-    """Records when each put and take began and ended, from any thread. It generates the items, so that all are unique."""
+    """Records when each put and take began and ended, from any thread. It generates unique items."""
 
     def __init__(self) -> None:
         self._clock: Final = count()

@@ -26,7 +26,7 @@ from kazoo.retry import KazooRetry
 
 from integration.faults.clients import TIMEOUT_MS, Address
 from integration.faults.load import Load
-from integration.faults.recipe_judge import QueueHistory, check_turns
+from integration.faults.recipe_judge import QueueHistory, check_holder_order
 from tests.simulation.harness.zookeeper.history import Broken
 from tests.waiting import until
 
@@ -213,7 +213,7 @@ class RecipeLoad(Load):
 
     def judge(self, folder: Path) -> int:
         for name, holders in self._holders.items():
-            check_turns(name, [holder for _, holder in sorted(holders)])
+            check_holder_order(name, [holder for _, holder in sorted(holders)])
         self._queue.check(self._left)
         return 0
 

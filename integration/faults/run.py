@@ -57,7 +57,7 @@ SEEDS_PER_SYSTEM: Final = 40
 
 @dataclass(frozen=True, slots=True)
 class System:
-    """A kind of server, the number of servers, and the kinds of read that must show every earlier acknowledged write."""
+    """A kind of server, their number, and the kinds of read that must show every earlier acknowledged write."""
 
     kind: type[Member]
     count: int
@@ -197,7 +197,7 @@ async def run_cluster(
 
 
 def run_system(name: str, seed: int, wanted: int, count: Count, faults: Faults) -> None:
-    """Runs one system. On a violation it keeps logs, traces and histories, and raises an error that names their folder."""
+    """Runs one system. On a violation it keeps logs and histories, and raises an error that names their folder."""
     system = SYSTEMS[name]
     folder = Path(tempfile.mkdtemp(prefix=f"zkfaults-{name}-"))
     print(f"{name}, seed {seed}", flush=True)

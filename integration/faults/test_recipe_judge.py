@@ -1,4 +1,4 @@
-"""Tests that the recipe checks detect each planted error and accept the effects of a lost connection. No server runs."""
+"""Tests that the recipe checks detect planted errors and accept the effects of a lost connection. No server runs."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from unittest.mock import Mock
 import pytest
 from kazoo.exceptions import ConnectionLoss, NoNodeError
 
-from integration.faults.recipe_judge import QueueHistory, check_turns
+from integration.faults.recipe_judge import QueueHistory, check_holder_order
 from integration.faults.recipe_load import Consumer
 from tests.simulation.harness.zookeeper.history import Broken
 
 
 def filled() -> tuple[QueueHistory, dict[str, bytes]]:
-    """Returns a history and its items. The put of "?" got no reply, "a", "b" and "c" followed, and "x" was never put."""
+    """Returns a history and its items. The put of "?" got no reply, "a" to "c" followed, and "x" was never put."""
     history, put = QueueHistory(), Mock(side_effect=[ConnectionLoss, None, None, None])
     items = {"x": b"invented"}
     for name in "?abc":
@@ -76,6 +76,6 @@ def test_only_a_delete_without_an_answer_excuses_a_missing_item() -> None:
 
 def test_a_waiter_may_give_up_but_is_never_overtaken() -> None:
     holders = ["b__lock__0000000001", "a__lock__0000000004"]
-    check_turns("lock", holders)
+    check_holder_order("lock", holders)
     with pytest.raises(Broken, match="held the lock before"):
-        check_turns("lock", [*holders, "c__lock__0000000003"])
+        check_holder_order("lock", [*holders, "c__lock__0000000003"])

@@ -18,7 +18,7 @@ from tests.unit.etcdcore.member.fakes import Recorder, quick_config
 from tests.waiting import until
 
 PIECE_BYTES = 4096
-PATIENT: Final[dict[str, float]] = {"election_ticks": 30}
+SLOW_ELECTIONS: Final[dict[str, float]] = {"election_ticks": 30}
 """Settings for tests in which a busy machine should cause no election."""
 
 
@@ -64,8 +64,8 @@ class Ensemble:
         self._initial_members: Final = tuple(InitialMember(name, (f"http://{name}:2380",)) for name in names)
         self._settings: Final = settings
         self.members: Final[dict[str, Member]] = {}
-        self.witnesses: Final[dict[str, WriterRecorder]] = {}
-        self.cut: Final[set[str]] = set()
+        self.recorders: Final[dict[str, WriterRecorder]] = {}
+        self.isolated: Final[set[str]] = set()
         self.lost: list[int] = []
         """Message kinds. For each item, the next message of that kind is dropped."""
         self.connected_s: Final[dict[int, float]] = {}
@@ -87,7 +87,7 @@ class Ensemble:
         )
         member = Member.open(config, file_ops, connect=lambda _: Peers(self, name))
         self.members[name] = member
-        listener = self.witnesses[name] = WriterRecorder()
+        listener = self.recorders[name] = WriterRecorder()
         member.subscribe(listener)
         self._group.create_task(member.serve(), name=name)
         return member
@@ -105,7 +105,7 @@ class Ensemble:
 
     def _find_leader(self) -> Member | None:
         for name, member in self.members.items():
-            if name not in self.cut and member.is_leader and self.witnesses[name].is_writer:
+            if name not in self.isolated and member.is_leader and self.recorders[name].is_writer:
                 return member
         return None
 
@@ -115,7 +115,7 @@ class Ensemble:
     def carry_data(self, sender: str, target_id: MemberId, data: bytes) -> bool:
         """Delivers a message from one member's bridge to another's. Returns False if the target is unreachable."""
         target = self._name_of(target_id)
-        if not target or {sender, target} & self.cut:
+        if not target or {sender, target} & self.isolated:
             return False
         asyncio.get_running_loop().call_soon(
             self.members[target].inbox.data_received, self.members[sender].member_id, data
@@ -124,7 +124,7 @@ class Ensemble:
 
     def carry(self, message: Message) -> None:
         sender, target = self._name_of(message.sender), self._name_of(message.target)
-        if not sender or not target or {sender, target} & self.cut:
+        if not sender or not target or {sender, target} & self.isolated:
             if message.snapshot is not None and sender:
                 asyncio.get_running_loop().call_soon(self.members[sender].inbox.snapshot_sent, message.target, False)
             return

@@ -10,7 +10,7 @@ from etcdcore.errors import MemberNotFound, RequestTimedOut, ServerStopped, TooM
 from etcdcore.member.admin.administration import HEALTHY_S
 from etcdcore.member.leader_calls import LEASE_TIMES, RENEW, LeaderReply, pack_numbers, unpack_numbers
 from etcdcore.raft.messages import MSG_CALL, MSG_CALL_RESPONSE
-from tests.unit.etcdcore.member.ensemble import PATIENT, Ensemble, ensemble
+from tests.unit.etcdcore.member.ensemble import SLOW_ELECTIONS, Ensemble, ensemble
 from tests.unit.etcdcore.member.fakes import decide, on_loop
 from tests.waiting import until
 
@@ -36,11 +36,11 @@ async def test_leases_are_renewed_and_looked_up_through_a_follower(tmp_path: Pat
         assert granted_s == 100 and 0 < left_s <= 100
         assert await _ask(follower, LEASE_TIMES, 8) == [-1, 0]
         # A lost call is retried with the current leader.
-        three.cut.add(name)
+        three.isolated.add(name)
         reply = LeaderReply()
         follower.leader_calls.ask(RENEW, pack_numbers([7]), reply)
         await until(lambda: not follower.has_leader)
-        three.cut.clear()
+        three.isolated.clear()
         assert unpack_numbers(await reply.future) == [100]
 
 
@@ -93,9 +93,9 @@ async def test_a_membership_change_survives_the_loss_of_the_leader(asks_leader: 
             adding = group.create_task((leader if asks_leader else follower).admin.add_member(["http://d:1"], True, 5))
             for _ in range(5):
                 await asyncio.sleep(0)
-            three.cut.add(name)
+            three.isolated.add(name)
             await until(lambda: not leader.is_leader and any(one.is_leader for one in three.members.values()))
-            three.cut.clear()
+            three.isolated.clear()
         added = adding.result()
         assert added in (leader if asks_leader else follower).admin.members()
         await (await three.leader()).admin.remove_member(added.member_id)
@@ -103,7 +103,7 @@ async def test_a_membership_change_survives_the_loss_of_the_leader(asks_leader: 
 
 @on_loop
 async def test_a_member_that_never_applies_its_own_removal_answers_when_a_peer_reports_it(tmp_path: Path) -> None:
-    async with ensemble(tmp_path, PATIENT) as three:
+    async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         name, follower = await _a_follower(three)
         leader = await three.leader()
         for member in three.members.values():
@@ -112,7 +112,7 @@ async def test_a_member_that_never_applies_its_own_removal_answers_when_a_peer_r
         async with asyncio.TaskGroup() as group:
             removing = group.create_task(follower.admin.remove_member(follower.member_id))
             await asyncio.sleep(0)  # The request is now in flight.
-            three.cut.add(name)
+            three.isolated.add(name)
             await until(lambda: len(leader.admin.members()) == 2)
             follower.changes.note_removal()
             await follower.changes.wait_removal_answered()
@@ -146,7 +146,7 @@ async def test_recently_connected_members_do_not_count_towards_the_quorum_of_a_c
 async def test_a_call_without_a_leader_times_out_or_fails_when_the_member_stops(tmp_path: Path) -> None:
     async with ensemble(tmp_path, {}) as three:
         name, follower = await _a_follower(three)
-        three.cut.add(name)
+        three.isolated.add(name)
         await until(lambda: not follower.has_leader)
         reply, left = LeaderReply(), LeaderReply()
         follower.leader_calls.ask(RENEW, pack_numbers([7]), reply)

@@ -445,5 +445,5 @@ async def test_every_member_logs_the_election_and_the_loss_of_a_leader(tmp_path:
         async with ensemble(tmp_path, {}) as three:
             leader = await three.leader()
             await until(lambda: count_logged(f"elected leader {leader.member_id:x} at term") == 3)
-            three.cut.update(three.members)
+            three.isolated.update(three.members)
             await until(lambda: count_logged(f"lost leader {leader.member_id:x} at term") == 3)

@@ -35,7 +35,7 @@ async def leave_behind(three: Ensemble, value: bytes = b"x" * 500) -> str:
     lagging = next(name for name, member in three.members.items() if member is not leader)
     await decide(leader, Put(b"before", b""))
     await until(lambda: contents(three.members[lagging]).get(b"before") == b"")
-    three.cut.add(lagging)
+    three.isolated.add(lagging)
     await write(leader, 50, value)
     await until(lambda: leader.counts.checkpoint_revision == leader.revision())
     return lagging
@@ -51,10 +51,10 @@ async def caught_up(three: Ensemble, lagging: str) -> None:
 async def test_a_lagging_member_installs_a_snapshot_and_continues_from_it(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
         lagging = await leave_behind(three)
-        three.cut.clear()
+        three.isolated.clear()
         await caught_up(three, lagging)
         assert three.transfers == [0]
-        assert three.witnesses[lagging].replaced, "the listeners were notified"
+        assert three.recorders[lagging].replaced, "the listeners were notified"
         leader = await three.leader()
         assert three.members[lagging].revision() == leader.revision()
         await three.stop(lagging)
@@ -68,7 +68,7 @@ async def test_a_broken_transfer_resumes_at_its_offset(tmp_path: Path) -> None:
     async with ensemble(tmp_path, SETTINGS) as three:
         lagging = await leave_behind(three)
         three.breaks_after = [3]
-        three.cut.clear()
+        three.isolated.clear()
         await caught_up(three, lagging)
         assert three.transfers == [0, 3 * PIECE_BYTES]
 
@@ -94,8 +94,8 @@ async def test_watchers_receive_the_events_that_a_snapshot_skipped(tmp_path: Pat
         stream = three.members[lagging].watch_hub.open_stream(SilentOutlet())
         three.members[lagging].watch_hub.create(stream, b"0", b"9")
         stream.take_responses()
-        three.cut.clear()
-        await until(lambda: bool(three.witnesses[lagging].replaced))
+        three.isolated.clear()
+        await until(lambda: bool(three.recorders[lagging].replaced))
         responses = take_all_responses(three.members[lagging], stream)
         keys = [event.kv.key for response in responses for event in response.events]
         assert keys == [b"%d" % number for number in range(50) if number != 9]
@@ -111,8 +111,8 @@ async def test_watchers_are_cancelled_if_the_skipped_events_were_compacted(tmp_p
         leader = await three.leader()
         compacted = leader.revision()
         await decide(leader, Compaction(compacted))
-        three.cut.clear()
-        await until(lambda: bool(three.witnesses[lagging].replaced))
+        three.isolated.clear()
+        await until(lambda: bool(three.recorders[lagging].replaced))
         (response,) = take_all_responses(three.members[lagging], stream)
         assert (response.canceled, response.compact_revision) == (True, compacted)
 
@@ -135,7 +135,7 @@ async def test_a_snapshot_refused_for_lack_of_space_is_sent_again_later(tmp_path
         await three.stop(lagging)
         disk = FullDisk()
         member = await three.start(lagging, disk)
-        three.cut.clear()
+        three.isolated.clear()
         await until(lambda: three.refused > 0)
         await write(await three.leader(), 5, b"the others serve")
         assert b"4" in contents(await three.leader())
@@ -152,7 +152,7 @@ async def test_a_newer_snapshot_is_refused_while_one_is_being_installed(tmp_path
         await three.stop(lagging)
         disk = FaultyFileOps()
         member = await three.start(lagging, disk)
-        three.cut.clear()
+        three.isolated.clear()
         await until(lambda: member.snapshots.is_complete)
         disk.gate.clear()
         try:
@@ -225,8 +225,8 @@ async def test_a_member_killed_at_any_step_of_an_installation_starts_and_catches
         disk = CopyingFileOps(tmp_path / lagging, tmp_path / "copies")
         await three.start(lagging, disk)
         disk.is_on = True
-        three.cut.clear()
-        await until(lambda: bool(three.witnesses[lagging].replaced))
+        three.isolated.clear()
+        await until(lambda: bool(three.recorders[lagging].replaced))
         await until(lambda: disk.copies[-1][0] == "former.mdb deleted")
         disk.is_on = False
         await three.stop(lagging)

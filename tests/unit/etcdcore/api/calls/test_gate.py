@@ -35,7 +35,7 @@ from etcdcore.pb import health_pb2, v3election_pb2, v3lock_pb2
 from etcdcore.pb import rpc_pb2 as pb
 from etcdcore.rpc.calls import Call
 from tests.unit.etcdcore.api.harness import Client, FakeCall, Refused, client_of, serving
-from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
+from tests.unit.etcdcore.member.ensemble import SLOW_ELECTIONS, ensemble
 from tests.unit.etcdcore.member.fakes import on_loop, quick_config, running
 from tests.waiting import until
 
@@ -142,30 +142,30 @@ async def test_alarms_refuse_commands_before_they_enter_the_log(tmp_path: Path) 
 
 @on_loop
 async def test_a_lagging_follower_accepts_a_put_after_the_alarm_was_deactivated(tmp_path: Path) -> None:
-    async with ensemble(tmp_path, PATIENT) as three:
+    async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
         await follower.admin.activate_alarm(follower.member_id, ALARM_NOSPACE)
         async with client_of(follower) as client:
             with pytest.raises(Refused, match="space exceeded"):
                 await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
-            three.cut.add(follower.config.name)
+            three.isolated.add(follower.config.name)
             await leader.admin.decide(commands.alarm_deactivate(follower.member_id, ALARM_NOSPACE))
-            asyncio.get_running_loop().call_soon(three.cut.clear)
+            asyncio.get_running_loop().call_soon(three.isolated.clear)
             await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse)
 
 
 @on_loop
 async def test_a_lagging_follower_serves_a_read_that_a_new_permission_allows(tmp_path: Path) -> None:
-    async with ensemble(tmp_path, PATIENT) as three:
+    async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
         await enable(follower)
         token = {"token": token_of(follower, "u")}
         async with client_of(follower) as client:
-            three.cut.add(follower.config.name)
+            three.isolated.add(follower.config.name)
             await leader.admin.decide(commands.role_grant_permission("r", Permission(READ_WRITE, b"c", b"d")))
-            asyncio.get_running_loop().call_soon(three.cut.clear)
+            asyncio.get_running_loop().call_soon(three.isolated.clear)
             await client.call(RANGE, pb.RangeRequest(key=b"c"), pb.RangeResponse, token)
 
 

@@ -14,7 +14,7 @@ from etcdcore.apply.results import AuthenticateResult
 from etcdcore.pb import rpc_pb2 as pb
 from tests.unit.etcdcore.api.calls.test_gate import enable
 from tests.unit.etcdcore.api.harness import FakeCall, Refused, client_of, serving
-from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
+from tests.unit.etcdcore.member.ensemble import SLOW_ELECTIONS, ensemble
 from tests.unit.etcdcore.member.fakes import on_loop
 from tests.waiting import until
 
@@ -22,12 +22,12 @@ from tests.waiting import until
 @pytest.mark.parametrize("has_auth_enabled", [True, False])
 @on_loop
 async def test_a_lagging_member_accepts_a_new_token(has_auth_enabled: bool, tmp_path: Path) -> None:
-    async with ensemble(tmp_path, PATIENT) as three:
+    async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
         if has_auth_enabled:
             await enable(follower)
-        three.cut.add(follower.config.name)
+        three.isolated.add(follower.config.name)
         if not has_auth_enabled:
             await enable(leader)
         login = await leader.admin.decide(authenticate("u", "abcdefghijklmnop"))
@@ -41,7 +41,7 @@ async def test_a_lagging_member_accepts_a_new_token(has_auth_enabled: bool, tmp_
             renewing = client.open(KEEP_ALIVE, {"authorization": f"Bearer {login.token}"})
             renewing.write(pb.LeaseKeepAliveRequest(ID=7))
             renewing.listener.input_ended()
-            asyncio.get_running_loop().call_soon(three.cut.clear)
+            asyncio.get_running_loop().call_soon(three.isolated.clear)
             await client.call(PUT, pb.PutRequest(key=b"a"), pb.PutResponse, token)
             assert not (await watching.read(pb.WatchResponse)).canceled
             assert (await watching.read(pb.WatchResponse)).events[0].kv.key == b"a"

@@ -19,9 +19,10 @@ from etcdcore.api.lease.service import (
 from etcdcore.api.settings import ApiSettings
 from etcdcore.apply.commands import LeaseGrant, LeaseRevoke
 from etcdcore.member.leader_calls import PAUSE_TICKS
+from etcdcore.member.ports import Clock
 from etcdcore.pb import rpc_pb2 as pb
 from tests.unit.etcdcore.api.harness import Client, Refused, client_of, serving
-from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
+from tests.unit.etcdcore.member.ensemble import SLOW_ELECTIONS, ensemble
 from tests.unit.etcdcore.member.fakes import decide, on_loop
 from tests.unit.etcdcore.storage.fakes import FaultyFileOps
 from tests.waiting import until
@@ -151,8 +152,12 @@ async def test_an_expired_lease_deletes_its_keys(tmp_path: Path) -> None:
 
 
 @on_loop
-async def test_time_to_live_reports_the_remaining_ttl_and_the_sorted_keys(tmp_path: Path) -> None:
+async def test_time_to_live_reports_the_remaining_ttl_and_the_sorted_keys(tmp_path, monkeypatch):
+    # The lessor's time never goes back, so real ticks cannot move it from a time in the future.
+    now_ms = int((time.monotonic() + 3600) * 1000)
+    monkeypatch.setattr(Clock, "now_ms", lambda _: now_ms)
     async with serving(tmp_path) as client:
+        client.services.member.lessor.advance(now_ms)
         granted = await grant(client, 100)
         for key in (b"b", b"a"):
             await attach(client, key, granted.ID)
@@ -162,6 +167,7 @@ async def test_time_to_live_reports_the_remaining_ttl_and_the_sorted_keys(tmp_pa
             answer = await client.call(TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)
             return answer.TTL, answer.grantedTTL, list(answer.keys)
 
+        now_ms += 500
         assert await time_to_live(granted.ID, True) == (99, 100, [b"a", b"b"])
         assert await time_to_live(granted.ID, False) == (99, 100, [])
         assert await time_to_live(5, True) == (-1, 0, [])
@@ -185,18 +191,18 @@ def test_lease_ids_decode_as_with_the_generated_classes() -> None:
 @on_loop
 async def test_a_leader_that_was_paused_does_not_renew_leases_without_a_quorum(tmp_path: Path) -> None:
     """The other members have elected a new leader. A tick before the request must not restore the old one's trust."""
-    async with ensemble(tmp_path, PATIENT) as three:
+    async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         await decide(await three.leader(), LeaseGrant(7, 100))
         old = await three.leader()
         async with client_of(old) as client:
-            three.cut.add(old.config.name)
+            three.isolated.add(old.config.name)
             time.sleep((PAUSE_TICKS + 1) * old.config.tick_ms / 1000)  # noqa: ASYNC251  # Pauses the member.
             before, after = client.open(KEEP_ALIVE), client.open(KEEP_ALIVE)
             before.write(pb.LeaseKeepAliveRequest(ID=7))
             old.tick()
             after.write(pb.LeaseKeepAliveRequest(ID=7))
             await decide(await three.leader(), LeaseRevoke(7))
-            three.cut.clear()
+            three.isolated.clear()
             for stream in (before, after):
                 assert (await stream.read(pb.LeaseKeepAliveResponse)).TTL == 0
 
@@ -204,7 +210,7 @@ async def test_a_leader_that_was_paused_does_not_renew_leases_without_a_quorum(t
 @on_loop
 async def test_a_leader_reports_a_missing_lease_only_after_a_quorum_confirms_its_leadership(tmp_path: Path) -> None:
     """A newer leader may have granted the lease, and a client that receives TTL 0 abandons its lease permanently."""
-    async with ensemble(tmp_path, PATIENT) as three:
+    async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         await decide(await three.leader(), LeaseGrant(7, 100))
         old = await three.leader()
         async with client_of(old) as client:
@@ -212,22 +218,22 @@ async def test_a_leader_reports_a_missing_lease_only_after_a_quorum_confirms_its
             for lease_id in (7, 8, 7):
                 stream.write(pb.LeaseKeepAliveRequest(ID=lease_id))
             assert [(await stream.read(pb.LeaseKeepAliveResponse)).TTL for _ in range(3)] == [100, 0, 100]
-            three.cut.add(old.config.name)
+            three.isolated.add(old.config.name)
             stream.write(pb.LeaseKeepAliveRequest(ID=8))
             await decide(await three.leader(), LeaseGrant(8, 50))
-            three.cut.clear()
+            three.isolated.clear()
             assert (await stream.read(pb.LeaseKeepAliveResponse)).TTL == 50
 
 
 @on_loop
 async def test_a_lagging_member_lists_all_keys_of_a_lease(tmp_path: Path) -> None:
-    async with ensemble(tmp_path, PATIENT) as three:
+    async with ensemble(tmp_path, SLOW_ELECTIONS) as three:
         leader = await three.leader()
         follower = next(member for member in three.members.values() if member is not leader)
         async with client_of(leader) as ahead, client_of(follower) as behind:
-            three.cut.add(follower.config.name)
+            three.isolated.add(follower.config.name)
             await grant(ahead, 100, 7)
             await attach(ahead, b"k", 7)
-            asyncio.get_running_loop().call_soon(three.cut.clear)
+            asyncio.get_running_loop().call_soon(three.isolated.clear)
             request = pb.LeaseTimeToLiveRequest(ID=7, keys=True)
             assert (await behind.call(TIME_TO_LIVE, request, pb.LeaseTimeToLiveResponse)).keys == [b"k"]

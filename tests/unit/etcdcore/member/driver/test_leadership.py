@@ -51,7 +51,7 @@ async def test_a_leader_whose_disk_stalls_hands_over(tmp_path: Path) -> None:
         disks[name].may_write.clear()
         try:
             put = submit(leader, Put(b"k", b""))
-            await until(lambda: any(listener.is_writer for other, listener in three.witnesses.items() if other != name))
+            await until(lambda: any(listener.is_writer for other, listener in three.recorders.items() if other != name))
         finally:
             disks[name].may_write.set()
         assert isinstance(await put.future, PutResult)

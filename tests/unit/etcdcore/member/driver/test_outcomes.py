@@ -10,11 +10,11 @@ from etcdcore.errors import RequestTimedOut
 from etcdcore.pb import rpc_pb2
 from etcdcore.raft.messages import MSG_APPEND, MSG_CALL_RESPONSE
 from tests.unit.etcdcore.api.harness import Refused, client_of
-from tests.unit.etcdcore.member.ensemble import PATIENT, ensemble
+from tests.unit.etcdcore.member.ensemble import SLOW_ELECTIONS, ensemble
 from tests.unit.etcdcore.member.fakes import contents, decide, on_loop
 from tests.waiting import until
 
-SETTINGS = {**PATIENT, "kept_entries": 0, "checkpoint_interval_s": 0.02}
+SETTINGS = {**SLOW_ELECTIONS, "kept_entries": 0, "checkpoint_interval_s": 0.02}
 """The log is truncated at once, so a member that misses an entry needs a snapshot."""
 
 

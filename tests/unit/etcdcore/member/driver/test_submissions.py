@@ -34,13 +34,13 @@ async def test_commands_sent_to_a_partitioned_leader_are_applied_once_under_the_
         answers: list[Answer] = []
         for number in range(60):
             if number == 30:
-                three.cut.add(name)
+                three.isolated.add(name)
             for member in (leader, *others):
                 answers.append(submit(member, Put(b"%x/%d" % (member.member_id, number), b"v")))
             await asyncio.sleep(0.002)
         await until(lambda: all(answers[3 * number + 1].future.done() for number in range(60)))
         assert not all(answers[3 * number].future.done() for number in range(60)), "an isolated leader commits nothing"
-        three.cut.clear()
+        three.isolated.clear()
         results = [await answer.future for answer in answers]
         assert all(isinstance(result, PutResult) for result in results)
         for start in range(3):
@@ -54,13 +54,13 @@ async def test_leader_only_commands_are_dropped_as_decided_when_another_member_l
     async with ensemble(tmp_path, {}) as three:
         leader = await three.leader()
         name = next(name for name, member in three.members.items() if member is leader)
-        three.cut.add(name)
+        three.isolated.add(name)
         own, common = Answer(), Answer()
         leader.submit(Txn((), (Put(b"own", b""),), ()), own, leader_only=True)
         leader.submit(Put(b"common", b""), common)
-        await until(lambda: any(listener.is_writer for other, listener in three.witnesses.items() if other != name))
+        await until(lambda: any(listener.is_writer for other, listener in three.recorders.items() if other != name))
         assert not own.future.done()
-        three.cut.clear()
+        three.isolated.clear()
         assert (await own.future, own.is_decided) == (NotLeader(), True)
         assert isinstance(await common.future, PutResult)
         late = Answer()
@@ -99,12 +99,12 @@ async def test_a_single_command_is_forwarded_when_the_same_leader_is_reachable_a
         leader = await three.leader()
         name, follower = next((name, member) for name, member in three.members.items() if member is not leader)
         assert isinstance(await submit(follower, Put(b"k", b"")).future, PutResult)
-        three.cut.add(name)
+        three.isolated.add(name)
         await until(lambda: follower.leader_id == NO_MEMBER)
         answer = submit(follower, Put(b"k", b""))
         await asyncio.sleep(0)  # In this event-loop iteration the follower finds no leader.
         await asyncio.sleep(0)
-        three.cut.clear()
+        three.isolated.clear()
         assert isinstance(await answer.future, PutResult)
 
 

@@ -50,6 +50,6 @@ def test_a_joining_member_knows_its_peers_but_has_no_raft_configuration() -> Non
 def test_an_invalid_initial_cluster_is_refused() -> None:
     with pytest.raises(ConfigError, match="must name 'elsewhere', this member, once"):
         new_identity(_config("elsewhere"))
-    twice = (*INITIAL_MEMBERS, InitialMember("infra4", INITIAL_MEMBERS[0].peer_urls))
+    initial_members = (*INITIAL_MEMBERS, InitialMember("infra4", INITIAL_MEMBERS[0].peer_urls))
     with pytest.raises(ConfigError, match="the same peer URLs"):
-        new_identity(replace(_config("infra1"), founders=twice))
+        new_identity(replace(_config("infra1"), founders=initial_members))

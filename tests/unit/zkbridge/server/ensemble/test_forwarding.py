@@ -60,7 +60,7 @@ async def test_every_server_reports_the_writers_id(tmp_path: Path) -> None:
     async with three_bridges(tmp_path, has_quorum=True) as three:
         first = three.leader()
         await until(lambda: all(named(bridge) for bridge in three.bridges.values()))
-        three.members.cut.add(first)
+        three.members.isolated.add(first)
         rest = [bridge for name, bridge in three.bridges.items() if name != first]
         await until(lambda: any(bridge.committer.can_submit for bridge in rest))
         await until(lambda: all(named(bridge) for bridge in rest))
@@ -89,10 +89,10 @@ async def test_mntr_reports_the_count_and_lag_of_forwarded_requests(tmp_path: Pa
             await asyncio.sleep(0)
         assert [reply.code for reply in await client.answers(2)] == [0, 0]
         assert (max(forwards), max(waiting)) == (2, 1)
-        three.members.cut.update(three.bridges)
+        three.members.isolated.update(three.bridges)
         client.set_data("/x")
         await until(lambda: shown(asking, "forward_lag_ms") > 0)
-        three.members.cut.clear()
+        three.members.isolated.clear()
         assert [reply.code for reply in await client.answers(1)] == [0]
         assert [shown(asking, key) for key in ("forwards", "forward_lag_ms")] == [0, 0]
 
@@ -113,7 +113,7 @@ async def test_pipelined_writes_outlive_their_writer_in_order_and_once(tmp_path:
                 client.create("/q/n-", 2)
                 client.set_data("/missing", b"")
             if round_ == 20:
-                three.members.cut.add(writer)
+                three.members.isolated.add(writer)
             await asyncio.sleep(0.001)
         for client in clients:
             replies = await client.answers(80)
@@ -131,12 +131,12 @@ async def test_clients_of_a_deposed_writer_are_answered_by_the_next(tmp_path: Pa
         await client.open()
         client.create("/x")
         await client.answers(1)
-        three.members.cut.add(writer)
+        three.members.isolated.add(writer)
         for version in range(30):
             client.set_data("/x", b"", version)
         await until(lambda: any(three.bridges[name].committer.can_submit for name in three.bridges if name != writer))
         assert not client.take(), "the partitioned writer acknowledges nothing"
-        three.members.cut.clear()
+        three.members.isolated.clear()
         assert [reply.code for reply in await client.answers(30)] == [0] * 30
 
 
@@ -175,7 +175,7 @@ async def test_a_snapshot_on_a_running_server_is_applied_as_a_difference(tmp_pat
         await watcher.answers(2)
         waiting.send(opcodes.EXISTS, ExistsRequest("/brief", True).encode())
         await waiting.answers(1)
-        three.members.cut.add(away)
+        three.members.isolated.add(away)
         writer.create("/brief")
         writer.send(opcodes.DELETE, DeleteRequest("/brief", -1).encode())
         await writer.answers(2)
@@ -186,8 +186,8 @@ async def test_a_snapshot_on_a_running_server_is_applied_as_a_difference(tmp_pat
         leading = three.members.members[three.leader()]
         # After that checkpoint, the entries that the other member lacks are truncated.
         await until(lambda: leading.counts.checkpoint_revision == leading.revision())
-        three.members.cut.clear()
-        await until(lambda: bool(three.members.witnesses[away].replaced))
+        three.members.isolated.clear()
+        await until(lambda: bool(three.members.recorders[away].replaced))
         events = await watcher.answers(2)
         assert [event.xid for event in events] == [-1, -1]
         assert (watcher.client.is_closing, waiting.client.is_closing) == (False, True)
@@ -204,7 +204,7 @@ async def test_a_deposed_writer_learns_its_successor_from_a_snapshot(tmp_path: P
     async with three_bridges(tmp_path, settings) as three:
         deposed = three.leader()
         log = three.members.members[deposed]._log
-        three.members.cut.add(deposed)
+        three.members.isolated.add(deposed)
         rest = [bridge for name, bridge in three.bridges.items() if name != deposed]
         await until(lambda: any(bridge.committer.can_submit for bridge in rest))
         elsewhere = Client(rest[0])
@@ -215,8 +215,8 @@ async def test_a_deposed_writer_learns_its_successor_from_a_snapshot(tmp_path: P
         while not all(other.first_index() > log.last_index() + 1 for other in logs):
             elsewhere.set_data("/x")
             await elsewhere.answers(1)
-        three.members.cut.clear()
-        await until(lambda: bool(three.members.witnesses[deposed].replaced))
+        three.members.isolated.clear()
+        await until(lambda: bool(three.members.recorders[deposed].replaced))
         client = Client(three.bridges[deposed])
         await client.open()
         client.create("/y")

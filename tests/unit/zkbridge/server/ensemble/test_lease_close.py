@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from tests.unit.etcdcore.member.ensemble import PATIENT
+from tests.unit.etcdcore.member.ensemble import SLOW_ELECTIONS
 from tests.unit.etcdcore.member.fakes import on_loop
 from tests.unit.zkbridge.server.ensemble.harness import Client, three_bridges
 from tests.waiting import until
@@ -22,7 +22,7 @@ async def test_a_large_session_ends_by_its_lease(
 ) -> None:
     """The next write recreates one of its znodes, so it must not be planned before the revocation is applied."""
     monkeypatch.setattr(lease_close, limit, 2)
-    async with three_bridges(tmp_path, PATIENT) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS) as three:
         writer = three.bridges[three.leader()]
         owner = Client(writer if end == "closes at the writer" else three.bridges[three.others()[0]])
         other = Client(writer)
@@ -56,7 +56,7 @@ async def test_sessions_that_are_large_together_are_closed_one_per_check(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(lease_close, "PLANNED_EPHEMERALS_MAX", 3)
-    async with three_bridges(tmp_path, PATIENT) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS) as three:
         writer = three.bridges[three.leader()]
         for number in range(3):
             owner = Client(writer)
@@ -79,7 +79,7 @@ async def test_the_parents_of_a_large_session_are_repaired_without_waiting_for_t
 ) -> None:
     """Until the repair, a restarting server loads their old pzxid, and setWatches fires no child watch there."""
     monkeypatch.setattr(lease_close, "PLANNED_EPHEMERALS_MAX", 2)
-    async with three_bridges(tmp_path, PATIENT) as three:
+    async with three_bridges(tmp_path, SLOW_ELECTIONS) as three:
         writer = three.bridges[three.leader()]
         owner = Client(writer)
         await owner.open()

@@ -16,7 +16,7 @@ async def test_without_a_leader_new_connections_are_refused_before_old_ones_are_
         bridge = three.bridges[three.others()[0]]
         client = Client(bridge)
         await client.open()
-        three.members.cut.update(three.bridges)
+        three.members.isolated.update(three.bridges)
         quorum = bridge.mode
         await until(lambda: quorum.ensemble.leader_id == 0)
         waiting, reader = Client(bridge), Client(bridge)
@@ -25,7 +25,7 @@ async def test_without_a_leader_new_connections_are_refused_before_old_ones_are_
         assert not client.transport.is_closed and not waiting.transport.written
         reader.connect()
         assert reader.transport.is_closed, "a later connect request is refused at once"
-        three.members.cut.clear()
+        three.members.isolated.clear()
         await until(lambda: not bridge.mode.state.availability.new_connections_reason)
         await Client(bridge).open()
         assert not client.transport.is_closed
@@ -41,7 +41,7 @@ async def test_without_a_leader_only_read_only_clients_are_served(tmp_path: Path
         await client.open()
         client.create("/x")
         await client.answers(1)
-        three.members.cut.add(name)
+        three.members.isolated.add(name)
         await until(lambda: client.transport.is_closed)
         refused = Client(bridge)
         refused.connect()
@@ -57,7 +57,7 @@ async def test_without_a_leader_only_read_only_clients_are_served(tmp_path: Path
         assert reader.session_id == client.session_id
         elsewhere.set_data("/x", b"", 0)
         assert [reply.code for reply in await elsewhere.answers(1)] == [0], "the majority keeps serving its clients"
-        three.members.cut.clear()
+        three.members.isolated.clear()
         await until(lambda: reader.transport.is_closed)
         again = Client(bridge)
         await again.open(client.session_id, client.password)

@@ -127,7 +127,7 @@ async def test_a_session_whose_close_was_not_decided_stays_open(tmp_path: Path) 
         clients = [Client(bridge) for bridge in asked]
         for client in clients:
             await client.open()
-        three.members.cut.add(deposed)
+        three.members.isolated.add(deposed)
         for client in clients:
             client.send(opcodes.CLOSE_SESSION)
             client.client.connection_lost(None)
