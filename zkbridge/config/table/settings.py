@@ -157,7 +157,7 @@ X509_SUPER_USER = Text(
 
 _REQUESTS = Section("Requests")
 OUTSTANDING_LIMIT = Number(
-    "Number of requests in flight at which the server stops reading from clients.",
+    "Number of writes in flight to the store at which the server stops reading from clients.",
     flag="--outstanding-limit N", key="globalOutstandingLimit", default=1000, least=1, is_clamped=True)
 JUTE_MAXBUFFER = Number(
     "Maximum size of a request in bytes.",
