@@ -204,8 +204,8 @@ class RevisionSink(ABC):
         """
 
     @abstractmethod
-    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
-        """Reports that the store gave up on a write. With `is_decided` it had no effect, otherwise its outcome is
+    def write_dropped(self, token: WriteToken, reason: str, had_no_effect: bool) -> None:
+        """Reports that the store gave up on a write. With `had_no_effect` it had no effect, otherwise its outcome is
         unknown.
         """
 
@@ -229,7 +229,7 @@ class FencedStoreListener(ABC):
         """
 
     @abstractmethod
-    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
+    def foreign_write_submitted(self, intervals: list[tuple[bytes, bytes]]) -> None:
         """Announces an etcd client's write, which the store will apply after the writes submitted so far.
 
         Writes submitted later are applied after it. It may change the keys in `intervals`, which are pairs of key and

@@ -57,13 +57,13 @@ class Committer(ABC):
         """
 
     @abstractmethod
-    def follow_session(self, session_id: int, write: PendingWrite) -> bool:
+    def add_session_waiter(self, session_id: int, write: PendingWrite) -> bool:
         """Returns True if the session has no write in flight.
 
         Otherwise `write` gets `applied`, `plan_again` or `dropped` once all those writes are decided.
         """
 
-    def forget_view(self) -> None:
+    def discard_planning(self) -> None:
         """Discards the reads recorded by a planning step that ends in neither `submit` nor `confirm`.
 
         By default there is nothing to discard, since only the external committer records reads.
@@ -88,7 +88,7 @@ class Committer(ABC):
         """Handles a plan that the store rejected without effect. Its request is planned again."""
 
     @abstractmethod
-    def plan_dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        """Handles a plan that the store gave up on. With `is_decided` it had no effect, otherwise its outcome is
+    def plan_dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
+        """Handles a plan that the store gave up on. With `had_no_effect` it had no effect, otherwise its outcome is
         unknown.
         """

@@ -226,7 +226,7 @@ def _encode_step(parts: list[bytes], change: Change, is_single: bool) -> None:
 # Decoding
 
 
-def note_prefix_of(member_id: int) -> bytes:
+def encode_note_prefix(member_id: int) -> bytes:
     """Returns the first bytes of every note whose request was forwarded by this member's server."""
     return _NOTE_PREFIX.pack(VERSION, member_id)
 

@@ -135,7 +135,7 @@ class _Barrier(BarrierToken):
         self._committer.answer_fresh(self._write)
 
     def barrier_dropped(self, reason: str) -> None:
-        self._write.dropped(_NO_PLAN, reason, is_decided=False)
+        self._write.dropped(_NO_PLAN, reason, had_no_effect=False)
 
 
 @final
@@ -304,7 +304,7 @@ class ExternalCommitter(Committer):
             self.reload(_UNEXPLAINED_LOSS)
             self._backend.request_barrier(_Barrier(self, write))
 
-    def follow_session(self, session_id: int, write: PendingWrite) -> bool:
+    def add_session_waiter(self, session_id: int, write: PendingWrite) -> bool:
         newest = self._newest.get(session_id)
         if newest is None:
             return True
@@ -318,7 +318,7 @@ class ExternalCommitter(Committer):
         write.plan_again()
         self._is_fresh = False
 
-    def forget_view(self) -> None:
+    def discard_planning(self) -> None:
         """Discards the changes and the recorded reads of the last planning step."""
         self._overlay.take_reads()
         self._overlay.clear()  # I1
@@ -351,9 +351,9 @@ class ExternalCommitter(Committer):
         plan.write.plan_again()
         self._wake(plan)
 
-    def plan_dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def plan_dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._forget(plan)
-        plan.write.dropped(plan, reason, is_decided)
+        plan.write.dropped(plan, reason, had_no_effect)
         self._wake(plan)
 
     # Guards and conflicts

@@ -60,11 +60,11 @@ class OrderedCommitter(Committer):
 
     __slots__ = (
         "_backend",
-        "_behind_unplanned",
         "_fence",
         "_in_flight",
-        "_is_tainted",
-        "_is_unplanned_last",
+        "_is_overlay_invalid",
+        "_marker",
+        "_needs_marker",
         "_overlay",
         "_refused",
         "fence_key",
@@ -83,10 +83,10 @@ class OrderedCommitter(Committer):
         self._fence: Fence | None = None
         self._in_flight: deque[Plan] = deque()
         self._refused: list[Plan] = []
-        self._is_tainted = False
-        self._is_unplanned_last = False
+        self._is_overlay_invalid = False
+        self._needs_marker = False
         """True if an unplanned change is in flight that no transaction of this writer follows yet."""
-        self._behind_unplanned: Plan | None = None
+        self._marker: Plan | None = None
         """The empty plan that follows unplanned changes. There is one at a time, and it is the newest in flight."""
         self.is_deposed = False
 
@@ -95,7 +95,7 @@ class OrderedCommitter(Committer):
     def take_over(self, fence_value: bytes) -> None:
         """Puts the fence key with a value unique to this take-over. `fence_taken` follows once it is applied."""
         self.fence_value = fence_value
-        self._is_unplanned_last = False
+        self._needs_marker = False
         self._backend.take_over(self.fence_key, fence_value, self.take_over_token)
 
     def fence_taken(self, token: WriteToken, revision: int) -> bool:
@@ -104,7 +104,7 @@ class OrderedCommitter(Committer):
             return False
         self._fence = Fence(self.fence_key, revision, self.fence_value)
         self.is_deposed = False
-        self._follow_unplanned()
+        self._submit_marker_if_needed()
         return True
 
     def lose_fence(self) -> None:
@@ -122,37 +122,37 @@ class OrderedCommitter(Committer):
 
     @property
     def can_submit(self) -> bool:
-        return self._fence is not None and not self._refused and not self._is_tainted
+        return self._fence is not None and not self._refused and not self._is_overlay_invalid
 
     def submit(self, plan: Plan, write: PendingWrite) -> None:
         fence = self._fence
-        assert fence is not None and not self._refused and not self._is_tainted  # I2
+        assert fence is not None and not self._refused and not self._is_overlay_invalid  # I2
         self._send(fence, plan, write)
 
-    def foreign_write_ordered(self) -> None:
+    def foreign_write_submitted(self) -> None:
         """Suspends planning until the replica shows the write that an etcd client has just submitted."""
         self._suspend_planning()
 
-    def revoke_session(self, session_id: int, follower: PendingWrite) -> None:
+    def revoke_session(self, session_id: int, waiter: PendingWrite) -> None:
         """Ends an open session by revoking its lease, and suspends planning until the replica shows that.
 
-        `follower` is notified at that point, unless this writer has lost the fence.
+        `waiter` is notified at that point, unless this writer has lost the fence.
         """
         self._backend.revoke_lease(session_id)
         self._suspend_planning()
         if self._in_flight:
-            self.follow(follower)
+            self.add_waiter(waiter)
 
     def _suspend_planning(self) -> None:
-        self._is_unplanned_last = True
-        self._follow_unplanned()
+        self._needs_marker = True
+        self._submit_marker_if_needed()
 
-    def _follow_unplanned(self) -> None:
-        if self._is_unplanned_last and self._fence is not None and self._behind_unplanned is None:
-            self._is_unplanned_last = False
-            self._is_tainted = True
-            self._behind_unplanned = empty_plan()
-            self._send(self._fence, self._behind_unplanned, IGNORE_OUTCOME)
+    def _submit_marker_if_needed(self) -> None:
+        if self._needs_marker and self._fence is not None and self._marker is None:
+            self._needs_marker = False
+            self._is_overlay_invalid = True
+            self._marker = empty_plan()
+            self._send(self._fence, self._marker, IGNORE_OUTCOME)
 
     def _send(self, fence: Fence, plan: Plan, write: PendingWrite) -> None:
         self.last_sequence += 1
@@ -166,27 +166,27 @@ class OrderedCommitter(Committer):
             note = plan.note or encode_plan_note(NO_ORIGIN, plan)
             self._backend.submit(fence, plan.session_key, plan.puts, plan.deletes, plan, note)
 
-    def follow(self, write: PendingWrite) -> None:
+    def add_waiter(self, write: PendingWrite) -> None:
         """Notifies `write` of the outcome of the newest plan in flight. There must be one."""
         newest = self._in_flight[-1]
-        followers = newest.followers
-        if followers is None:
-            newest.followers = [write]
+        waiters = newest.waiters
+        if waiters is None:
+            newest.waiters = [write]
         else:
-            followers.append(write)
+            waiters.append(write)
 
     def confirm(self, write: PendingWrite) -> bool:
         if not self._in_flight:
             if not self._backend.has_other_members():
                 return True
             self.submit(empty_plan(), IGNORE_OUTCOME)
-        self.follow(write)
+        self.add_waiter(write)
         return False
 
-    def follow_session(self, session_id: int, write: PendingWrite) -> bool:
+    def add_session_waiter(self, session_id: int, write: PendingWrite) -> bool:
         if not self._in_flight:
             return True
-        self.follow(write)
+        self.add_waiter(write)
         return False
 
     def plan_applied(self, plan: Plan) -> None:
@@ -194,14 +194,14 @@ class OrderedCommitter(Committer):
         assert oldest is plan  # I1
         self.decided_sequence = plan.seq
         self._overlay.settle(plan)
-        if self._is_tainted and not self._in_flight:
-            _plan_again(self._forget_failed())
+        if self._is_overlay_invalid and not self._in_flight:
+            _plan_again(self._reset_overlay())
 
     def notify_applied(self, plan: Plan) -> None:
-        # Followers go first: once `plan.write` is answered, its client may take a znode that a follower waits for.
-        if plan.followers is not None:
-            for follower in plan.followers:
-                follower.applied(plan)
+        # Waiters go first: once `plan.write` is answered, its client may take a znode that a waiter waits for.
+        if plan.waiters is not None:
+            for waiter in plan.waiters:
+                waiter.applied(plan)
         plan.write.applied(plan)
 
     def plan_refused(self, plan: Plan, reason: str, revision: int) -> None:
@@ -219,40 +219,40 @@ class OrderedCommitter(Committer):
             self.is_deposed = True
         self._refused.append(plan)
         if not self._in_flight:
-            _plan_again(self._forget_failed())
+            _plan_again(self._reset_overlay())
 
-    def plan_dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def plan_dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._in_flight.remove(plan)
-        if plan is self._behind_unplanned:
+        if plan is self._marker:
             self._fence = None
             self.is_deposed = True
-        self._is_tainted = True
-        refused = [] if self._in_flight else self._forget_failed()
-        plan.write.dropped(plan, reason, is_decided)
-        for follower in plan.followers or ():
-            follower.dropped(plan, reason, is_decided)
+        self._is_overlay_invalid = True
+        refused = [] if self._in_flight else self._reset_overlay()
+        plan.write.dropped(plan, reason, had_no_effect)
+        for waiter in plan.waiters or ():
+            waiter.dropped(plan, reason, had_no_effect)
         _plan_again(refused)
 
-    def _forget_failed(self) -> list[Plan]:
+    def _reset_overlay(self) -> list[Plan]:
         """Clears the overlay of failed plans once nothing is in flight, which leaves only the replica's state (I2).
 
         Notifies the refused plans' requests, and returns those plans so that the caller can have them planned again.
         """
         self._overlay.clear()
-        self._is_tainted = False
+        self._is_overlay_invalid = False
         self.decided_sequence = self.last_sequence
         plans, self._refused = self._refused, []
         for refused in plans:
             refused.write.refused(refused)
-            for follower in refused.followers or ():
-                follower.refused(refused)
-        self._behind_unplanned = None
-        self._follow_unplanned()
+            for waiter in refused.waiters or ():
+                waiter.refused(refused)
+        self._marker = None
+        self._submit_marker_if_needed()
         return plans
 
 
 def _plan_again(refused: list[Plan]) -> None:
     for plan in refused:
         plan.write.plan_again()
-        for follower in plan.followers or ():
-            follower.plan_again()
+        for waiter in plan.waiters or ():
+            waiter.plan_again()

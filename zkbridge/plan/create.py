@@ -11,7 +11,7 @@ from zkbridge.tree.overlay import Overlay
 def plan_create(
     request: CreateRequest | CreateTTLRequest, opcode: int, overlay: Overlay, context: PlanContext
 ) -> Plan | int:
-    """Plans a create request. Returns the plan, STALL, or the error code of `step_create`."""
+    """Plans a create request. Returns the plan, MUST_WAIT, or the error code of `step_create`."""
     change = step_create(request, opcode, overlay, context)
     if isinstance(change, int):
         return change
@@ -19,15 +19,9 @@ def plan_create(
     parent = overlay.pending(change.parent)
     owner = change.owner
     keyspace = context.keyspace
-    return Plan(
-        opcode,
-        context.session_id,
-        context.session_key,
-        [change],
-        [
-            (keyspace.znode_prefix + change.path.encode(), encode_pending(znode), lease_of(owner) if owner else 0),
-            (keyspace.children_prefix + change.parent.encode(), encode_children(parent.created_count), 0),
-        ],
-        NO_DELETES,
-        [znode, parent],
-    )
+    puts = [
+        (keyspace.znode_prefix + change.path.encode(), encode_pending(znode), lease_of(owner) if owner else 0),
+        (keyspace.children_prefix + change.parent.encode(), encode_children(parent.created_count), 0),
+    ]
+    touched = [znode, parent]
+    return Plan(opcode, context.session_id, context.session_key, [change], puts, NO_DELETES, touched)

@@ -16,7 +16,7 @@ from zkbridge.tree.znode import is_session_owner
 
 
 def plan_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans a delete request. Returns the plan, STALL, or the error code of `step_delete`."""
+    """Plans a delete request. Returns the plan, MUST_WAIT, or the error code of `step_delete`."""
     change = step_delete(request, overlay, context)
     if isinstance(change, int):
         return change

@@ -22,7 +22,7 @@ from zkbridge.jute.records import (
 )
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.keyspace.records import encode_children
-from zkbridge.plan.plan import STALL, FailedMulti, Plan, PlanContext
+from zkbridge.plan.plan import MUST_WAIT, FailedMulti, Plan, PlanContext
 from zkbridge.plan.puts import encode_pending, lease_of
 from zkbridge.plan.steps import step_check, step_create, step_delete, step_set_data
 from zkbridge.tree.acl import OPEN_ACL, acl_bytes
@@ -37,7 +37,7 @@ _FLAG_TTL = 5
 
 
 def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) -> Plan | FailedMulti | int:
-    """Plans a multi request. Returns the plan, a FailedMulti if an operation fails, or STALL.
+    """Plans a multi request. Returns the plan, a FailedMulti if an operation fails, or MUST_WAIT.
 
     A null path or ACL fails the whole request with MARSHALLING_ERROR. Differs: so does exceeding ACL_BYTES_MAX.
     """
@@ -57,7 +57,7 @@ def plan_multi(request: MultiRequest, overlay: Overlay, context: PlanContext) ->
     for index, (type, operation) in enumerate(operations):
         step = _step(type, operation, scratch, context)
         if isinstance(step, int):
-            if step in (MARSHALLING_ERROR, STALL):
+            if step in (MARSHALLING_ERROR, MUST_WAIT):
                 return step
             if step != OK:
                 return FailedMulti(index, step, len(operations))

@@ -30,7 +30,7 @@ from zkbridge.tree.acl import DEFAULT_SCHEMES, Credentials
 from zkbridge.tree.changes import Change, DataSet, ZnodeChange, ZnodeCreated
 from zkbridge.tree.overlay import PendingZnode, TouchingWrite
 
-STALL: Final = 1
+MUST_WAIT: Final = 1
 """A planner's result that means "retry once the plans in flight are applied".
 
 The write must store a revision that is not known yet, or affects a reserved znode. No error code is positive.
@@ -115,8 +115,8 @@ class PendingWrite(ABC):
         """Called when the rejected plans have left the overlay, so that the request can be planned and resubmitted."""
 
     @abstractmethod
-    def dropped(self, plan: "Plan", reason: str, is_decided: bool) -> None:
-        """Called when the store abandoned the plan. If `is_decided`, it had no effect; otherwise that is unknown."""
+    def dropped(self, plan: "Plan", reason: str, had_no_effect: bool) -> None:
+        """Called when the store abandoned the plan. If `had_no_effect`, it had no effect; otherwise that is unknown."""
 
 
 @final
@@ -134,7 +134,7 @@ class _IgnoreOutcome(PendingWrite):
     def plan_again(self) -> None:
         pass
 
-    def dropped(self, plan: "Plan", reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: "Plan", reason: str, had_no_effect: bool) -> None:
         pass
 
 
@@ -150,14 +150,13 @@ class Plan(TouchingWrite):
 
     - `session_key` is the key that must exist for the transaction to succeed, or None for the server's own writes.
     - `touched` and `touched_session` belong to the overlay (see `Overlay.record` and `Overlay.settle`).
-    - `seq`, `write`, `guards`, `view` and `followers` belong to the committer.
+    - `seq`, `write`, `guards`, `view` and `waiters` belong to the committer.
     - `note` identifies the request if another server forwarded it (see `commit.decisions`).
     """
 
     __slots__ = (
         "changes",
         "deletes",
-        "followers",
         "guards",
         "note",
         "opcode",
@@ -166,6 +165,7 @@ class Plan(TouchingWrite):
         "session_id",
         "session_key",
         "view",
+        "waiters",
         "write",
     )
 
@@ -190,7 +190,7 @@ class Plan(TouchingWrite):
         self.results: list[tuple[int, ZnodeChange | None]] | None = None
         self.seq = 0
         self.write: PendingWrite = IGNORE_OUTCOME
-        self.followers: list[PendingWrite] | None = None
+        self.waiters: list[PendingWrite] | None = None
         self.guards: list[tuple[bytes, int]] = _NO_GUARDS
         self.view = 0
         self.note = b""

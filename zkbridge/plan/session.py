@@ -6,7 +6,7 @@ from hmac import compare_digest
 from zkbridge import opcodes
 from zkbridge.errors import NO_NODE, SESSION_EXPIRED
 from zkbridge.keyspace.records import encode_children, encode_session
-from zkbridge.plan.plan import STALL, Plan, PlanContext
+from zkbridge.plan.plan import MUST_WAIT, Plan, PlanContext
 from zkbridge.plan.steps import delete_znode
 from zkbridge.tree.changes import Change, CreatedCountSet, SessionChanged, SessionClosed, SessionOpened
 from zkbridge.tree.overlay import Overlay, PendingSession, PendingZnode
@@ -92,7 +92,7 @@ def plan_settle_parents(paths: Sequence[str], overlay: Overlay, context: PlanCon
     """Plans puts that store the pzxid and child counter of parents whose children key is out of date.
 
     This is needed after a lease expiry or an etcd client changed their children (`keyspace.changes.unsettled_parents`).
-    Deleted parents are skipped. Returns NO_NODE if none is left, and STALL if a plan in flight changes one of them.
+    Deleted parents are skipped. Returns NO_NODE if none is left, and MUST_WAIT if a plan in flight changes one of them.
     """
     replica = overlay.replica
     puts: list[tuple[bytes, bytes, int]] = []
@@ -100,7 +100,7 @@ def plan_settle_parents(paths: Sequence[str], overlay: Overlay, context: PlanCon
     touched: list[PendingZnode] = []
     for path in paths:
         if overlay.is_pending(path):
-            return STALL
+            return MUST_WAIT
         znode = replica.znodes.get(path)
         parent = overlay.get(path)
         if znode is None or parent is None:

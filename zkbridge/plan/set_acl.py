@@ -9,7 +9,7 @@ from zkbridge.tree.overlay import Overlay
 
 
 def plan_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans a setACL request. Returns the plan, STALL, or the error code of `step_set_acl`."""
+    """Plans a setACL request. Returns the plan, MUST_WAIT, or the error code of `step_set_acl`."""
     change = step_set_acl(request, overlay, context)
     if isinstance(change, int):
         return change

@@ -9,7 +9,7 @@ from zkbridge.tree.overlay import Overlay
 
 
 def plan_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContext) -> Plan | int:
-    """Plans a setData request. Returns the plan, STALL, or the error code of `step_set_data`."""
+    """Plans a setData request. Returns the plan, MUST_WAIT, or the error code of `step_set_data`."""
     change = step_set_data(request, overlay, context)
     if isinstance(change, int):
         return change

@@ -1,7 +1,7 @@
 """Checks one write operation against the overlay and, if it is allowed, applies it to the overlay.
 
 Single requests and the operations of a multi share these steps. A step returns the change for the replica, an error
-code, or `STALL`. The order of the checks is ZooKeeper's and is part of the protocol, because clients see the first one
+code, or `MUST_WAIT`. The order of the checks is ZooKeeper's and is part of the protocol: clients see the first check
 that fails. Source: ZooKeeper PrepRequestProcessor.pRequest2Txn; docs/zookeeper-protocol.md#errors.
 
 Invariants:
@@ -34,7 +34,7 @@ from zkbridge.jute.records import (
     SetACLRequest,
     SetDataRequest,
 )
-from zkbridge.plan.plan import STALL, PlanContext
+from zkbridge.plan.plan import MUST_WAIT, PlanContext
 from zkbridge.plan.quota import check_quota
 from zkbridge.tree.acl import ADMIN, CREATE, DELETE, OPEN_ACL, READ, WRITE, check_acl, fixup_acl
 from zkbridge.tree.changes import AclSet, DataSet, ZnodeCreated, ZnodeDeleted
@@ -132,7 +132,7 @@ def step_create(
         if code != OK:
             return code
     if overlay.reserved and (parent.path in overlay.reserved or path in overlay.reserved):
-        return STALL
+        return MUST_WAIT
     owner = 0
     if opcode == opcodes.CREATE_CONTAINER:
         owner = CONTAINER_OWNER
@@ -188,7 +188,7 @@ def step_delete(request: DeleteRequest, overlay: Overlay, context: PlanContext) 
     if znode.child_count:
         return NOT_EMPTY
     if overlay.reserved and (parent.path in overlay.reserved or path in overlay.reserved):
-        return STALL
+        return MUST_WAIT
     return delete_znode(znode, parent, overlay)
 
 
@@ -222,7 +222,7 @@ def step_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContex
         return NO_AUTH
     if znode.czxid_override == IN_FLIGHT:
         overlay.reserve(path)
-        return STALL
+        return MUST_WAIT
     if context.enforces_quota and overlay.replica.quotas.limited:
         code = check_quota(overlay.replica, path, 0, request.data, znode.data)
         if code != OK:
@@ -232,7 +232,7 @@ def step_set_data(request: SetDataRequest, overlay: Overlay, context: PlanContex
     if expected != ANY_VERSION and expected != version:
         return BAD_VERSION
     if overlay.reserved and path in overlay.reserved:
-        return STALL
+        return MUST_WAIT
     version = version + 1 if version < INT32_MAX else -INT32_MAX - 1
     data = request.data
     now_ms = context.now_ms
@@ -268,7 +268,7 @@ def step_set_acl(request: SetACLRequest, overlay: Overlay, context: PlanContext)
         return BAD_VERSION
     if znode.mzxid == IN_FLIGHT or znode.czxid_override == IN_FLIGHT:
         overlay.reserve(path)
-        return STALL
+        return MUST_WAIT
     znode.acl = acl
     znode.aversion = znode.aversion + 1 if znode.aversion < INT32_MAX else -INT32_MAX - 1
     overlay.touch(znode)

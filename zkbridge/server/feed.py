@@ -169,9 +169,9 @@ class RevisionFeed(RevisionSink):
         self._committer.plan_refused(token, reason, revision)
         self._connections.flush_dirty()
 
-    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
+    def write_dropped(self, token: WriteToken, reason: str, had_no_effect: bool) -> None:
         assert isinstance(token, Plan), f"expected a plan, got {token!r}"
-        self._committer.plan_dropped(token, reason, is_decided)
+        self._committer.plan_dropped(token, reason, had_no_effect)
         self._connections.flush_dirty()
 
     def ending(self) -> None:

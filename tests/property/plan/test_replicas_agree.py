@@ -19,7 +19,7 @@ from zkbridge.jute.records import (
 from zkbridge.plan.create import plan_create
 from zkbridge.plan.delete import plan_delete, plan_delete_container
 from zkbridge.plan.multi import plan_multi
-from zkbridge.plan.plan import STALL, FailedMulti, Plan, PlanContext, encode_answer
+from zkbridge.plan.plan import MUST_WAIT, FailedMulti, Plan, PlanContext, encode_answer
 from zkbridge.plan.session import plan_change_session, plan_close_session, plan_open_session
 from zkbridge.plan.set_acl import plan_set_acl
 from zkbridge.plan.set_data import plan_set_data
@@ -129,12 +129,12 @@ def run_script(script: list[tuple[int, tuple[str, object], int]], are_in_flight:
         context = PlanContext(KEYSPACE, session_id, SUPER, 1_700_000_000_000 + step, True)
         before = writer.overlay.pending_count()
         outcome = _plan(kind, request, writer.overlay, context)
-        if outcome == STALL:
+        if outcome == MUST_WAIT:
             assert writer.in_flight, "a stall with nothing in flight would never end"
             assert writer.overlay.pending_count() == before
             writer.apply_all()
             outcome = _plan(kind, request, writer.overlay, context)
-            assert outcome != STALL
+            assert outcome != MUST_WAIT
         if isinstance(outcome, Plan):
             plans.append((len(outcomes), outcome))
             outcomes.append("plan")

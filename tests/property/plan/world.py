@@ -1,7 +1,7 @@
 """The fixture of the planning property tests: an in-memory store and the replicas that follow it."""
 
 from zkbridge.backend.interface import StoreEvent
-from zkbridge.commit.decisions import Origin, decode_decision, encode_plan_note, note_prefix_of
+from zkbridge.commit.decisions import Origin, decode_decision, encode_note_prefix, encode_plan_note
 from zkbridge.keyspace.changes import ReplicaLoader, changes_from_events
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import Plan, encode_answer
@@ -83,7 +83,7 @@ class Writer:
 
     def _apply_note(self, plan: Plan, revision: int, events: list[StoreEvent]) -> None:
         origin = Origin(1, 2**64 - 1, revision)
-        decision = decode_decision(encode_plan_note(origin, plan), events, KEYSPACE, note_prefix_of(1))
+        decision = decode_decision(encode_plan_note(origin, plan), events, KEYSPACE, encode_note_prefix(1))
         assert repr(decision.origin) == repr(origin)
         outcome = decision.outcome
         assert isinstance(outcome, Plan)

@@ -249,7 +249,7 @@ def test_a_connection_whose_request_cannot_be_planned_yet_is_woken_once(tmp_path
         admin.send(78)
         create = _last_token(world)
         assert isinstance(create, Plan)
-        assert len(create.followers or ()) == 1
+        assert len(create.waiters or ()) == 1
         world.backend.apply_all()
 
     run_world(script, tmp_path)

@@ -110,4 +110,4 @@ class ForeignWrites(OrderListener):
         self._listener: Final = listener
 
     def command_ordered(self, command: Command) -> None:
-        self._listener.foreign_write_ordered(self._member.written_intervals(command))
+        self._listener.foreign_write_submitted(self._member.written_intervals(command))

@@ -98,7 +98,7 @@ class Outbox:
         chains, self._waiting = take_batch(self._waiting, self._busy, self._limits)
         while len(chains) == 1 and (reason := self._limits.refusal_of(chains[0][0])):
             self.problems.append(reason)
-            self._drop(chains[0], reason, is_decided=True)
+            self._drop(chains[0], reason, had_no_effect=True)
             chains, self._waiting = take_batch(self._waiting, self._busy, self._limits)
         for chain in chains:
             if chain[0].lane:
@@ -151,7 +151,7 @@ class Outbox:
         them.
         """
         for token in tokens:
-            self._sink.write_dropped(token, "the tree was reloaded", is_decided=False)
+            self._sink.write_dropped(token, "the tree was reloaded", had_no_effect=False)
 
     def lease_ended(self, write: GuardedWrite, revision: int) -> None:
         """Records that the revocation of the write's lease made this revision. The write is complete once the sink has
@@ -170,19 +170,19 @@ class Outbox:
         if chain[0].is_doubtful or not is_refused:
             self._drop_undecided(chain, reason)
         else:
-            self._drop(chain, reason, is_decided=True)
+            self._drop(chain, reason, had_no_effect=True)
         for write in chain:
             self._arrivals.decided(_keys_of(write))
         self._arrivals.deliver()
 
     def drop_lane(self, lane: int, reason: str) -> None:
         """Drops all waiting writes of one lane without sending them."""
-        self._drop(self._take_waiting(lane), reason, is_decided=True)
+        self._drop(self._take_waiting(lane), reason, had_no_effect=True)
 
     def drop_all(self, reason: str) -> None:
         """Drops all waiting writes without sending them."""
         dropped, self._waiting = self._waiting, []
-        self._drop(dropped, reason, is_decided=True)
+        self._drop(dropped, reason, had_no_effect=True)
 
     def refuse(self, lost: Chain, revision: int) -> None:
         """Refuses a write that lost a race and the later writes of its lane. The sink already has the conflicting
@@ -228,17 +228,17 @@ class Outbox:
 
     def _drop_undecided(self, writes: Chain, reason: str) -> None:
         """Drops writes whose outcome is unknown, and refuses the writes that wait behind them in their lane."""
-        self._drop(writes, reason, is_decided=False)
+        self._drop(writes, reason, had_no_effect=False)
         lane = writes[0].lane
         if lane:  # I4
             self._refuse_behind(self._take_waiting(lane), self._arrivals.delivered)
 
-    def _drop(self, writes: Chain, reason: str, is_decided: bool) -> None:
+    def _drop(self, writes: Chain, reason: str, had_no_effect: bool) -> None:
         for write in writes:
             if isinstance(write.token, ViewToken):
-                write.token.view_lost(reason, is_decided)
+                write.token.view_lost(reason, had_no_effect)
             else:
-                self._sink.write_dropped(write.token, reason, is_decided)
+                self._sink.write_dropped(write.token, reason, had_no_effect)
 
 
 def _keys_of(write: GuardedWrite) -> Iterable[bytes]:

@@ -54,9 +54,9 @@ class EmbeddedFeed(RevisionFeed):
         self._role.check_fence()
         self._connections.flush_dirty()
 
-    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
+    def write_dropped(self, token: WriteToken, reason: str, had_no_effect: bool) -> None:
         if isinstance(token, Plan):
-            super().write_dropped(token, reason, is_decided)
+            super().write_dropped(token, reason, had_no_effect)
         else:
             self._role.fence_dropped()
 
@@ -90,9 +90,9 @@ class EmbeddedStoreListener(FencedStoreListener):
         """Applies the events and ignores the note, which only a server that forwards requests needs."""
         self._feed.revision_applied(revision, events)
 
-    def foreign_write_ordered(self, intervals: list[tuple[bytes, bytes]]) -> None:
+    def foreign_write_submitted(self, intervals: list[tuple[bytes, bytes]]) -> None:
         if any(self._keyspace.overlaps(key, range_end) for key, range_end in intervals):
-            self._committer.foreign_write_ordered()
+            self._committer.foreign_write_submitted()
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
         if self._feed.held is not None:

@@ -7,7 +7,7 @@ from typing import Final, final
 
 from zkbridge import opcodes
 from zkbridge.backend.interface import StoreEvent
-from zkbridge.commit.decisions import decode_decision, note_prefix_of
+from zkbridge.commit.decisions import decode_decision, encode_note_prefix
 from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import Plan
@@ -37,11 +37,11 @@ class EnsembleFeed(EmbeddedFeed):
     ) -> None:
         super().__init__(state, committer, tracker, parents, role)
         self._link: Final = link
-        self._own_head = note_prefix_of(0)
+        self._own_head = encode_note_prefix(0)
 
     def begin(self, member_id: int) -> None:
         """Recognizes the decisions on this member's requests from now on. Call it before the first is forwarded."""
-        self._own_head = note_prefix_of(member_id)
+        self._own_head = encode_note_prefix(member_id)
 
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
         """Applies a write that the leader planned, and answers the request if this server forwarded it."""

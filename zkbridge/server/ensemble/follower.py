@@ -70,7 +70,7 @@ class EnsembleWriteHandler(WriteHandler):
             # Writes planned here as the former leader are still in flight. They may be this client's, so they go first.
             client.pipeline.plan_later(pending)
             if pending.begin_wait():
-                self._committer.follow(ClientWaiter(owner, client, pending))
+                self._committer.add_waiter(ClientWaiter(owner, client, pending))
             return False
         mark_submitted(pending, client, self._table)
         self._link.send(_ForwardedWrite(owner, self._table, client, pending))

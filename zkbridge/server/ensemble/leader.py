@@ -22,7 +22,7 @@ from zkbridge.commit.ordered import OrderedCommitter
 from zkbridge.errors import SESSION_EXPIRED, SESSION_MOVED, SYSTEM_ERROR
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import (
-    STALL,
+    MUST_WAIT,
     FailedMulti,
     PendingWrite,
     Plan,
@@ -192,7 +192,7 @@ class ForwardedWrites(WriterTask):
         if isinstance(outcome, Plan):
             plan = outcome
             plan.attach_note(encode_plan_note(origin, plan))
-        elif outcome == STALL:
+        elif outcome == MUST_WAIT:
             self.wait(request.session_id)
             return False
         else:
@@ -251,7 +251,7 @@ class ForwardedWrites(WriterTask):
         If none is in flight, the disk is full or the fence is not held, and the call comes when that changes.
         """
         if self._committer.in_flight_count:
-            self._committer.follow(_Waiting(self, session_id))
+            self._committer.add_waiter(_Waiting(self, session_id))
 
     def submit_waiting(self, session_id: int) -> None:
         """Plans the session's queued requests in order, until one has to wait."""
@@ -308,12 +308,12 @@ class _Request(PendingWrite):
     def plan_again(self) -> None:
         self._writes.submit_waiting(self.session_id)
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         """Queues the request again if it certainly took no effect. Otherwise its server asks the next writer.
 
         The store drops a write when its disk is full, when it is overloaded, or when the leader changes.
         """
-        if is_decided:
+        if had_no_effect:
             self._writes.refused(self)
             self._writes.wait(self.session_id)
 
@@ -337,5 +337,5 @@ class _Waiting(PendingWrite):
     def plan_again(self) -> None:
         self._writes.submit_waiting(self._session_id)
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._writes.submit_waiting(self._session_id)

@@ -109,7 +109,7 @@ class ExternalWriteHandler(WriteHandler):
                 self._committer.wait_behind(obstacle, outcome, ClientWaiter(owner, client, pending))
             return False
         if not is_head:
-            self._committer.forget_view()
+            self._committer.discard_planning()
             return False
         if isinstance(outcome, Plan):
             self._answer_view(owner, client, pending, 0, encode_answer(outcome), ())

@@ -122,7 +122,7 @@ class SessionExpirer(WriterTask):
             self._committer.submit(plan, _Close(self, session_id))
         else:
             # Another plan in flight closes the session, but that plan may fail.
-            self._committer.forget_view()
+            self._committer.discard_planning()
 
     def bridges_changed(self, live: frozenset[str]) -> None:
         """Gives each session of a server that has died a full timeout, so that its client can reconnect elsewhere."""
@@ -171,5 +171,5 @@ class _Close(PendingWrite):
     def plan_again(self) -> None:
         self._expirer.write_close(self._session_id)  # I3
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._expirer.close_failed(plan)

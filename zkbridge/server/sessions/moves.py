@@ -149,5 +149,5 @@ class _Move(PendingWrite):
     def plan_again(self) -> None:
         self._moves.take_over(self._reconnecting)
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._reconnecting.client.abort()

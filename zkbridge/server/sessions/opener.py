@@ -122,5 +122,5 @@ class _Opening(PendingWrite):
     def plan_again(self) -> None:
         pass
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._applicant.opening_failed(plan.session_id)

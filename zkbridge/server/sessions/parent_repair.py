@@ -17,7 +17,7 @@ from typing import Final, final
 from zkbridge import opcodes
 from zkbridge.commit.committer import Committer
 from zkbridge.keyspace.keys import Keyspace
-from zkbridge.plan.plan import STALL, PendingWrite, Plan, server_context
+from zkbridge.plan.plan import MUST_WAIT, PendingWrite, Plan, server_context
 from zkbridge.plan.session import plan_settle_parents
 from zkbridge.server.clock import wall_ms
 from zkbridge.tree.changes import CreatedCountSet
@@ -63,14 +63,14 @@ class ParentRepair(PendingWrite):
     def _submit(self, paths: list[str]) -> bool:
         """Returns False if the batch has to wait for a plan in flight."""
         plan = plan_settle_parents(paths, self._overlay, server_context(self._keyspace, wall_ms()))
-        if plan == STALL:
+        if plan == MUST_WAIT:
             return False
         for path in paths:
             del self._paths[path]
         if isinstance(plan, Plan):
             self._committer.submit(plan, self)
         else:
-            self._committer.forget_view()
+            self._committer.discard_planning()
         return True
 
     def refused(self, plan: Plan) -> None:
@@ -85,7 +85,7 @@ class ParentRepair(PendingWrite):
     def plan_again(self) -> None:
         self.repair()
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         pass
 
 

@@ -158,7 +158,7 @@ class SessionTracker(SessionApplicant):
         # The reply waits for the writes of the previous connection. Otherwise the client might repeat one, such as the
         # create of a lock's ephemeral.
         answer = _Reattachment(self, client, session, with_read_only)
-        if client.is_read_only or self._committer.follow_session(session.session_id, answer):
+        if client.is_read_only or self._committer.add_session_waiter(session.session_id, answer):
             answer.leave()
 
     def answer_reconnect(self, client: Connection, session: Session, with_read_only: bool) -> None:
@@ -335,8 +335,8 @@ class _Reattachment(PendingWrite):
     def plan_again(self) -> None:
         self.leave()
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        if is_decided:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
+        if had_no_effect:
             self.leave()
         else:
             self._client.abort()  # The earlier write's outcome is unknown, so the client has to reconnect.

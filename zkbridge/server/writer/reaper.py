@@ -95,7 +95,7 @@ class Reaper(WriterTask):
         if isinstance(plan, Plan):
             self._committer.submit(plan, _Deletion(self, path))
         else:
-            self._committer.forget_view()
+            self._committer.discard_planning()
 
 
 @final
@@ -117,5 +117,5 @@ class _Deletion(PendingWrite):
     def plan_again(self) -> None:
         self._reaper.reap(self._path)
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         pass

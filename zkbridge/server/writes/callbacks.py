@@ -114,13 +114,13 @@ class ClientWrite(PendingWrite):
         else:
             self._owner.resubmit(self._client)
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         client = self._client
         if plan.opcode == opcodes.CLOSE_SESSION:
             self._table.reopened(plan.session_id, monotonic_ms())
         if client.is_closing:
             self._expirer.close_failed(plan)
-        elif is_decided and plan.opcode != opcodes.CLOSE_SESSION:
+        elif had_no_effect and plan.opcode != opcodes.CLOSE_SESSION:
             self._pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self._owner.drain(client)
         else:
@@ -151,8 +151,8 @@ class UnconfirmedReply(PendingWrite):
     def plan_again(self) -> None:
         self._owner.resubmit(self._client)
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        if is_decided and plan.opcode == opcodes.ERROR:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
+        if had_no_effect and plan.opcode == opcodes.ERROR:
             # No plan was ahead of it. The store cannot confirm the reply, and a retry would fail too.
             self._pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self._owner.drain(self._client)
@@ -186,5 +186,5 @@ class ClientWaiter(PendingWrite):
         self._pending.end_wait()
         self._owner.resubmit(self._client)
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self.plan_again()

@@ -13,7 +13,7 @@ from mypy_extensions import mypyc_attr
 
 from zkbridge import opcodes
 from zkbridge.commit.ordered import OrderedCommitter
-from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
+from zkbridge.plan.plan import MUST_WAIT, FailedMulti, Plan, encode_answer
 from zkbridge.server.connection.connection import Connection
 from zkbridge.server.connection.pipeline import Pending
 from zkbridge.server.sessions.expirer import SessionExpirer
@@ -62,7 +62,7 @@ class LocalWriteHandler(WriteHandler):
 
     def submit(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
         committer = self._committer
-        outcome: Plan | FailedMulti | int = STALL
+        outcome: Plan | FailedMulti | int = MUST_WAIT
         if committer.can_submit:
             context = client.context
             assert context is not None
@@ -76,13 +76,13 @@ class LocalWriteHandler(WriteHandler):
                 self._answer_view(owner, client, pending, 0, encode_answer(outcome))
         elif isinstance(outcome, FailedMulti):
             self._answer_view(owner, client, pending, 0, outcome.encode())
-        elif outcome == STALL:
+        elif outcome == MUST_WAIT:
             if pending.opcode == opcodes.CLOSE_SESSION:
                 client.leave()  # The client gets a reply even if the session ends by its lease.
             client.pipeline.plan_later(pending)
             if committer.in_flight_count:
                 if pending.begin_wait():
-                    committer.follow(ClientWaiter(owner, client, pending))
+                    committer.add_waiter(ClientWaiter(owner, client, pending))
             else:
                 self._waiting.append(client)
             return False

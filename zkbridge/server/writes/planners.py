@@ -20,7 +20,7 @@ from zkbridge.jute.wire import JuteError
 from zkbridge.plan.create import plan_create
 from zkbridge.plan.delete import plan_delete
 from zkbridge.plan.multi import plan_multi
-from zkbridge.plan.plan import STALL, FailedMulti, Plan, PlanContext
+from zkbridge.plan.plan import MUST_WAIT, FailedMulti, Plan, PlanContext
 from zkbridge.plan.reconfig import plan_reconfig
 from zkbridge.plan.session import plan_close_session
 from zkbridge.plan.set_acl import plan_set_acl
@@ -99,7 +99,7 @@ class WriteRequests:
         self._now_ms = 0
 
     def plan(self, opcode: int, frame: bytes, context: PlanContext, received_ms: int) -> Plan | FailedMulti | int:
-        """Returns the plan, a failed multi, an error code, or STALL if the request has to wait.
+        """Returns the plan, a failed multi, an error code, or MUST_WAIT if the request has to wait.
 
         Requests that arrived in the same millisecond share one reading of the wall clock.
         """
@@ -111,7 +111,7 @@ class WriteRequests:
         if planner is None:
             return MARSHALLING_ERROR
         if opcode == opcodes.CLOSE_SESSION and self._close_policy.revoke_if_large(context.session_id):
-            return STALL
+            return MUST_WAIT
         try:
             if opcode == opcodes.RECONFIG and self._reconfig_error:
                 ReconfigRequest.decode(frame, _BODY)

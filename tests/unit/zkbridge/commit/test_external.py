@@ -38,7 +38,7 @@ class Write(PendingWrite):
     def plan_again(self) -> None:
         self._calls.append(f"{self._name} again")
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._calls.append(f"{self._name} dropped")
 
 

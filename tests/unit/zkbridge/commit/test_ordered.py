@@ -31,8 +31,8 @@ class Write(PendingWrite):
     def plan_again(self) -> None:
         self._calls.append("plan again")
 
-    def dropped(self, plan: Plan, reason: str, is_decided: bool) -> None:
-        self._calls.append(f"{plan.seq} dropped: {reason}, {is_decided}")
+    def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
+        self._calls.append(f"{plan.seq} dropped: {reason}, {had_no_effect}")
 
 
 class Writer(RevisionSink):
@@ -71,9 +71,9 @@ class Writer(RevisionSink):
         self.committer.plan_refused(token, reason, revision)
         self.deposed_count += self.committer.is_deposed and not was_deposed
 
-    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
+    def write_dropped(self, token: WriteToken, reason: str, had_no_effect: bool) -> None:
         assert isinstance(token, Plan)
-        self.committer.plan_dropped(token, reason, is_decided)
+        self.committer.plan_dropped(token, reason, had_no_effect)
 
     def batch_applied(self) -> None: ...
 
@@ -177,7 +177,7 @@ def test_nothing_is_planned_until_the_last_foreign_write_is_applied() -> None:
     writer.take_over()
     writer.submit()
     for _ in range(100):
-        writer.committer.foreign_write_ordered()
+        writer.committer.foreign_write_submitted()
     assert writer.committer.in_flight_count == 2, "many foreign writes share one empty transaction"
     could = [writer.committer.can_submit]
     while writer.backend.apply_one():
@@ -188,10 +188,10 @@ def test_nothing_is_planned_until_the_last_foreign_write_is_applied() -> None:
 @pytest.mark.parametrize("is_behind", [False, True])
 def test_a_new_writer_waits_only_for_a_foreign_write_behind_its_take_over(is_behind: bool) -> None:
     writer = Writer()
-    writer.committer.foreign_write_ordered()
+    writer.committer.foreign_write_submitted()
     writer.committer.take_over(b"")
     if is_behind:
-        writer.committer.foreign_write_ordered()
+        writer.committer.foreign_write_submitted()
     writer.backend.apply_one()
     assert writer.committer.can_submit != is_behind
     writer.backend.apply_all()

@@ -10,7 +10,7 @@ from zkbridge.jute.records import DeleteRequest
 from zkbridge.keyspace.changes import ReplicaLoader, changes_from_events, unsettled_parents
 from zkbridge.keyspace.records import KeyspaceError, encode_format, encode_znode
 from zkbridge.keyspace.replacement import Replacement
-from zkbridge.plan.plan import STALL, Plan
+from zkbridge.plan.plan import MUST_WAIT, Plan
 from zkbridge.plan.session import plan_settle_parents
 from zkbridge.tree.acl import AclEntry
 from zkbridge.tree.changes import (
@@ -71,7 +71,7 @@ def test_settling_waits_for_plans_in_flight() -> None:
     world.create("/p")
     world.hold = True
     world.create("/p/x")
-    assert plan_settle_parents(["/p"], world.overlay, world.context) == STALL
+    assert plan_settle_parents(["/p"], world.overlay, world.context) == MUST_WAIT
 
 
 def test_a_planned_delete_leaves_nothing_to_settle() -> None:

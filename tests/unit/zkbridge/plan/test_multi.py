@@ -19,7 +19,7 @@ from zkbridge.jute.records import (
     SetDataResponse,
 )
 from zkbridge.keyspace.records import encode_children, encode_znode
-from zkbridge.plan.plan import STALL, FailedMulti, Plan, encode_answer
+from zkbridge.plan.plan import MUST_WAIT, FailedMulti, Plan, encode_answer
 from zkbridge.tree.acl import Credentials
 
 
@@ -108,13 +108,13 @@ def test_a_write_that_needs_a_revision_in_flight_stalls_until_it_is_applied() ->
     world.create("/a")
     world.hold = True
     world.multi(delete("/a"), create("/a"))
-    assert world.set_data("/a") == STALL
-    assert world.set_acl("/a") == STALL
-    assert world.multi(create("/b"), set_data("/a")) == STALL
-    assert world.create("/b") != STALL
+    assert world.set_data("/a") == MUST_WAIT
+    assert world.set_acl("/a") == MUST_WAIT
+    assert world.multi(create("/b"), set_data("/a")) == MUST_WAIT
+    assert world.create("/b") != MUST_WAIT
     world.apply_all()
     assert isinstance(world.set_data("/a"), Plan)
-    assert world.set_acl("/a") == STALL
+    assert world.set_acl("/a") == MUST_WAIT
     world.apply_all()
     assert isinstance(world.set_acl("/a"), Plan)
 

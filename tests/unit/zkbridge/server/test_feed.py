@@ -130,7 +130,7 @@ def test_writes_wait_for_a_foreign_one_also_if_the_store_drops_the_empty_transac
         feed, backend, peer = world.bridge.mode.feed, world.backend, world.open_session()
         created = peer.create("/a")
         backend.apply_all()
-        world.bridge.mode.store_listener.foreign_write_ordered([(KEYSPACE.znode_key("/a"), b"")])
+        world.bridge.mode.store_listener.foreign_write_submitted([(KEYSPACE.znode_key("/a"), b"")])
         backend.drop_newest()
         feed.write_dropped(backend.tokens[-1], "etcdserver: too many requests", True)
         late = peer.set_data("/a")

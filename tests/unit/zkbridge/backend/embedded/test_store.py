@@ -70,8 +70,8 @@ class Sink(RevisionSink):
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
         self.calls.append(("refused", token, reason, revision))
 
-    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
-        self.calls.append(("dropped", token, is_decided))
+    def write_dropped(self, token: WriteToken, reason: str, had_no_effect: bool) -> None:
+        self.calls.append(("dropped", token, had_no_effect))
 
     def batch_applied(self) -> None: ...
 
@@ -90,7 +90,7 @@ class StoreListener(FencedStoreListener):
     def decision_applied(self, revision, events, note):
         self.calls.append(("decision", revision))
 
-    def foreign_write_ordered(self, intervals): ...
+    def foreign_write_submitted(self, intervals): ...
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
         self.expired.extend(lease_ids)

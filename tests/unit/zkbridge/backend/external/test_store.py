@@ -150,8 +150,8 @@ class Outcomes(Listener):
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
         self.outcomes.put_nowait("refused")
 
-    def write_dropped(self, token: WriteToken, reason: str, is_decided: bool) -> None:
-        self.outcomes.put_nowait("without effect" if is_decided else "unknown")
+    def write_dropped(self, token: WriteToken, reason: str, had_no_effect: bool) -> None:
+        self.outcomes.put_nowait("without effect" if had_no_effect else "unknown")
 
 
 class Barrier(BarrierToken):
