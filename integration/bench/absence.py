@@ -27,8 +27,8 @@ from typing import Final
 import uvloop
 
 from integration.bench import earlier
-from integration.bench.crowd import SteadyClients, percentile
 from integration.bench.raw_load import load_nodes
+from integration.bench.steady_clients import SteadyClients, percentile
 from integration.peers import golang
 from integration.peers.build import build_name, our_python
 from integration.peers.process import ChildProcess, ask_four_letters

@@ -27,7 +27,7 @@ from typing import Final
 
 import uvloop
 
-from integration.bench.crowd import DATA, EPHEMERAL, OPEN, Address, ExpiredError, SessionClient
+from integration.bench.steady_clients import DATA, EPHEMERAL, OPEN, Address, ExpiredError, SessionClient
 from integration.peers.build import build_name
 from integration.peers.quorum import OurMember, Quorum, QuorumMember
 from zkbridge import errors, opcodes

@@ -20,7 +20,7 @@ from typing import Final
 
 import uvloop
 
-from integration.bench.crowd import HEAD, PING, TIMEOUT_MS, Address, SessionClient, SteadyClients
+from integration.bench.steady_clients import HEAD, PING, TIMEOUT_MS, Address, SessionClient, SteadyClients
 from integration.peers.build import build_name
 from integration.peers.quorum import OurMember, Quorum, QuorumMember, RealMember
 
