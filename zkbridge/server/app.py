@@ -1,7 +1,8 @@
 """Runs one server from start to shutdown. Read this first.
 
-Start: open the store and choose the mode (`open_mode`) -> open the monitoring ports -> load the tree and acquire the
-writer role (`startup`) -> open the client ports. An ensemble's server opens its client ports before it loads the tree.
+Start: open the store (`open_mode`) -> open the monitoring ports -> load the tree and wait until writes are possible
+(`startup`) -> open the client ports. A server of an ensemble opens its client ports before it loads the tree.
+
 Shutdown (SIGTERM, SIGINT): stop accepting -> answer the writes in flight -> close the connections -> stop the store
 (sync, checkpoint, unlock) -> exit 0.
 """
@@ -35,21 +36,25 @@ from zkbridge.server.stopping import unless_stopped
 _log = structlog.get_logger()
 
 DRAIN_TIMEOUT_S: Final = 10.0
-"""How long shutdown waits for the writes in flight. After that, their clients' connections are closed."""
+"""How long shutdown waits for the writes in flight. After that time, the waiting clients are disconnected."""
 
 SWITCH_INTERVAL_S: Final = 0.0002
-"""How long the event loop may hold the GIL while the WAL thread, back from a sync, waits for it.
+"""How long the event loop's thread may keep the GIL while another thread waits for the GIL.
 
-Python's default of 5 ms makes each group commit of a loaded server several times slower.
+The WAL thread needs the GIL after each fsync. Python's default of 5 ms makes each group commit of a loaded server
+several times slower.
 """
 
 GARBAGE_THRESHOLDS: Final = (50_000, 20, 1000)
-"""Makes garbage collections rare. The tree is millions of objects without cycles, so walking it frees nothing."""
+"""Thresholds that make garbage collections rare. The znode tree has millions of objects and no garbage cycles."""
 
 
 @final
 class Bridge:
-    """One server: a mode, and the ports through which clients and monitors reach it."""
+    """One ZooKeeper server with its client ports and monitoring ports.
+
+    `mode` connects the server to its store: standalone, as part of an ensemble, or on an external etcd.
+    """
 
     def __init__(self, mode: Mode) -> None:
         self.mode: Final = mode
@@ -89,7 +94,10 @@ class Bridge:
             await store
 
     async def start(self, stop: asyncio.Event) -> bool:
-        """Returns True once clients can be served, or False if `stop` was set first. It opens no port."""
+        """Waits for the store and loads the tree, without opening any port.
+
+        Returns True once clients can be served, or False if `stop` was set first.
+        """
         return await startup.start(self.mode, stop)
 
     def _log_started(self, address: str, started_ms: int) -> None:
@@ -109,9 +117,10 @@ class Bridge:
 
 
 async def open_mode(config: Config, group: asyncio.TaskGroup, stop: asyncio.Event) -> Mode | None:
-    """Opens the configured store and returns its mode, or None if `stop` was set first.
+    """Opens the configured store, and returns the matching `Mode`: standalone, ensemble or external etcd.
 
-    An embedded store's port for etcd clients runs in `group`. Raises BackendError.
+    Returns None if `stop` was set first. If the store is embedded and has a port for etcd clients, a task in `group`
+    serves that port. Raises BackendError.
     """
     if config.external_etcd is not None:
         # Imported late, so that the other modes do not load the etcd client.
@@ -163,7 +172,7 @@ def _flatten(errors: BaseExceptionGroup[BaseException]) -> list[BaseException]:
 
 
 def run(config: Config) -> int:
-    """Serves until a signal. Returns the exit status."""
+    """Runs the server until SIGTERM or SIGINT. Returns the process's exit status."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     gc.set_threshold(*GARBAGE_THRESHOLDS)
     status = 0

@@ -1,6 +1,6 @@
 """Records whether this server may answer clients.
 
-It serves them only while its replica is loaded and its store is reachable, as ZooKeeper does only with a quorum.
+The server answers only while the tree is loaded and the store is reachable, as ZooKeeper answers only with a quorum.
 """
 
 from typing import Final, final
@@ -10,10 +10,10 @@ STARTING: Final = "the tree is not loaded yet"
 
 @final
 class Availability:
-    """The reasons for which the server currently refuses clients. An empty reason means that it serves them.
+    """The reasons for which the server currently refuses clients. Both are empty while all clients are served.
 
-    - `reason` refuses all clients, except read-only ones if `is_read_only` is set.
-    - `new_connections_reason` refuses connect requests only. Connected clients are still served.
+    - While `reason` is set, all clients are refused, except read-only clients if `is_read_only` is set.
+    - While `new_connections_reason` is set, only connect requests are refused. Connected clients are still served.
     """
 
     __slots__ = ("_offers_read_only", "is_read_only", "new_connections_reason", "reason")
@@ -25,10 +25,10 @@ class Availability:
         self.new_connections_reason = ""
 
     def change(self, reason: str) -> None:
-        """Refuses clients for this reason, or serves them if it is empty."""
+        """Makes the server refuse clients for `reason`. An empty reason makes the server accept clients again."""
         self.reason = reason
         self.is_read_only = reason != "" and self._offers_read_only
 
     def change_for_new_connections(self, reason: str) -> None:
-        """Refuses connect requests for this reason, or accepts them if it is empty."""
+        """Makes the server refuse connect requests for `reason`. An empty reason ends the refusal."""
         self.new_connections_reason = reason

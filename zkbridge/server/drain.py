@@ -1,9 +1,10 @@
 """Drains the client connections at shutdown, so that every write which reaches the store is answered.
 
-1. The server accepts no further request. The accepted ones have `FINISH_S` to be answered.
-2. It submits no further write and awaits those in flight. A write that still waits in a pipeline has no effect.
-3. It half-closes the busy connections and gives their clients `LINGER_S` to read the last replies. Closing a socket
-   on which requests still arrive would reset it.
+1. The server accepts no further request, and has `FINISH_S` to answer the accepted requests.
+2. The server submits no further write to the store, and awaits the writes in flight. A write that was not submitted has
+   no effect.
+3. The server half-closes the busy connections, and gives their clients `LINGER_S` to read the last replies. Closing a
+   socket on which requests still arrive would cause a TCP reset.
 """
 
 import asyncio
@@ -27,7 +28,10 @@ POLL_S: Final = 0.01
 async def drain(
     connections: OpenConnections, dispatcher: Dispatcher, committer: Committer, feed: RevisionFeed, timeout_s: float
 ) -> None:
-    """Runs the three steps above. The caller closes the ports before, and the remaining connections afterwards."""
+    """Stops accepting requests, waits up to `timeout_s` for the writes in flight, and sends the last replies.
+
+    The caller closes the ports before this call, and closes the remaining connections afterwards.
+    """
     dispatcher.stop_receiving()
     busy = [client for client in connections.clients if _is_busy(client)]
     try:

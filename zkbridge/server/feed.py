@@ -1,11 +1,12 @@
-"""Applies each revision of the store to the replica, and notifies the clients.
+"""Applies each revision of the store to the in-memory tree (the replica), and notifies the clients.
 
-For each revision, without yielding, the feed changes the tree, queues the watch events on their connections, and then
-answers the write that waited for this revision (docs/design.md#the-replica).
+Three steps run for each revision, without yielding: change the tree, queue the watch events on their connections, and
+answer the write that produced the revision (docs/design.md#the-replica).
 
 Invariants:
-1. Revisions are applied in order, each once. The replica's zxid is the last one, even if it changed only foreign keys.
-2. A watch event is queued before any reply that shows its change.
+1. Revisions are applied in order, each once. The tree's zxid is the latest revision, even if that revision changed only
+   etcd keys that zkbridge does not use.
+2. A watch event is queued before any reply that shows the same change.
 """
 
 from __future__ import annotations
@@ -42,7 +43,10 @@ REMEDY_FOREIGN_WRITE: Final = (
 
 
 class RevisionFeed(RevisionSink):
-    """Applies revisions in every mode. Each kind of store has a subclass that adds its own steps."""
+    """Applies the store's revisions to the in-memory tree, fires watches, and answers the waiting clients.
+
+    The embedded store and an external etcd each have a subclass.
+    """
 
     def __init__(
         self, state: ServerState, committer: Committer, tracker: SessionTracker, parents: ParentRepair
@@ -56,7 +60,7 @@ class RevisionFeed(RevisionSink):
         self._tracker: Final = tracker
         self._parents: Final = parents
         self.held: list[Callable[[], None]] | None = []
-        """The notifications that wait until the replica is loaded, or None once it is."""
+        """The store's notifications that arrived while the tree is being loaded, or None once the tree is loaded."""
         self._replacement: Replacement | None = None
         self._has_logged_foreign = False
         self.is_ending = False
@@ -64,16 +68,17 @@ class RevisionFeed(RevisionSink):
         self._awaited_sequence = 0
 
     def key_revisions(self) -> KeyRevisions | None:
-        """Returns the table in which a load has to record each key's revision, if the committer needs one."""
+        """Returns the table in which loading the tree must record each key's revision, or None if none is needed."""
         return None
 
     def load_again(self) -> None:
-        """Discards the held notifications, because the replica is about to be loaded again at the current revision."""
+        """Discards the notifications buffered during the load, because the load restarts at a newer revision."""
         self.held = []
 
     def loaded(self, fence_value: bytes) -> None:
-        """Delivers the notifications that were held during the load. `fence_value` is the loaded value of the fence
-        key.
+        """Processes the store's notifications that were buffered while the tree was being loaded.
+
+        `fence_value` is the loaded value of the fence key, which names the one server that may write.
         """
         self._fence_seen(fence_value)
         held, self.held = self.held, None
@@ -92,7 +97,7 @@ class RevisionFeed(RevisionSink):
             else:
                 self._replica.apply(revision, [])
                 self._fence_applied(token, revision)
-        for plan in plans:  # I2
+        for plan in plans:  # invariant 2
             self._committer.notify_applied(plan)
 
     def revision_applied(self, revision: int, events: list[StoreEvent]) -> None:
@@ -112,7 +117,8 @@ class RevisionFeed(RevisionSink):
         if not is_reloaded and not self._accept_events(revision, events, anomalies):
             return
         if foreign_keys and not self._has_logged_foreign:
-            # Only the first key is logged, since the etcd client may have written very many.
+            # An etcd client wrote keys that zkbridge does not use. Only the first key is logged, since there may be
+            # very many.
             self._has_logged_foreign = True
             _log.warning("foreign_key_left_alone", key=repr(foreign_keys[0]), revision=revision)
         for reason in anomalies:
@@ -123,19 +129,20 @@ class RevisionFeed(RevisionSink):
         self._parents.add(unsettled)
 
     def _accept_events(self, revision: int, events: list[StoreEvent], anomalies: list[str]) -> bool:
-        """Returns whether the revision may be applied. `anomalies` describes the events that do not fit the tree."""
+        """Returns whether the revision may be applied. `anomalies` describes the events that contradict the tree."""
         return True
 
     def _fence_applied(self, token: WriteToken, revision: int) -> None:
-        """Called when the store has applied this server's write of the fence key."""
+        """Called when this server's write of the fence key is applied. That key names the one server that may write."""
 
     def _fence_seen(self, value: bytes) -> None:
-        """Called with the fence key's value when it was loaded, or written by another server or an etcd client."""
+        """Called when the fence key, which names the one server that may write, is loaded or changed by others."""
 
     def _tree_replaced(self, fence_value: bytes) -> None:
-        """Called when the replica has skipped revisions and now shows the store's current state."""
+        """Called after the in-memory tree has skipped revisions and was replaced with the store's current state."""
 
     def state_read(self, pairs: list[StoreEvent]) -> None:
+        """Collects one page of the store's current keys, which replace the tree because revisions were skipped."""
         if self.held is not None:
             self.held.append(partial(self.state_read, pairs))
             return
@@ -144,7 +151,7 @@ class RevisionFeed(RevisionSink):
         self._replacement.add(pairs)
 
     def state_replaced(self, revision: int) -> None:
-        """Brings the replica to the state that `state_read` delivered, and fires watches for the difference.
+        """Replaces the in-memory tree with the keys that `state_read` collected, and fires watches for the changes.
 
         A change that was undone within the skipped revisions fires no watch.
         """
@@ -179,7 +186,7 @@ class RevisionFeed(RevisionSink):
         self.is_ending = True
 
     async def wait_decided(self) -> None:
-        """Returns once the writes that are in flight now are decided. Other servers may go on forwarding more."""
+        """Returns once every write that is in flight now has a result. Writes submitted later are not awaited."""
         self._awaited_sequence = self._committer.last_sequence
         self._decided = asyncio.Event()
         self._note_decided()

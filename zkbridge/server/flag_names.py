@@ -1,4 +1,4 @@
-"""Rewrites the errors of etcdcore, which name etcd's flags, to name the settings that zkbridge's user gave."""
+"""Rewrites etcdcore's error messages so that they mention zkbridge's settings instead of etcd's flags."""
 
 import re
 from typing import Final
@@ -10,10 +10,10 @@ _WITH_SERVER_LINES: Final = {
     "--initial-advertise-peer-urls": "this server's server.N line",
     "--initial-cluster": "the list of server.N lines",
 }
-"""Flags that zkbridge has too, but that the server.N lines of a zoo.cfg replace."""
+"""Maps etcd's peer flags to the text that an error shows if the peers are configured by a zoo.cfg's server.N lines."""
 
 
 def with_own_flags(text: str, has_server_lines: bool) -> str:
-    """Replaces etcd's flags in an error text with zkbridge's settings. Flags that both programs share stay."""
+    """Replaces etcd's flags in an error text with zkbridge's settings. A flag that zkbridge also has is unchanged."""
     names = _ALWAYS | _WITH_SERVER_LINES if has_server_lines else _ALWAYS
     return _FLAG.sub(lambda found: names.get(found[0], found[0]), text)

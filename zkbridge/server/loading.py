@@ -1,7 +1,7 @@
 """Loads the tree at startup, page by page, while the store keeps applying writes.
 
-The revision being read can disappear through a compaction or a received snapshot. The load then restarts at a newer
-one.
+A compaction or a received snapshot can remove the revision that is being read. The load then restarts at a newer
+revision.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ _log = structlog.get_logger()
 
 LOAD_PAGE: Final = 10_000
 RETRY_S: Final = 0.1
-"""The pause before a failed barrier is requested again."""
+"""The pause before a failed linearizable read is retried."""
 
 
 async def load_tree(
     backend: Backend, feed: RevisionFeed, replica: Replica, keyspace: Keyspace, revision: int, stop: asyncio.Event
 ) -> ReplicaLoader | None:
-    """Fills the replica as of `revision`, the one at which the feed subscribed. Returns None if `stop` was set first.
+    """Loads the in-memory tree (`replica`) from the store as of `revision`. `feed` receives all later revisions.
 
-    Raises KeyspaceError or BackendError.
+    Returns None if `stop` was set first. Raises KeyspaceError or BackendError.
     """
     while True:
         try:
@@ -47,7 +47,7 @@ async def load_tree(
 
 
 async def _catch_up(backend: Backend) -> bool:
-    """Waits for a barrier, after which the store's current revision can be read."""
+    """Retries a linearizable read until it succeeds. Afterwards the store's current revision can be read."""
     while True:
         if await reach_barrier(backend):
             return True

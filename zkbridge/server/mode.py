@@ -1,10 +1,13 @@
-"""The base class of the three modes. `app.open_mode` chooses one; no other code asks which one it is.
+"""The base class of the three ways to run a server (the modes). Only `app.open_mode` tests which mode is configured.
 
-| mode | store | which server writes | committer | a session's close |
-|---|---|---|---|---|
-| `standalone` | embedded, one member | this one | ordered | planned |
-| `ensemble` | embedded, replicated | the leader; followers forward | ordered | planned, or by its lease if large |
-| `external` | an etcd cluster | every server | external | planned; the committer splits a large one |
+| mode | store | which server writes | how a session is closed |
+|---|---|---|---|
+| `standalone` | embedded, one member | the only server | by one transaction |
+| `ensemble` | embedded, replicated | the leader; followers forward | by one transaction, or a lease revocation if large
+|
+| `external` | an etcd cluster | every server | by one transaction, or several if large |
+
+The first two modes commit writes with `OrderedCommitter`, and the third with `ExternalCommitter`.
 """
 
 from __future__ import annotations
@@ -44,13 +47,13 @@ from zkbridge.tree.overlay import Overlay
 _log = structlog.get_logger()
 
 Tasks = dict[str, Callable[[], Coroutine[None, None, None]]]
-"""Long-lived tasks by name."""
+"""Maps the name of each long-lived task to its coroutine function."""
 
 
 def new_expirer(
     state: ServerState, backend: Backend, committer: Committer, overlay: Overlay, policy: ClosePolicy
 ) -> SessionExpirer:
-    """Returns the session expirer, which a mode needs before it can build its write handler."""
+    """Creates the object that expires sessions. A subclass of `Mode` needs it before calling the base constructor."""
     return SessionExpirer(
         backend=backend,
         committer=committer,
@@ -63,10 +66,11 @@ def new_expirer(
 
 
 class Mode(ABC):
-    """Everything between a server's connections and its store.
+    """The objects that connect a server's clients to its store. Subclasses: standalone, ensemble, external etcd.
 
-    A subclass builds its write path and passes it to this constructor, which builds the parts that all modes have.
-    Then the subclass builds `role` and `feed`.
+    A subclass builds the objects that write to its store, and passes them to this constructor, which builds the common
+    objects. Then the subclass sets `role`, which decides when the server may write, and `feed`, which applies the
+    store's revisions.
     """
 
     listens_before_start: ClassVar[bool] = False
@@ -143,7 +147,7 @@ class Mode(ABC):
 
     @abstractmethod
     def subscribe(self) -> int:
-        """Subscribes the feed to the store. Returns the revision at which the tree has to be loaded."""
+        """Subscribes to the store's future revisions. Returns the revision at which the tree has to be loaded."""
 
     def tree_loaded(self, loader: ReplicaLoader, began_ms: int) -> None:
         """Restores the sessions, and applies the revisions that arrived during the load."""
@@ -157,7 +161,7 @@ class Mode(ABC):
 
     @abstractmethod
     def begin(self) -> None:
-        """Called once, when the store is writable and the tree is loaded, before the role is acquired."""
+        """Called once at startup, after the tree is loaded and before this server submits or forwards any write."""
 
     # Serving
 
@@ -166,7 +170,9 @@ class Mode(ABC):
         return {"session tracker": self.tracker.serve, "session expiry": self.serve_expiry, "reaper": self.reaper.serve}
 
     async def serve_expiry(self) -> None:
-        """On a writer, expires sessions and repairs parents twice a tick, as the expiry queue requires."""
+        """Twice a tick, if this server may write, expires sessions and stores the pzxid of parents that lost
+        ephemerals.
+        """
         pause_s = self.state.config.tick_time_ms / 2000
         while True:
             await asyncio.sleep(pause_s)

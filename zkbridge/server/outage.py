@@ -14,7 +14,7 @@ _log = structlog.get_logger()
 
 @final
 class StoreOutage:
-    """Begins and ends an outage. The quorum monitor calls it in an ensemble, and `EtcdListener` in external mode."""
+    """Disconnects all clients when the store becomes unreachable, and accepts clients again when it is back."""
 
     __slots__ = ("_availability", "_connections")
 
@@ -23,7 +23,7 @@ class StoreOutage:
         self._connections: Final = connections
 
     def begin(self, reason: str) -> None:
-        """Disconnects all clients. Until `end`, only read-only clients may connect, if they are allowed."""
+        """Disconnects all clients. Until `end` is called, only read-only clients may connect, if so configured."""
         self._availability.change(reason)
         _log.error(
             "store_out_of_reach",
@@ -34,7 +34,10 @@ class StoreOutage:
         self._connections.disconnect_all()
 
     def end(self) -> None:
-        """Accepts clients again. Read-only clients are disconnected: they can write now, or have expired."""
+        """Accepts clients again. Disconnects read-only clients, so that they reconnect in read-write mode.
+
+        Their sessions may also have expired during the outage.
+        """
         was_read_only = self._availability.is_read_only
         self._availability.change("")
         _log.warning("store_back_in_reach")

@@ -1,4 +1,4 @@
-"""The settings that the planners apply to clients' writes."""
+"""The settings against which clients' write requests are validated."""
 
 from typing import Final, final
 

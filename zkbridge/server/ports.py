@@ -18,12 +18,15 @@ if TYPE_CHECKING:
     from zkbridge.server.frontend.tls_listener import TlsListener
 
 SPARE_DESCRIPTORS: Final = 64
-"""The file descriptors that connections leave free when the process's limit bounds their number."""
+"""The number of file descriptors that are reserved for purposes other than client connections."""
 
 
 @final
 class ServerPorts:
-    """Owns the listeners. `status` supplies the answers to four-letter words, probes and monitoring requests."""
+    """Opens and closes the server's client ports and monitoring ports.
+
+    `status` supplies the answers to four-letter words, health probes and monitoring requests.
+    """
 
     def __init__(self, mode: Mode) -> None:
         state, config = mode.state, mode.state.config
@@ -112,7 +115,10 @@ def _unavailable(host: str, port: int, remedy: str, error: OSError) -> OSError:
 
 
 def _connections_max(configured: int) -> int:
-    """Raises the process's file descriptor limit, and returns the connections that it and `configured` allow."""
+    """Increases the process's file descriptor limit as far as allowed, and returns the limit on connections.
+
+    The result is at most `configured`, unless `configured` is 0.
+    """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:
         with contextlib.suppress(ValueError, OSError):

@@ -1,6 +1,7 @@
-"""Estimates the cost of requests, to decide when their processing must ask the slicer (`etcdcore.slicing`) for time.
+"""Estimates the processing cost of requests, so that expensive work can be spread over event-loop iterations.
 
-The unit is the byte: decoding, planning and applying a request all take time in proportion to its length.
+`etcdcore.slicing` limits the time that such work takes from each iteration. Costs are in bytes, because decoding,
+validating and applying a request all take time in proportion to the request's length.
 """
 
 from typing import Final
@@ -8,20 +9,23 @@ from typing import Final
 from zkbridge import opcodes
 
 REQUEST_COST: Final = 256
-"""The cost of a request in addition to its length."""
+"""The fixed overhead, in bytes, that is added to a request's length to estimate its processing cost."""
 
 STEP_COST: Final = 16 * 1024
-"""The work that one connection may cause without asking the slicer, and the size of one slice of longer work.
+"""How many bytes of one client's requests are processed before the server checks whether to yield to other clients.
 
-It equals about 60 small requests, or 400 operations of a multi.
+The value equals about 60 small requests, or 400 operations of a multi.
 """
 
 LARGE_REPLY_BYTES: Final = 32 * 1024
-"""The size above which a reply is large. In each event-loop iteration, only the first skips the slicer."""
+"""The size above which a reply counts as large.
+
+Each event-loop iteration builds its first large reply at once, and further large replies only if it has time left.
+"""
 
 
 def is_long_read(opcode: int) -> bool:
-    """Returns whether the read can cost more than the lengths of its request and its reply suggest."""
+    """Returns whether a read of this type can take long even if its request and its reply are short."""
     return (
         opcode == opcodes.GET_EPHEMERALS
         or opcode == opcodes.MULTI_READ

@@ -1,4 +1,4 @@
-"""The standalone mode: one server with its own store."""
+"""Assembles a standalone server, which embeds a store with a single member."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from zkbridge.sessions.owners import bridge_name
 
 @final
 class StandaloneMode(Mode):
-    """Plans every write and every session's close in this process."""
+    """A server without peers, which writes directly to its own embedded store."""
 
     role: FencedRole
 

@@ -11,7 +11,7 @@ REMEDY_WAITING: Final = "none is needed if the machine is only busy; otherwise c
 
 
 class WaitReport(NamedTuple):
-    """The level, event name and fields of one log line about the wait."""
+    """A log line that explains why startup is still waiting for the store."""
 
     level: str
     event: str
@@ -20,10 +20,10 @@ class WaitReport(NamedTuple):
 
 
 def report_wait(is_out_of_space: bool, unavailable_reason: str, is_catching_up: bool = False) -> WaitReport:
-    """Returns the log line for a store that has accepted no write for some seconds.
+    """Returns the log line that explains why startup has been waiting for the store for some seconds.
 
-    It is an error only if a write has failed, since a wait may end by itself. `unavailable_reason` explains why the
-    store's other members cannot be reached, or empty.
+    The level is `error` only if a write has failed, since any other wait may end by itself. `unavailable_reason`
+    explains why the store's other members cannot be reached. It is empty if they can.
     """
     if unavailable_reason:
         return WaitReport("warning", "store_unreachable", unavailable_reason, REMEDY_UNREACHABLE)

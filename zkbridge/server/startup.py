@@ -1,4 +1,4 @@
-"""Starts a server: waits for the store, loads the tree, and acquires the writer role or learns which server has it."""
+"""Starts a server: waits for the store, loads the tree, and waits until this server may write or knows the leader."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The in-memory state of one server, which is the same in every mode."""
+"""The in-memory state of one server, which does not depend on the kind of store."""
 
 from __future__ import annotations
 

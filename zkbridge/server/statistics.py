@@ -10,9 +10,10 @@ from zkbridge.tree.changes import Change, DataSet, ZnodeCreated, ZnodeDeleted
 NOT_MEASURED: Final = -1
 
 NAMESPACES_MAX: Final = 1000
-"""The number of top-level znodes that get their own statistics.
+"""The most top-level znodes that get their own statistics.
 
-Clients choose the names, so further ones are counted together as `OTHER_NAMESPACES`. ZooKeeper has no such limit.
+Clients can create any number of top-level znodes, so the rest are counted together as `OTHER_NAMESPACES`. ZooKeeper has
+no such limit.
 """
 NO_PREFIX: Final = "no path begins so"
 OTHER_NAMESPACES: Final = "zkbridge_others"
@@ -22,9 +23,9 @@ LENGTH_BYTES: Final = 4
 
 @final
 class ResponseSizes:
-    """The sizes of replies and watch events without their length prefix, as in ZooKeeper's BufferStats.
+    """Statistics on the sizes of replies and watch events, without length prefixes, as in ZooKeeper's BufferStats.
 
-    `last`, `lowest` and `highest` are -1 until the first one is sent.
+    `last`, `lowest` and `highest` are -1 until the first reply or event is sent.
     """
 
     __slots__ = ("highest", "last", "lowest", "total")
@@ -34,7 +35,7 @@ class ResponseSizes:
         self.lowest = NOT_MEASURED
         self.highest = NOT_MEASURED
         self.total = 0
-        """The sum of all sizes since the start. `reset` does not change it."""
+        """The sum of all sizes since the server started. `reset` does not clear the sum."""
 
     def note_frames(self, frames: list[bytes]) -> None:
         """Records the sizes of outgoing replies and watch events. Each frame includes its length prefix."""
@@ -76,7 +77,7 @@ class Namespaces:
         self._last = Summary()
 
     def note(self, path: str, size: int) -> None:
-        """Records an operation on `path`. Operations on the root are not counted."""
+        """Counts a read or write of `size` bytes for the top-level znode of `path`. The root is not counted."""
         if path == self._last_path:
             self._last.observe(size + len(path))
             return
@@ -106,7 +107,7 @@ class Namespaces:
         return summary
 
     def reset(self) -> None:
-        """Resets the counts but keeps the namespaces, as ZooKeeper does."""
+        """Sets the counts to zero but keeps the entry of each top-level znode, as ZooKeeper does."""
         for summary in self.summaries.values():
             summary.reset()
 
@@ -166,7 +167,7 @@ class ServerStatistics:
         self.writes: Final = Namespaces()
 
     def note_changes(self, changes: list[Change]) -> None:
-        """Records one revision's changes in the write statistics of their namespaces."""
+        """Adds one revision's changes to the write statistics of their top-level znodes."""
         writes = self.writes
         for change in changes:
             if isinstance(change, DataSet):
@@ -179,7 +180,7 @@ class ServerStatistics:
                 writes.note(change.path, 0)
 
     def reset(self, sent_by_open: int) -> None:
-        """Resets the statistics for `srst`. `sent_by_open` is the packet count of the open connections."""
+        """Resets the statistics for `srst`. `sent_by_open` is the number of packets sent on the open connections."""
         self.received_count = 0
         self.sent_count = -sent_by_open
         for summary in (self.update_latency_ms, self.read_latency_ms, self.pauses_ms, self.load_ms):

@@ -25,7 +25,7 @@ async def unless_stopped(work: Coroutine[Any, Any, _Result], stop: asyncio.Event
 
 
 async def unless_stranded(work: Coroutine[Any, Any, None], ensemble: Ensemble) -> bool:
-    """Awaits the work, but cancels it and returns False once this member has no quorum left to decide its writes."""
+    """Awaits `work` and returns True. If the ensemble loses its quorum first, cancels `work` and returns False."""
     async with asyncio.TaskGroup() as group:
         working = group.create_task(work, name="drain")
         while not (await asyncio.wait((working,), timeout=STRANDED_POLL_S))[0]:

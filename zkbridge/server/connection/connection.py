@@ -1,14 +1,15 @@
-"""One client connection, between the socket and the dispatcher.
+"""One client connection: splits the socket's input into requests, and buffers the replies.
 
-It is an asyncio Protocol, not a task with streams, because waking a task for each read costs more than a request. The
-stream holds incomplete frames, `pipeline` the unanswered requests, and `output` the bytes for the next flush.
+The connection is an asyncio Protocol, not a task with streams, because waking a task for each read costs more than a
+request. `_stream` holds incomplete frames, `pipeline` the unanswered requests, and `output` the bytes to send next.
 
 Invariants:
-1. All bytes reach the socket through `output`, in order. An event that is queued before a reply is sent before it.
-2. A client that does not read its replies is not read either. It is disconnected at OUTPUT_BYTES_MAX of unsent bytes.
-3. A client's input can end only its own connection: no decoding error escapes from `data_received`.
-4. Requests that cost more than `STEP_COST` together wait in `_backlog`, and are passed on in order as the slicer
-   allows. The socket is not read meanwhile.
+1. All bytes reach the socket through `output`, in order. A watch event that is queued before a reply is sent first.
+2. The server stops reading from a client that does not read its replies. The client is disconnected at OUTPUT_BYTES_MAX
+   of unsent bytes.
+3. Bad input closes only this connection: no decoding error escapes from `data_received`.
+4. A batch of requests that costs more than `STEP_COST` waits in `_backlog`, and is processed in order over several
+   event-loop iterations (see `etcdcore.slicing`). The socket is not read meanwhile.
 """
 
 from __future__ import annotations
@@ -38,16 +39,19 @@ from zkbridge.watches.table import Watcher
 _log = structlog.get_logger()
 
 OUTPUT_BYTES_MAX: Final = 64 * 1024 * 1024
-"""The unsent bytes above which a connection is aborted. Its client has stopped reading while its watches fire."""
+"""The number of unsent bytes above which a connection is aborted.
+
+The limit is reached if a client stops reading while its watches keep firing.
+"""
 
 OUTPUT_STEP_BYTES: Final = 256 * 1024
-"""The bytes of replies that are built for one client before they are flushed and other clients are served.
+"""How many bytes of replies the server builds for one client before it sends them and serves other clients.
 
-A small request can produce a megabyte, and the flush shows whether the client reads its replies at all (I2).
+A small request can produce a megabyte, and only sending shows whether the client reads its replies (invariant 2).
 """
 
 LINGER_S: Final = 1.0
-"""How long the input of a refused client is still read and discarded before its socket is closed."""
+"""How long the server reads and discards a client's input after half-closing the connection."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -78,9 +82,9 @@ class ConnectionListener(ABC):
 
 @final
 class Connection(Watcher, SessionHolder):
-    """The state of one client connection. `is_secure` means that it came through the TLS-only port.
+    """The state of one client connection. `is_secure` means that the client connected to the TLS-only port.
 
-    It implements the methods of `asyncio.Protocol` without inheriting from it, which mypyc does not allow.
+    The class implements the methods of `asyncio.Protocol` but does not inherit from it, because mypyc forbids that.
     """
 
     __slots__ = (
@@ -147,9 +151,9 @@ class Connection(Watcher, SessionHolder):
         self.is_connecting = False
         self.is_leaving = False
         self.has_left = False
-        """Whether the client disconnected after sending a closeSession that was not planned yet.
+        """Whether the client disconnected while its closeSession request still waited to be submitted to the store.
 
-        ZooKeeper's C client does not wait for the reply.
+        ZooKeeper's C client does not wait for the reply to closeSession.
         """
         self.is_closing = False
         self.peer_host = ""
@@ -169,16 +173,16 @@ class Connection(Watcher, SessionHolder):
         self.credentials = credentials
 
     def begin_sasl(self, exchange: DigestMd5Exchange) -> None:
-        """Stores the SASL exchange that the client's first SASL packet began. A connection has one at most."""
+        """Stores the state of the client's SASL authentication. A connection has at most one SASL exchange."""
         self.sasl_exchange = exchange
 
     def begin_handshake(self, frames_behind: list[bytes]) -> None:
-        """Records that the connect request is being processed, and keeps the frames that followed it."""
+        """Records that the connect request is being processed, and keeps the frames received after that request."""
         self.is_connecting = True
         self.early_frames = frames_behind
 
     def hold(self, frames: list[bytes]) -> None:
-        """Keeps frames that arrive before the session is established, and stops reading until it is."""
+        """Keeps frames that arrive before the session is established, and stops reading the socket until then."""
         self.early_frames += frames
         self.throttle()
 
@@ -224,7 +228,10 @@ class Connection(Watcher, SessionHolder):
         self._end_input()
 
     def _pass_on(self, frames: list[bytes], cost: int) -> None:
-        """Passes frames to the listener, now or through the backlog (I4). Raises ProtocolError."""
+        """Passes frames to the listener: at once if `cost` is small, otherwise through the backlog (invariant 4).
+
+        Raises ProtocolError.
+        """
         if self._backlog is not None:
             self._backlog.extend(frames)
         elif cost > STEP_COST:
@@ -261,11 +268,12 @@ class Connection(Watcher, SessionHolder):
         self._end_input()
 
     def _check_next_length(self) -> None:
-        """Raises ProtocolError if a bad length follows the frames that were passed on."""
+        """Raises ProtocolError if the next frame in the receive buffer has an invalid length prefix."""
         if self._stream.buffered_size() >= 4 and not self.is_closing:
             self._stream.take_frames()
 
     def _end_input(self) -> None:
+        """Sends the replies and watch events that the input caused. Stops reading if too many requests are waiting."""
         if self._dirty:
             self._listener.flush_dirty()
         if self.output:
@@ -293,7 +301,7 @@ class Connection(Watcher, SessionHolder):
         self._listener.client_writable(self)
 
     def end_slice(self) -> None:
-        """Sends the queued replies, and pauses the pipeline until the slicer has time for it."""
+        """Sends the queued replies, and postpones this client's other requests so that other clients are served."""
         self.flush()
         if not self.is_peer_full and not self.is_closing:
             self.is_peer_full = True
@@ -301,7 +309,10 @@ class Connection(Watcher, SessionHolder):
             current_slicer().defer(self._begin_slice)
 
     def has_time(self) -> bool:
-        """Returns whether the slicer has time for a slice of long work. If it has none, calls `end_slice`."""
+        """Returns whether this event-loop iteration has time left for expensive work.
+
+        If no time is left, also postpones this client's remaining requests by calling `end_slice`.
+        """
         if current_slicer().has_time():
             return True
         self.end_slice()
@@ -320,7 +331,8 @@ class Connection(Watcher, SessionHolder):
         if self._backlog is not None:
             self._backlog.extendleft(reversed(frames))
         elif frames:
-            # The caller is the revision feed, which a client's input must not interrupt (I3).
+            # The caller is applying a revision of the store, which a client's bad input must not interrupt (invariant
+            # 3).
             try:
                 self._pass_on(frames, sum([REQUEST_COST + len(frame) for frame in frames]))
             except ProtocolError as error:
@@ -335,7 +347,7 @@ class Connection(Watcher, SessionHolder):
     # Output
 
     def send(self, frame: bytes) -> None:
-        """Queues a watch event, or a reply built outside `data_received`, for the next flush (I1)."""
+        """Queues a watch event or a delayed reply. The next flush writes the frame to the socket, in order."""
         output = self.output
         if not output:
             self._dirty.append(self)
@@ -377,7 +389,7 @@ class Connection(Watcher, SessionHolder):
         self.throttle()
 
     def resume_if_drained(self) -> None:
-        """Resumes reading if the pipeline has drained and the client reads its replies (I2)."""
+        """Resumes reading the socket, unless too many requests are unanswered or the client is not reading replies."""
         if (
             self._is_throttled
             and not self.is_peer_full
@@ -404,10 +416,10 @@ class Connection(Watcher, SessionHolder):
         self.pipeline.clear()
 
     def close_refused(self) -> None:
-        """Sends the queued output and half-closes the connection, for a client that may still be sending.
+        """Sends the queued output and half-closes the socket. The socket is closed fully after `LINGER_S`.
 
-        Data that arrives at a closed socket causes a reset. The Java client, which can write between the two reads of a
-        frame, would then lose the last reply.
+        Use this method if the client may still be sending. Data that arrives at a closed socket causes a TCP reset, and
+        the Java client, which can write in the middle of reading a frame, would then lose the last reply.
         """
         transport = self.transport
         if self.is_closing or transport is None or transport.is_closing() or not transport.can_write_eof():
@@ -434,7 +446,7 @@ class Connection(Watcher, SessionHolder):
 
     @property
     def is_reading(self) -> bool:
-        """False while reading from the socket is paused (I2)."""
+        """False while reading from the socket is paused, for example because the client does not read its replies."""
         return not self._is_throttled
 
     @property

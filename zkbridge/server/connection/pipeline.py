@@ -1,17 +1,21 @@
 """The queue of a connection's unanswered requests, and the limits at which the server stops reading sockets.
 
-| kind of entry | what it is | when it leaves the head of the queue |
+To plan a write is to validate the request and compute its etcd operations.
+
+| kind of entry | request | leaves the head of the queue |
 |---|---|---|
-| IN_FLIGHT | a write that was submitted | when its revision is applied |
-| REFUSED | an error computed on plans in flight | when those are applied; it is planned again if one fails |
+| IN_FLIGHT | a write that was submitted to the store | when the write is applied |
+| REFUSED | a failed request; the error may depend on writes in flight | when those writes are applied |
 | READ | a read, ping or watch request behind another entry | at once |
-| UNPLANNED | a write that cannot be planned yet, or one behind it | when it can be planned |
+| UNPLANNED | a write that cannot be planned yet, or a write behind such a write | when it can be planned |
 | BARRIER | a sync, or a reconfig while the members change | when the store completes it |
 
+A REFUSED entry is planned again if one of the writes in flight fails.
+
 Invariants:
-1. The shared `Intake` counts each entry from `append` until `popleft` or `clear`.
-2. A connection with an empty pipeline is always read, so other clients' requests cannot lock it out.
-3. No write is planned while a barrier is ahead of it, because a read between the two must not see the write.
+1. The server-wide `Intake` counts each entry from `append` until `popleft` or `clear`.
+2. A connection with an empty queue is always read, so other clients' requests cannot lock a client out.
+3. No write is planned while a BARRIER entry is ahead of it, because a read between the two must not see the write.
 """
 
 from __future__ import annotations
@@ -29,16 +33,19 @@ PENDING_REQUESTS_MAX: Final = 1000
 """The number of unanswered requests at which the server stops reading a connection."""
 
 HELD_BYTES_MAX: Final = 4 * 1024 * 1024
-"""The bytes of unanswered requests above which the server stops reading a connection.
+"""The total size of a connection's unanswered requests above which the server stops reading that connection.
 
-It holds several of the longest requests, yet many clients that never read their replies cannot fill the memory.
+The limit allows several requests of the maximum size, yet keeps clients that never read from filling the memory.
 """
 
 HELD_BYTES_OF_SERVER_MAX: Final = 256 * 1024 * 1024
-"""The bytes of all unanswered requests above which only connections with an empty pipeline are read."""
+"""The total size of all unanswered requests above which the server throttles its clients.
+
+The server then reads only the connections that have no unanswered request.
+"""
 
 ENTRY_BYTES: Final = 256
-"""The approximate memory of an entry without its frame, so that tiny requests count too."""
+"""The approximate memory overhead of a queued request. It is added to the frame's size, so tiny requests count too."""
 
 IN_FLIGHT: Final = 0
 REFUSED: Final = 1
@@ -50,14 +57,14 @@ BARRIER: Final = 4
 @final
 @mypyc_attr(acyclic=True)
 class Pending:
-    """One unanswered request.
+    """One unanswered request in a connection's queue.
 
-    - `credentials` are those that the connection had when the request arrived.
+    - `credentials` are the connection's credentials at the time when the request arrived.
     - `code` and `body` are the reply. A failed multi has the code 0, and its body contains the errors.
-    - `is_ready` means that an IN_FLIGHT, REFUSED or BARRIER entry can be answered.
-    - `is_held` delays the reply to a successful write until `release`.
-    - `awaited_key` is a key that an UNPLANNED entry needs and that a write in flight may change.
-    - `is_awaited` means that the entry is already scheduled to be planned again when a plan in flight is decided.
+    - `is_ready` means that the reply can be sent. Reads do not use the flag.
+    - `is_held` delays the reply to a successful write until `release` is called.
+    - `awaited_key` is an etcd key that this write needs and that a write in flight may change.
+    - `is_awaited` means that a retry of this write is scheduled for when a write in flight finishes.
     """
 
     __slots__ = (
@@ -97,43 +104,49 @@ class Pending:
         self.is_ready = False
 
     def mark_unplanned(self) -> None:
-        """Marks the write as waiting to be planned. Use `Pipeline.plan_later`, which also counts it."""
+        """Marks the write as not submitted to the store yet. Call `Pipeline.plan_later`, which keeps a count."""
         self.kind = UNPLANNED
 
     def await_key(self, key: bytes) -> None:
-        """Records that planning this write is useless while a write of `key` is in flight."""
+        """Records that this write has to wait while another write of the etcd key `key` is in flight."""
         self.awaited_key = key
 
     def begin_wait(self) -> bool:
-        """Marks the entry as waiting. Returns True if it was not, so the caller has to schedule its retry."""
+        """Marks the request as waiting for another write to finish.
+
+        Returns True if the caller has to schedule the request's retry, and False if a retry is already scheduled.
+        """
         is_first = not self.is_awaited
         self.is_awaited = True
         return is_first
 
     def end_wait(self) -> None:
-        """Clears the mark of `begin_wait`, since the awaited plan is decided."""
+        """Records that the write for which this request waited has finished."""
         self.is_awaited = False
 
     def keep_body(self, body: bytes) -> None:
-        """Stores the reply that a sync gets when its barrier is reached."""
+        """Stores the reply to a sync request, to be sent once this server has caught up with the store."""
         self.body = body
 
     def mark_ready(self, body: bytes) -> None:
-        """Stores the reply, which is sent when the entry is at the head of its pipeline and not held."""
+        """Stores the reply. The reply is sent after those to earlier requests, unless `hold` delays it."""
         self.body = body
         self.is_ready = not self.is_held
 
     def hold(self) -> None:
-        """Delays the reply until `release`, for a request that has more to do after its write."""
+        """Delays the reply until `release` is called, for a request that has more to do after its write is applied."""
         self.is_held = True
 
     def release(self) -> None:
-        """Lets a held reply be sent."""
+        """Allows the reply that `hold` delayed to be sent."""
         self.is_held = False
         self.is_ready = True
 
     def mark_refused(self, code: int, body: bytes, *, is_ready: bool) -> None:
-        """Stores a reply that changes nothing. `is_ready` is False while it depends on plans in flight."""
+        """Stores the reply to a request that changes nothing, usually an error.
+
+        `is_ready` is False if the reply is valid only once the writes in flight have succeeded.
+        """
         self.kind = REFUSED
         self.code = code
         self.body = body
@@ -144,8 +157,9 @@ class Pending:
 class Intake:
     """Tracks the whole server's unanswered requests, for throttling as in ZooKeeper's `shouldThrottle`.
 
-    While `is_full`, a connection is read only if its pipeline is empty. The request limit counts only writes in flight,
-    so that a client which does not read its replies cannot slow down the others.
+    While `is_full` is true, the server reads only the connections that have no unanswered request. `requests_max`
+    limits only the writes in flight, so that a client which does not read its replies cannot slow down the other
+    clients.
     """
 
     __slots__ = ("_committer", "_requests_max", "held_bytes")
@@ -156,11 +170,11 @@ class Intake:
         self.held_bytes = 0
 
     def hold(self, size: int) -> None:
-        """Counts the bytes of a request that enters a pipeline."""
+        """Adds the size of a newly queued request to the server's total."""
         self.held_bytes += size
 
     def release(self, size: int) -> None:
-        """Subtracts the bytes of requests that leave a pipeline."""
+        """Subtracts the size of answered or discarded requests from the server's total."""
         self.held_bytes -= size
 
     @property
@@ -170,10 +184,10 @@ class Intake:
 
 @final
 class Pipeline:
-    """One connection's unanswered requests, oldest first. Callers may read `entries`, but change it only by methods.
+    """One connection's unanswered requests, oldest first. Callers may read `entries`, but must not modify it.
 
-    `unplanned_count` counts the writes that wait to be planned, and `barrier_count` the barriers not yet reached. A new
-    write waits unless both are 0.
+    `unplanned_count` counts the writes that are not submitted to the store yet, and `barrier_count` the unfinished sync
+    and reconfig requests. A new write waits unless both counts are 0.
     """
 
     __slots__ = ("_intake", "_is_draining", "barrier_count", "entries", "held_bytes", "unplanned_count")
@@ -203,27 +217,27 @@ class Pipeline:
         return pending
 
     def plan_later(self, pending: Pending) -> None:
-        """Marks an entry of this pipeline as waiting to be planned, or planned again."""
+        """Marks a queued write as waiting to be validated and submitted to the store, for the first time or again."""
         pending.mark_unplanned()
         self.unplanned_count += 1
 
     def begin_barrier(self) -> None:
-        """Makes the writes behind the newest entry wait until `end_barrier`."""
+        """Records that a sync or reconfig request has begun. Later writes wait until `end_barrier` is called."""
         self.barrier_count += 1
 
     def end_barrier(self) -> None:
-        """Records that a barrier was reached, so that the writes behind it can be planned."""
+        """Records that a sync or reconfig request has finished, so that later writes can be submitted."""
         self.barrier_count -= 1
 
     def begin_planning(self) -> None:
-        """Records that a waiting write is being planned now."""
+        """Subtracts one from the count of waiting writes, because the caller is about to submit one."""
         self.unplanned_count -= 1
 
     def pass_barriers(self, decided: Pending) -> None:
-        """Marks the barriers ahead of a decided write as reached.
+        """Marks the sync requests that are queued ahead of the finished write `decided` as ready to be answered.
 
-        The write was submitted after them, so the replica now has everything that was committed when they were
-        requested.
+        The write was submitted after those requests. So the in-memory tree now has everything that was committed when
+        they arrived.
         """
         entries = self.entries
         if entries and entries[0].kind == BARRIER:
@@ -234,7 +248,7 @@ class Pipeline:
                     entry.mark_ready(entry.body)
 
     def begin_drain(self) -> bool:
-        """Marks the pipeline as being drained. Returns False if a caller further up the stack already drains it."""
+        """Records that the caller starts to process the queue. Returns False if this would be a re-entrant call."""
         if self._is_draining:
             return False
         self._is_draining = True
@@ -250,27 +264,27 @@ class Pipeline:
 
     @property
     def waits_for_store(self) -> bool:
-        """True if the oldest entry is a write or a sync that is not decided yet."""
+        """True if the oldest request is a write or a sync that has no result yet."""
         return bool(self.entries) and self.entries[0].kind != READ and not self.entries[0].is_ready
 
     @property
     def waits_to_close(self) -> bool:
-        """True if the newest entry is a closeSession that could not be planned yet."""
+        """True if the newest request is a closeSession that could not be submitted to the store yet."""
         if not self.entries:
             return False
         newest = self.entries[-1]
         return newest.opcode == opcodes.CLOSE_SESSION and newest.kind == UNPLANNED
 
     def must_pause_reading(self) -> bool:
-        """Returns whether the connection or the server is at a limit, so that the socket must not be read."""
+        """Returns whether this connection or the whole server has too many unanswered requests to read more."""
         count = len(self.entries)
         if not count:
-            return False  # I2
+            return False  # invariant 2
         return count >= PENDING_REQUESTS_MAX or self.held_bytes > HELD_BYTES_MAX or self._intake.is_full
 
     def may_resume_reading(self) -> bool:
-        """Returns whether a paused socket may be read again. It uses half the limits, to avoid flapping."""
+        """Returns whether a paused socket may be read again. The connection's limits are halved to avoid flapping."""
         count = len(self.entries)
         if not count:
-            return True  # I2
+            return True  # invariant 2
         return count < PENDING_REQUESTS_MAX // 2 and self.held_bytes <= HELD_BYTES_MAX // 2 and not self._intake.is_full

@@ -1,8 +1,8 @@
-"""Tracks the open connections, their number per client address, and which of them have output to flush.
+"""Tracks the open connections, their number per client address, and which connections have output to send.
 
 Invariants:
 1. A connection is in `clients` from before its first byte until its socket is closed.
-2. A connection is added to `dirty` whenever `Connection.send` queues a frame on its empty output.
+2. `Connection.send` adds a connection to `dirty` when it queues the first frame since the last flush.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from zkbridge.server.statistics import ServerStatistics
 
 @final
 class OpenConnections:
-    """The open client connections, which the listener adds and removes. `port` is the plaintext port, or -1."""
+    """The set of open client connections. `port` is the number of the plaintext client port, or -1."""
 
     __slots__ = ("_host_counts", "_statistics", "clients", "dirty", "port")
 
@@ -31,7 +31,7 @@ class OpenConnections:
         self.port = port
 
     def add(self, client: Connection) -> int:
-        """Registers a connection, and returns how many others are open from the same address."""
+        """Registers a connection, and returns how many other connections are open from the same address."""
         host = client.peer_host
         host_count = self._host_counts.get(host, 0)
         self._host_counts[host] = host_count + 1
@@ -39,7 +39,7 @@ class OpenConnections:
         return host_count
 
     def remove(self, client: Connection) -> bool:
-        """Removes a connection and adds its traffic to the server's totals. Returns False if it was not registered."""
+        """Removes a connection, and adds its traffic to the server's totals. Returns False for an unknown one."""
         if client not in self.clients:
             return False
         del self.clients[client]

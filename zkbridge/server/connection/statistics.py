@@ -51,7 +51,7 @@ class ConnectionCounts:
         self.sent_count += count
 
     def note_answered(self, xid: int, opcode: int, zxid: int, now_ms: int) -> None:
-        """Records the last request of a batch as the connection's last operation."""
+        """Records a request as the connection's last operation, which `cons` shows."""
         if xid >= 0:
             self.last_xid = xid  # As in ZooKeeper, special xids such as a ping's are not recorded.
         self.last_opcode = opcode
@@ -59,7 +59,7 @@ class ConnectionCounts:
         self.last_response_ms = now_ms
 
     def note_applied(self, zxid: int, latency_ms: int) -> None:
-        """Records the zxid and latency of a reply that waited for the store."""
+        """Records the zxid and latency of the reply to a write or a sync."""
         self.last_zxid = zxid
         self.note_latency(latency_ms)
 

@@ -1,4 +1,5 @@
-"""Code common to the two modes whose store is in this process: standalone and ensemble.
+"""Code for servers whose store runs in the same process: standalone servers and servers of an ensemble.
 
-In reading order: `write_path`, `feed`, `leadership`, `touches`. The package imports neither of the two modes.
+In reading order: `write_path`, `feed`, `leadership`, `touches`. The package imports neither `standalone` nor
+`ensemble`.
 """

@@ -1,4 +1,7 @@
-"""Receives the embedded store's revisions and notifications, and keeps the writer role informed about the fence."""
+"""Receives the revisions and notifications of the embedded store.
+
+The module also reports changes of the fence key, which names the one server that may write, to `FencedRole`.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,11 @@ REMEDY_NO_SPACE: Final = "free some space: writes and new sessions then resume a
 
 
 class EmbeddedFeed(RevisionFeed):
-    """Adds the fence to the feed. A token that is not a plan is this server's take-over."""
+    """Applies the embedded store's revisions to the in-memory tree, and reports changes of the fence key to `role`.
+
+    The fence key names the one server that may write. The store identifies each write of this server by a token: a
+    `Plan` for a change of the tree, and any other object for a write of the fence key.
+    """
 
     def __init__(
         self,
@@ -67,7 +74,7 @@ class EmbeddedFeed(RevisionFeed):
 
 
 class EmbeddedStoreListener(FencedStoreListener):
-    """Handles foreign writes, expired leases and a store that refuses writes."""
+    """Handles the embedded store's notifications: writes by etcd clients, expired leases, and refusal of writes."""
 
     def __init__(
         self,
@@ -87,7 +94,7 @@ class EmbeddedStoreListener(FencedStoreListener):
         self._dispatcher: Final = dispatcher
 
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Applies the events and ignores the note, which only a server that forwards requests needs."""
+        """Applies a revision to the in-memory tree. Ignores `note`, the metadata that only an ensemble needs."""
         self._feed.revision_applied(revision, events)
 
     def foreign_write_submitted(self, intervals: list[tuple[bytes, bytes]]) -> None:

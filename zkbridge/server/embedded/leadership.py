@@ -1,4 +1,4 @@
-"""Makes the server the writer while its member leads."""
+"""Lets this server write to the store exactly while its Raft member is the leader."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from zkbridge.server.writer.role import FencedRole
 
 @final
 class RoleSwitch(LeadershipListener):
-    """Passes each change of leader to `observers` first, and then begins or ends the writer role."""
+    """Reports each change of Raft leader to `observers`, and then starts or stops this server's writing (`role`)."""
 
     def __init__(self, backend: FencedBackend, role: FencedRole, observers: Sequence[LeadershipListener] = ()) -> None:
         self._backend: Final = backend

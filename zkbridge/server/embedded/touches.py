@@ -1,4 +1,4 @@
-"""Session activity on the embedded store, where the one writer expires all sessions."""
+"""Reports session activity when the store is embedded. The Raft leader's server then expires all sessions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zkbridge.sessions.table import SessionTable
 
 
 class EmbeddedTouchReporter(TouchReporter, WriterTask):
-    """Reports a session again as soon as its client is active again, and restarts all timeouts for a new writer."""
+    """Renews the leases of active sessions, and restarts all session timeouts when this server becomes the leader."""
 
     def __init__(self, backend: Backend, table: SessionTable) -> None:
         super().__init__(backend)
@@ -25,7 +25,7 @@ class EmbeddedTouchReporter(TouchReporter, WriterTask):
         return touched
 
     def writer_began(self) -> None:
-        """Gives every session its full timeout, since the previous writer's touches are unknown here."""
+        """Restarts every session's timeout, since a new leader does not know when each client was last active."""
         self._is_writer = True
         self._table.restart(monotonic_ms())
 

@@ -1,4 +1,4 @@
-"""Builds the parts that plan and commit writes on the embedded store."""
+"""Builds the objects that turn write requests into transactions of the embedded store, and commit those."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from zkbridge.tree.overlay import Overlay
 
 @final
 class EmbeddedWritePath:
-    """The parts that a standalone server and an ensemble's leader have in common.
+    """The objects with which a standalone server or an ensemble's leader writes to the embedded store.
 
-    `nonce` distinguishes this run of the process from earlier ones, in fences and in forwarded requests.
+    `nonce` is a random number that distinguishes this run of the process from earlier runs. It is part of every
+    forwarded request, and of the value with which this server claims the right to write (the fence).
     """
 
     def __init__(self, state: ServerState, backend: FencedBackend) -> None:

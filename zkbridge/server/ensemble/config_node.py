@@ -1,6 +1,6 @@
-"""Keeps /zookeeper/config in line with the members of the store's cluster.
+"""Keeps /zookeeper/config consistent with the Raft cluster's membership.
 
-The store's members are authoritative. The znode can differ from them after an interrupted reconfig, or after a change
+The Raft membership is authoritative. The znode can be out of date after an interrupted reconfig, or after a change
 through etcd's API (`etcdctl member add`).
 """
 
@@ -22,15 +22,18 @@ from zkbridge.tree.paths import CONFIG_PATH
 from zkbridge.tree.replica import Replica
 
 MISMATCH_CHECKS: Final = 3
-"""The number of checks that must find the znode wrong before it is rewritten. A reconfig in flight may yet fix it."""
+"""How many checks must find /zookeeper/config out of date before the znode is rewritten.
+
+The delay gives a reconfig in progress time to update the znode.
+"""
 
 
 @final
 class MembershipRecord:
-    """Compares /zookeeper/config with the store's members, and corrects it on the writer.
+    """Compares /zookeeper/config with the Raft membership. On the leader, corrects the znode if they differ.
 
-    `first_lines` are the configuration file's `server.N` lines. `is_enabled` is `reconfigEnabled`: without it, the
-    znode is written only if the members differ from the file's.
+    `first_lines` are the configuration file's `server.N` lines. `is_enabled` is ZooKeeper's `reconfigEnabled`. If it is
+    False, the znode is written only when the members differ from those in the file.
     """
 
     def __init__(
@@ -52,18 +55,17 @@ class MembershipRecord:
         self._is_enabled: Final = is_enabled
         self._mismatch_count = 0
         self._numbers: Final[dict[int, int]] = {}
-        """The server id under which each member was last listed, by member id."""
+        """Maps each Raft member id to the server id under which /zookeeper/config last listed that member."""
         self._last_lines: Final = {line.server_id: line for line in first_lines}
-        """The last line of each server id. A member that is being replaced is missing for a while, and then reuses it.
-        """
+        """The most recent `server.N` line of each server id, kept so that a replacement member can reuse the line."""
 
     def is_current(self) -> bool:
-        """Returns whether the znode lists the current members, with their roles and quorum ports."""
+        """Returns whether /zookeeper/config lists the current Raft members, with their roles and quorum ports."""
         shown = read_config(self._replica.znodes[CONFIG_PATH].data).lines
         return lines_of(self._ensemble.members(), shown) == shown
 
     def check(self) -> None:
-        """Rewrites the znode if it differs from the members and this server is the writer. Call it periodically."""
+        """On the leader, rewrites /zookeeper/config if it differs from the Raft membership. Call it periodically."""
         config = self._replica.znodes[CONFIG_PATH]
         shown = read_config(config.data)
         members = self._ensemble.members()

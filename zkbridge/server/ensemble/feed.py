@@ -1,4 +1,4 @@
-"""Applies the leader's decisions on a follower, and answers the requests that this server forwarded."""
+"""Applies the leader's committed writes on a follower, and answers the requests that this follower forwarded."""
 
 from __future__ import annotations
 
@@ -24,7 +24,11 @@ from zkbridge.server.writer.role import FencedRole, writer_of
 
 @final
 class EnsembleFeed(EmbeddedFeed):
-    """Adds the other servers' decisions to the feed, and reports each new writer to the link."""
+    """Applies the store's revisions on a server of an ensemble.
+
+    The class also reports the results of forwarded requests, and each new leader, to `link`, the queue of the requests
+    that this server forwarded.
+    """
 
     def __init__(
         self,
@@ -40,11 +44,17 @@ class EnsembleFeed(EmbeddedFeed):
         self._own_head = encode_note_prefix(0)
 
     def begin(self, member_id: int) -> None:
-        """Recognizes the decisions on this member's requests from now on. Call it before the first is forwarded."""
+        """Sets this server's Raft member id, by which it recognizes the results of the requests that it forwarded.
+
+        Call this method before the first request is forwarded.
+        """
         self._own_head = encode_note_prefix(member_id)
 
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
-        """Applies a write that the leader planned, and answers the request if this server forwarded it."""
+        """Applies the leader's transaction for a forwarded request. If this server forwarded it, answers the client.
+
+        `note` is the transaction's metadata, which identifies the request and contains the result.
+        """
         if self.held is not None:
             self.held.append(partial(self.decision_applied, revision, events, note))
             return
@@ -64,21 +74,22 @@ class EnsembleFeed(EmbeddedFeed):
         super()._fence_seen(value)
 
     def _tree_replaced(self, fence_value: bytes) -> None:
-        """Closes the connections that still have watches, as ZooKeeper does when it has to catch up.
+        """Handles a received snapshot: closes the connections that still have watches, and fails forwarded requests.
 
-        Their clients reconnect, set the watches again, and know that they may have missed events.
+        ZooKeeper also disconnects clients when it has to catch up. The clients reconnect, set their watches again, and
+        know that they may have missed events.
         """
         for watcher in self._watches.waiting_watchers():
             if isinstance(watcher, Connection):
                 watcher.close_refused()
         self._link.lose_all()
-        # The writer may have changed meanwhile, and it puts its fence only once.
+        # The leader may have changed during the skipped revisions, and a leader writes the fence key only once.
         self._fence_seen(fence_value)
 
 
 @final
 class EnsembleStoreListener(EmbeddedStoreListener):
-    """Passes the other servers' decisions to the feed with their notes."""
+    """Passes the transactions of forwarded requests to `EnsembleFeed`, with the metadata that holds their results."""
 
     def __init__(
         self,

@@ -1,6 +1,6 @@
-"""Forwards writes and session requests to the leader, or handles them locally while this server's member leads.
+"""Forwards writes and session requests to the leader, or handles them locally if this server is the leader.
 
-Invariant: a connection's writes are submitted in order, and each is answered when this server's own member applies it.
+Invariant: a connection's writes are submitted in order, and each write is answered when this server has applied it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _log = structlog.get_logger()
 
 @final
 class EnsembleWriteHandler(WriteHandler):
-    """Plans a client's write locally on the leader, and forwards it to the leader on any other server."""
+    """Submits a client's write to the store if this server is the leader, and otherwise forwards it to the leader."""
 
     __slots__ = ("_backend", "_committer", "_link", "_local", "_overlay", "_owners", "_permit", "_table")
 
@@ -77,7 +77,7 @@ class EnsembleWriteHandler(WriteHandler):
         return True
 
     def _has_moved(self, session_id: int) -> bool:
-        """Returns whether the overlay shows that the session has moved, or is moving, to another server."""
+        """Returns whether the session belongs to another server, or will once the writes in flight are applied."""
         holder = self._overlay.session_holder(session_id)
         return holder is not None and holder != self._owners.own
 
@@ -87,7 +87,7 @@ class EnsembleWriteHandler(WriteHandler):
 
 @final
 class _ForwardedWrite(ForwardedRequest):
-    """A client's write that was forwarded. Its request stays in the connection's pipeline until it is answered."""
+    """A client's write that was forwarded to the leader. It stays in the connection's queue until it is answered."""
 
     __slots__ = ("_client", "_owner", "_pending", "_table")
 
@@ -136,14 +136,14 @@ class _ForwardedWrite(ForwardedRequest):
             client.abort()
 
     def _reopen(self) -> None:
-        """Marks the session as open again if this request was its close, which has not taken effect."""
+        """If this request was a closeSession, marks the session as open again, since the close has not taken effect."""
         if self._pending.opcode == opcodes.CLOSE_SESSION:
             self._table.reopened(self._client.session_id, monotonic_ms())
 
 
 @final
 class EnsembleSessionOpener(SessionOpener):
-    """Opens and moves sessions locally on the leader, and through the leader on any other server."""
+    """Creates sessions and moves sessions to this server. A follower forwards both operations to the leader."""
 
     __slots__ = ("_link", "_local", "_overlay", "_owners", "_permit", "_table")
 
@@ -198,7 +198,10 @@ class EnsembleSessionOpener(SessionOpener):
 
 @final
 class _ForwardedClose(ForwardedRequest):
-    """A forwarded close whose client has already disconnected. If it fails, the session expires later."""
+    """A closeSession that is forwarded to the leader after its client has disconnected.
+
+    If the request fails, the session expires later.
+    """
 
     __slots__ = ("_session_id", "_table")
 
@@ -230,7 +233,10 @@ class _ForwardedClose(ForwardedRequest):
 
 @final
 class _ForwardedOpening(ForwardedRequest):
-    """A forwarded request to open a session. The applicant learns of success when the replica shows the session."""
+    """A request to create a session, forwarded to the leader.
+
+    Only a failure is reported to `applicant`. On success, the client is answered when this server applies the write.
+    """
 
     __slots__ = ("_applicant", "_opener", "_password", "_session_id", "_timeout_ms")
 
@@ -266,7 +272,10 @@ class _ForwardedOpening(ForwardedRequest):
 
 @final
 class _ForwardedMove(ForwardedRequest):
-    """A forwarded request to move a session to this server. Whatever the outcome, the replica then shows the owner."""
+    """A request to move a reconnecting client's session to this server, forwarded to the leader.
+
+    The client is answered when this server has applied the result, whether or not the move succeeded.
+    """
 
     __slots__ = ("_opener", "_reconnecting", "_timeout_ms")
 

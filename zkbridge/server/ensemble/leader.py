@@ -1,11 +1,11 @@
-"""Plans, on the leader, the requests that the other servers forward to it.
+"""Executes, on the leader, the requests that the other servers forward.
 
-The leader sends no replies. It stores each outcome, errors included, as the note of a transaction. The forwarding
-server reads the note from its own member's log, even if this leader has died by then.
+The leader sends no replies. It writes each result, errors included, to the Raft log as a transaction's metadata (the
+note). The forwarding server reads the result from its own copy of the log, even if the leader has died by then.
 
 Invariants:
-1. Each request is accepted once: while the writer role is held, the request numbers of a server only increase.
-2. The requests of one session are planned in the order in which they arrived.
+1. Each request is accepted once: a leader accepts only increasing request numbers from each server.
+2. The requests of one session are executed in the order in which they arrived.
 """
 
 from __future__ import annotations
@@ -43,19 +43,25 @@ from zkbridge.tree.acl import Credentials
 from zkbridge.tree.overlay import Overlay
 
 CONTEXTS_KEPT_MAX: Final = 10_000
-"""The number of plan contexts that are cached for the sessions of other servers."""
+"""The most `PlanContext` objects (per-session settings for validating writes) cached for other servers' sessions."""
 
 IN_FLIGHT_MAX: Final = 20_000
-"""Forwarded requests wait while this many plans are in flight. The store drops commands beyond about 260,000."""
+"""Forwarded requests wait while this many writes are in flight. The store drops writes beyond about 260,000."""
 
 SMALL_REQUEST_BYTES: Final = 1024
 SMALL_IN_FLIGHT_MAX: Final = 1024
-"""Small requests are planned at once while fewer plans than this are in flight. All others ask the slicer first."""
+"""While fewer writes than this are in flight, a small forwarded request is processed at once.
+
+Any other request is postponed if the current event-loop iteration has used up its time for expensive work.
+"""
 
 
 @final
 class _ForwardingServer:
-    """One run of another server's process, which forwards requests. Its sessions' records contain `name`."""
+    """Another server that forwards requests to this leader. Each restart of that server has a new random `nonce`.
+
+    `name` identifies the server as the owner in the stored records of its sessions.
+    """
 
     __slots__ = ("_last_number", "member_id", "name", "nonce")
 
@@ -66,7 +72,7 @@ class _ForwardingServer:
         self._last_number = 0
 
     def take(self, number: int) -> bool:
-        """Records the request number. Returns False if the request is a duplicate (I1)."""
+        """Records the request number. Returns False if the request is a duplicate (invariant 1)."""
         if number <= self._last_number:
             return False
         self._last_number = number
@@ -75,7 +81,7 @@ class _ForwardingServer:
 
 @final
 class ForwardedWrites(WriterTask):
-    """Plans forwarded requests, and queues those that cannot be submitted to the store yet."""
+    """Executes the requests that other servers forward to the leader, and queues those that have to wait."""
 
     def __init__(
         self,
@@ -99,13 +105,14 @@ class ForwardedWrites(WriterTask):
         self._early: list[tuple[int, NumberedMessage, int]] = []
         self._servers: Final[dict[tuple[int, int], _ForwardingServer]] = {}
         self._last_server = _ForwardingServer(0, 0)
-        """The server that sent the latest request. The next request mostly comes from the same one."""
+        """The server that sent the latest request. It is cached because the next request usually has the same sender.
+        """
         self._contexts: Final[dict[int, PlanContext]] = {}
         self._queues: Final[dict[int, _SessionQueue]] = {}
 
     @property
     def waiting_count(self) -> int:
-        """The number of forwarded requests that cannot be planned yet."""
+        """The number of forwarded requests that wait to be submitted to the store."""
         return sum([len(queue.waiting) + len(queue.refused) for queue in self._queues.values()])
 
     def writer_began(self) -> None:
@@ -115,7 +122,7 @@ class ForwardedWrites(WriterTask):
             self.receive(member_id, message, received_ms)
 
     def writer_ended(self) -> None:
-        """Drops all queued requests. Their servers send them again to the next writer."""
+        """Drops all queued requests. The servers that forwarded them send them again to the next leader."""
         self._is_writer = False
         self._early.clear()
         self._servers.clear()
@@ -124,14 +131,14 @@ class ForwardedWrites(WriterTask):
         self._queues.clear()
 
     def writes_resumed(self) -> None:
-        """Plans the requests that waited for disk space."""
+        """Submits the forwarded requests that waited while the disk was full."""
         for session_id in list(self._queues):
             self.submit_waiting(session_id)
 
     def receive(self, member_id: int, message: NumberedMessage, received_ms: int) -> None:
-        """Plans or queues a request that the server of `member_id` sent under this writer's fence.
+        """Executes or queues a request that the server with `member_id` forwarded to this leader.
 
-        A duplicate is ignored. A request that arrives before the fence is applied here waits until it is.
+        A duplicate is ignored. The request also waits if this server has not finished taking over as the leader.
         """
         if not self._is_writer:
             self._early.append((member_id, message, received_ms))
@@ -144,7 +151,7 @@ class ForwardedWrites(WriterTask):
         request = _Request(self, bridge, message, received_ms)
         queue = self._queues.get(request.session_id) if self._queues else None
         if queue is not None:
-            queue.waiting.append(request)  # I2
+            queue.waiting.append(request)  # invariant 2
         elif not self._submit(request):
             self._queues[request.session_id] = _SessionQueue(request)
 
@@ -157,7 +164,10 @@ class ForwardedWrites(WriterTask):
     # Planning
 
     def _submit(self, request: _Request) -> bool:
-        """Plans and submits a request. Returns False if it has to wait for a later call of `submit_waiting`."""
+        """Validates a forwarded request, and submits its transaction to the store.
+
+        Returns False if the request has to wait for a later call of `submit_waiting`.
+        """
         committer = self._committer
         if not committer.can_submit or committer.in_flight_count >= IN_FLIGHT_MAX:
             self.wait(request.session_id)
@@ -238,7 +248,7 @@ class ForwardedWrites(WriterTask):
     # Refused and waiting requests
 
     def refused(self, request: _Request) -> None:
-        """Queues a request that took no effect, ahead of the later requests of its session."""
+        """Queues a request that the store rejected for a retry, ahead of the later requests of the same session."""
         if self._is_writer:
             queue = self._queues.get(request.session_id)
             if queue is None:
@@ -246,15 +256,16 @@ class ForwardedWrites(WriterTask):
             queue.refused.append(request)
 
     def wait(self, session_id: int) -> None:
-        """Arranges a call of `submit_waiting` for when the plans in flight are decided.
+        """Schedules a call of `submit_waiting` for when the writes in flight have finished.
 
-        If none is in flight, the disk is full or the fence is not held, and the call comes when that changes.
+        With no write in flight, nothing is scheduled: the disk is full or this server may not write, and the end of
+        that condition handles the queued requests.
         """
         if self._committer.in_flight_count:
             self._committer.add_waiter(_Waiting(self, session_id))
 
     def submit_waiting(self, session_id: int) -> None:
-        """Plans the session's queued requests in order, until one has to wait."""
+        """Submits the session's queued requests to the store in order, until a request has to wait."""
         queue = self._queues.get(session_id)
         if queue is None:
             return
@@ -265,13 +276,13 @@ class ForwardedWrites(WriterTask):
                 return
             waiting.popleft()
             if queue.refused:
-                return  # The store refused it at once, since the disk is full (I2).
+                return  # The store refused the request at once, since the disk is full (invariant 2).
         del self._queues[session_id]
 
 
 @final
 class _SessionQueue:
-    """The queued requests of one session: first those that the store `refused`, then the `waiting` ones."""
+    """The queued requests of one session. Requests that the store `refused` are retried before the `waiting` ones."""
 
     __slots__ = ("refused", "waiting")
 
@@ -286,7 +297,10 @@ class _SessionQueue:
 
 @final
 class _Request(PendingWrite):
-    """One forwarded request. It needs no reply when it is applied, because its note reaches every server."""
+    """A forwarded request on the leader. The object schedules a retry if the store rejects the write.
+
+    Success needs no reply, because the forwarding server reads the result from the Raft log.
+    """
 
     __slots__ = ("_writes", "bridge", "message", "received_ms", "session_id")
 
@@ -309,9 +323,10 @@ class _Request(PendingWrite):
         self._writes.submit_waiting(self.session_id)
 
     def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
-        """Queues the request again if it certainly took no effect. Otherwise its server asks the next writer.
+        """Queues the request again if the dropped write certainly took no effect.
 
-        The store drops a write when its disk is full, when it is overloaded, or when the leader changes.
+        If the outcome is unknown, the forwarding server sends the request to the next leader. The store drops a write
+        when the disk is full, when the store is overloaded, or when the leader changes.
         """
         if had_no_effect:
             self._writes.refused(self)
@@ -320,7 +335,7 @@ class _Request(PendingWrite):
 
 @final
 class _Waiting(PendingWrite):
-    """Resumes a session's queued requests when the plans in flight are decided."""
+    """A callback that submits a session's queued requests when the writes in flight have finished."""
 
     __slots__ = ("_session_id", "_writes")
 

@@ -1,12 +1,13 @@
-"""Ends a session with very many ephemerals by revoking its lease.
+"""Ends a session that has very many ephemerals by revoking the session's etcd lease.
 
-A planned close lists every ephemeral. If building and replicating it takes an election timeout, the leader is deposed,
-and the same happens to the next one. A lease revocation is a small log entry that deletes the same keys in one
-revision. Its work comes after its commit, so a change of leader cannot undo it. The parents' pzxid is repaired next.
+An ordinary close is a transaction that lists every ephemeral. If building and replicating that transaction takes an
+election timeout, the leader is deposed, and so is each following leader. A lease revocation is a small log entry that
+deletes the same keys in one revision. The deletion runs after the entry is committed, so a change of leader cannot undo
+it. A later write updates the pzxid of the parent znodes.
 
 Invariants:
-1. Nothing is planned until the replica shows the revocation, because the overlay does not include it.
-2. A writer revokes a lease once. If the session still exists afterwards, its close is planned.
+1. No write is validated until the revocation is applied, because validation would still see the ephemerals.
+2. A leader revokes a lease once. If the session still exists afterwards, an ordinary close follows.
 """
 
 from __future__ import annotations
@@ -25,14 +26,20 @@ from zkbridge.types import hex_of
 _log = structlog.get_logger()
 
 PLANNED_EPHEMERALS_MAX: Final = 20_000
-"""The most ephemerals in a planned close: a fifth of what costs the plain build a default election timeout."""
+"""The most ephemerals that one closeSession transaction deletes. A larger session ends by a lease revocation.
+
+Without mypyc, five times as many ephemerals would take a whole default election timeout.
+"""
 PLANNED_PATHS_LENGTH_MAX: Final = 1024 * 1024
-"""The greatest total length of the ephemerals' paths in a planned close, in characters."""
+"""The greatest total length, in characters, of the ephemerals' paths in one closeSession transaction."""
 
 
 @final
 class LeaseClosePolicy(ClosePolicy):
-    """Ends large sessions by their leases. `parent_repair` is notified when the replica shows a revocation."""
+    """Ends a session that has very many ephemerals by revoking its etcd lease, instead of by one huge transaction.
+
+    `parent_repair` is notified when a revocation has been applied.
+    """
 
     def __init__(
         self, backend: FencedBackend, committer: OrderedCommitter, overlay: Overlay, parent_repair: PendingWrite
@@ -44,9 +51,9 @@ class LeaseClosePolicy(ClosePolicy):
         self._revoked: Final[set[int]] = set()
 
     def share_of(self, session_id: int) -> float:
-        """Returns the size of the session's close relative to the limits above. More than 1 means that it is large.
+        """Returns the size of the session's ephemerals as a fraction of what one closeSession transaction may delete.
 
-        It returns 0 on the only member of a cluster, which cannot lose an election.
+        Returns 0 in a cluster of one member, where a slow transaction cannot depose the leader.
         """
         paths = self._overlay.replica.ephemerals.get(session_id)
         if paths is None or not self._backend.has_other_members():
@@ -54,20 +61,23 @@ class LeaseClosePolicy(ClosePolicy):
         return max(len(paths) / PLANNED_EPHEMERALS_MAX, paths.total_length() / PLANNED_PATHS_LENGTH_MAX)
 
     def revoke_if_large(self, session_id: int) -> bool:
-        """Revokes the lease of a large session and returns True. The caller retries when it can plan again."""
+        """Revokes the session's lease if the session has too many ephemerals for one transaction.
+
+        Returns True in that case. The caller then retries the close after the revocation is applied.
+        """
         if self.share_of(session_id) <= 1 or not self._overlay.is_session_open(session_id):
             return False
-        if session_id in self._revoked:  # I2
+        if session_id in self._revoked:  # invariant 2
             return False
         _log.info("session_ends_by_lease", session_id=hex_of(session_id))
         self._revoked.add(session_id)
-        self._committer.revoke_session(session_id, self._parent_repair)  # I1
+        self._committer.revoke_session(session_id, self._parent_repair)  # invariant 1
         return True
 
     def session_closed(self, session_id: int) -> None:
-        """Forgets the revocation, since the replica shows that the session has ended."""
+        """Forgets that the session's lease was revoked, now that the session has ended."""
         self._revoked.discard(session_id)
 
     def writer_ended(self) -> None:
-        """Forgets all revocations, since those in flight may be lost with the writer role."""
+        """Forgets all lease revocations, since a revocation in flight may be lost when the leader changes."""
         self._revoked.clear()

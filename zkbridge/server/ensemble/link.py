@@ -1,13 +1,15 @@
-"""Sends forwarded requests to the writer, and keeps them in order until the log shows their outcomes.
+"""Forwards requests to the leader, and keeps each request until its result appears in the Raft log.
 
-Example: this server sends requests 7, 8 and 9 to writer A, which dies. The log then shows the outcomes of 7 and 8,
-followed by the fence of writer B. A can no longer decide 9, so the link sends it to B.
+A new leader first writes the fence key, which names the one server that may write (the writer).
+
+Example: this server sends requests 7, 8 and 9 to leader A, which dies. The log then shows the results of 7 and 8,
+followed by leader B's write of the fence key. A can no longer commit request 9, so this server sends it to B.
 
 Invariants:
 1. Each request ends with one call of `decided`, `returned` or `lost`.
-2. A writer's decisions are fenced. Once the next writer's fence is applied here, the former writer decides nothing
-   more, so the undecided requests are sent again, in order.
-3. A writer accepts each request number once, so all undecided requests are sent again after a broken connection.
+2. Once a new leader's write of the fence key is applied, no write of the former leader can succeed. So the requests
+   without a result are sent again, in order.
+3. A leader accepts each request number once, so all requests without a result are sent again after a broken connection.
 """
 
 from __future__ import annotations
@@ -26,30 +28,35 @@ from zkbridge.server.clock import monotonic_ms
 from zkbridge.server.writer.role import WriterTask
 
 SEND_BYTES: Final = 256 * 1024
-"""The approximate size of one batch of requests, so that other traffic on the peer connection is not starved."""
+"""The approximate size of one batch of forwarded requests. The limit keeps other traffic between the servers flowing.
+"""
 RETRY_S: Final = 0.01
 """The pause before a failed send is retried."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class ForwardedRequest(ABC):
-    """A request that waits for the writer's decision. A subclass encodes it and handles its outcome.
+    """A request that is forwarded to the leader. A subclass encodes the request and handles its result.
 
-    The link sets the fields: `data` is the encoded message, `number` identifies it, and `was_sent` means that a writer
-    may have received it.
+    `WriterLink` sets the fields. `data` is the encoded message, `number` identifies the request, and `was_sent` means
+    that a leader may have received the request.
     """
 
     __slots__ = ("data", "number", "queued_ms", "was_sent")
 
     def mark_requested(self, nonce: int, number: int, now_ms: int) -> None:
-        """Gives the request its number and encodes it for sending."""
+        """Numbers the request and encodes it for sending.
+
+        `nonce` is random for each run of this process. It tells apart requests that have the same number before and
+        after a restart.
+        """
         self.queued_ms = now_ms
         self.number = number
         self.data = self.encode(nonce, number)
         self.was_sent = False
 
     def mark_sent(self) -> None:
-        """Records that a writer may have received the request."""
+        """Records that a leader may have received the request."""
         self.was_sent = True
 
     @property
@@ -59,22 +66,22 @@ class ForwardedRequest(ABC):
 
     @abstractmethod
     def encode(self, nonce: int, number: int) -> bytes:
-        """Returns the request as a numbered message of `commit.bridge_messages`."""
+        """Returns the message for the leader. `nonce` identifies this run of the process, and `number` the request."""
 
     @abstractmethod
     def decided(self, outcome: Plan | Answer) -> None:
-        """Called with the request's outcome when this server's replica has applied it."""
+        """Called when this server has applied the request's result: a write (`Plan`) or a reply without a change."""
 
     @abstractmethod
     def returned(self) -> None:
-        """Called when this server has become the writer, so no other one will decide the request.
+        """Called when this server has become the leader, and so has to execute the request itself.
 
-        The link calls `returned` on all undecided requests, and then `resubmit` on each.
+        `WriterLink` calls this method on all requests without a result, and then calls `resubmit` on each.
         """
 
     @abstractmethod
     def resubmit(self) -> None:
-        """Plans the request on this server, after `returned`."""
+        """Executes the request locally, now that this server is the leader."""
 
     @abstractmethod
     def lost(self) -> None:
@@ -83,7 +90,10 @@ class ForwardedRequest(ABC):
 
 @final
 class WriterLink(WriterTask):
-    """This server's queue of requests to the writer. `writer_id` is the writer's member id, or 0 before any fence."""
+    """The queue of the requests that this server forwards to the leader.
+
+    `writer_id` is the leader's Raft member id, or 0 until a leader is known.
+    """
 
     def __init__(self, ensemble: Ensemble, nonce: int) -> None:
         self._ensemble: Final = ensemble
@@ -101,13 +111,13 @@ class WriterLink(WriterTask):
         return len(self._undecided)
 
     def lag_ms(self) -> int:
-        """Returns how long the oldest undecided request has waited."""
+        """Returns how long the oldest forwarded request has waited for its result, or 0 if no request waits."""
         for request in self._undecided.values():
             return monotonic_ms() - request.queued_ms
         return 0
 
     def send(self, request: ForwardedRequest) -> None:
-        """Queues a request. It is sent at the end of this event-loop iteration, or as soon as there is a writer."""
+        """Queues a request, to be sent at the end of this event-loop iteration or as soon as there is a leader."""
         self._flush_later(0.0)
         number = self._number = self._number + 1
         request.mark_requested(self._nonce, number, self._batch_ms)
@@ -117,14 +127,17 @@ class WriterLink(WriterTask):
     # Events from the log
 
     def fence_seen(self, value: bytes, writer_id: int) -> None:
-        """Sends the undecided requests to the new writer if the applied fence differs from the previous one."""
+        """Handles a value of the fence key, which each new leader writes.
+
+        If the value has changed, sends all requests without a result to the new leader, `writer_id`.
+        """
         if value != self._fence_value:
             self._fence_value = value
             self.writer_id = writer_id
-            self._resend_all()  # I2
+            self._resend_all()  # invariant 2
 
     def decided(self, decision: Decision) -> None:
-        """Completes the decided request, if this server forwarded it."""
+        """Delivers a result from the Raft log to the matching request, if this server forwarded that request."""
         origin = decision.origin
         if origin.nonce == self._nonce and origin.member_id == self._ensemble.member_id:
             request = self._undecided.pop(origin.number, None)
@@ -132,7 +145,10 @@ class WriterLink(WriterTask):
                 request.decided(decision.outcome)
 
     def writer_began(self) -> None:
-        """Resubmits the undecided requests locally. This server's fence is applied, so no other server decides them."""
+        """Executes all requests without a result locally, because this server has become the leader.
+
+        The former leader can no longer commit any of these requests.
+        """
         self.writer_id = self._ensemble.member_id
         taken = self._take_all()
         for request in taken:
@@ -144,7 +160,7 @@ class WriterLink(WriterTask):
         pass
 
     def lose_all(self) -> None:
-        """Reports all sent requests as lost, because a snapshot has replaced log entries that may have decided them.
+        """Reports all sent requests as lost, because a snapshot has replaced log entries that may hold their results.
 
         Requests that were never sent stay queued.
         """
@@ -166,9 +182,9 @@ class WriterLink(WriterTask):
     # Sending
 
     def connection_lost(self, member_id: int) -> None:
-        """Sends the undecided requests again if the broken connection led to the writer."""
+        """Sends all requests without a result again, if the broken connection was the one to the leader."""
         if member_id == self.writer_id:
-            self._resend_all()  # I3
+            self._resend_all()  # invariant 3
 
     def _resend_all(self) -> None:
         self._unsent.clear()
@@ -195,7 +211,7 @@ class WriterLink(WriterTask):
         self._is_flush_due = False
         unsent = self._unsent
         if self.writer_id in (0, self._ensemble.member_id):
-            return  # The next fence sends everything.
+            return  # All requests are sent when the next leader has written the fence key.
         while unsent:
             parts: list[bytes] = [encode_message(UnderFence(self._fence_value))]
             size = 0

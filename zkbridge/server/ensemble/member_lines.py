@@ -1,8 +1,8 @@
-"""Converts the members of the store's cluster to ZooKeeper's `server.N` lines.
+"""Converts the members of the Raft cluster to ZooKeeper's `server.N` lines.
 
-A member matches a line by the host and quorum port in its peer URL, or else by its server id. The store does not know
-the election port and the client address, so they are kept from the line. A member that was added through etcd's API
-(`etcdctl member add`) gets a new line.
+A member matches a line by the host and quorum port in its peer URL, or else by its server id. Raft knows neither the
+election port nor the client address, so both are copied from the matching line. A member that was added through etcd's
+API (`etcdctl member add`) gets a new line.
 """
 
 import re
@@ -15,15 +15,19 @@ from zkbridge.backend.ensemble_interface import EnsembleMember
 from zkbridge.protocol.server_lines import ServerLine
 
 ELECTION_PORT_OFFSET: Final = 1000
-"""The distance of a new line's election port from its quorum port, as in the usual 2888:3888. It is never opened."""
+"""The election port minus the quorum port in a generated `server.N` line, as in the usual 2888:3888.
+
+zkbridge never listens on the election port.
+"""
 
 
 def lines_of(
     members: Sequence[EnsembleMember], known: Sequence[ServerLine], numbers: Mapping[int, int] | None = None
 ) -> tuple[ServerLine, ...]:
-    """Returns one line for each member, ordered by server id. If two known lines match a member, the first is used.
+    """Returns a `server.N` line for each Raft member, ordered by server id.
 
-    `numbers` maps member ids to their previous server ids, for members whose names do not contain one.
+    A member keeps the first line in `known` that matches its address. `numbers` maps member ids to previous server ids,
+    for members whose name contains no server id.
     """
     lines: dict[int, ServerLine] = {}
     unmatched: list[EnsembleMember] = []
@@ -44,25 +48,26 @@ def lines_of(
 
 
 def line_of(member: EnsembleMember, lines: Sequence[ServerLine]) -> ServerLine | None:
-    """Returns the line that has one of the member's peer addresses, or None."""
+    """Returns the `server.N` line that has one of the Raft member's peer addresses, or None."""
     addresses = {(host.lower(), port) for host, port, _ in _addresses(member)}
     return next((line for line in lines if addresses & quorum_addresses(line)), None)
 
 
 def quorum_addresses(line: ServerLine) -> set[tuple[str, int]]:
-    """Returns the line's pairs of host, in lower case, and quorum port."""
+    """Returns the (host, quorum port) pairs of a `server.N` line, with the hosts in lower case."""
     return {(host.lower(), port) for host, port, _ in line.addresses}
 
 
 def member_of(line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
-    """Returns the member that has one of the line's addresses, or None."""
+    """Returns the Raft member that has one of the addresses in a `server.N` line, or None."""
     return next((member for member in members if line_of(member, [line]) is not None), None)
 
 
 def _new_line(server_id: int, member: EnsembleMember, before: ServerLine | None) -> ServerLine:
-    """Builds the line of a new or moved member.
+    """Builds the `server.N` line of a Raft member that is new or whose peer address has changed.
 
-    A moved member keeps its client address, and its election port unless that is now its quorum port.
+    The client address is copied from `before`, the member's previous line. So is the election port, unless it equals
+    the new quorum port.
     """
     if before is None:
         return ServerLine(server_id, tuple(_addresses(member)), member.is_learner, None)

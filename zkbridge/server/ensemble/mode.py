@@ -1,4 +1,4 @@
-"""The ensemble mode: several servers, each with one member of a replicated store."""
+"""Assembles a server of an ensemble, in which each server embeds one Raft member of a replicated store."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _log = structlog.get_logger()
 
 @final
 class EnsembleMode(Mode):
-    """Plans writes while this server's member leads, and forwards them to the leader otherwise."""
+    """A server of an ensemble. The leader writes to the store, and the other servers forward their writes to it."""
 
     # As in ZooKeeper, a server without a quorum refuses clients itself, or serves the read-only ones.
     listens_before_start = True
@@ -135,9 +135,9 @@ class EnsembleMode(Mode):
         )
 
     def store_unreachable(self, reason: str) -> None:
-        """Serves this member's own copy of the tree to read-only clients, if the configuration allows them.
+        """Serves this server's local copy of the tree to read-only clients, if the configuration allows such clients.
 
-        The feed delivers what the copy lacks once there is a leader.
+        The copy may be stale. The missing revisions are applied once there is a leader.
         """
         state = self.state
         state.availability.change(reason)
@@ -179,7 +179,7 @@ class EnsembleMode(Mode):
         return self._view.status()
 
     async def drain(self, timeout_s: float) -> None:
-        """Gives up early if no quorum is left to decide the writes in flight."""
+        """At shutdown, answers the writes in flight. Gives up early if no quorum is left to commit those writes."""
         if not await unless_stranded(super().drain(timeout_s), self.ensemble):
             _log.warning("writes_left_undecided", count=self.committer.in_flight_count, reason="no quorum")
             self.feed.ending()

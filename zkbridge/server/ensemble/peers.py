@@ -26,7 +26,10 @@ _log = structlog.get_logger()
 
 @final
 class PeerMessages(EnsembleListener):
-    """Decodes forwarded requests, session reports and their acknowledgements, and passes each to its handler."""
+    """Decodes the other servers' messages, and passes each message to its handler.
+
+    A message is a forwarded request, a report of active sessions, or the acknowledgement of such a report.
+    """
 
     def __init__(
         self, role: FencedRole, link: WriterLink, forwarded: ForwardedWrites, touches: EnsembleTouchReporter

@@ -1,32 +1,32 @@
-"""Disconnects clients when this member has no quorum, no leader, or lags far behind the leader.
+"""Disconnects clients when this server has no quorum, has no leader, or lags far behind the leader.
 
-ZooKeeper disconnects every client at every change of leader. This server waits, counted in election timeouts:
+ZooKeeper disconnects every client at every change of leader. This server waits first. The times in the table are in
+election timeouts:
 
 | situation | refuses new connections | disconnects clients | counted from |
 |---|---|---|---|
 | no contact with a majority | within 1 | within 3 | the last message |
 | a majority, but no leader | after 1 | after 5 | the loss of the leader |
-| a leader, but this member lags | after 5 | after 5 | the heartbeat with the commit index |
+| a leader, but this server lags | after 5 | after 5 | the heartbeat with the commit index |
 
-New connections are refused early, since they lose nothing by trying another server. Some clients (go-zookeeper) would
-wait for their first reply much longer than their session lasts.
+New connections are refused early, since a new client loses nothing by trying another server. Some clients
+(go-zookeeper) would wait for their first reply much longer than their session lasts.
 
-Without a majority, the server also disconnects, within one timeout, the clients that wait for a write or a sync, whose
-outcome it cannot know. If a voter is dead, it waits all three: one busy peer then interrupts the majority, and a
-leader's death must not disconnect the clients of the other servers.
+Without a majority, the server cannot learn the result of a write or a sync. So it disconnects the clients that wait for
+such a result within one election timeout. If a voter is dead, the server waits three election timeouts: one busy peer
+is then enough to interrupt the majority, and a leader's death must not disconnect the other servers' clients.
 
-A member lags when its disk is stuck or full, or while it awaits a snapshot. The monitor samples the leader's commit
-index once per election timeout, and the index of five samples ago must be applied by now. It counts samples, not
-seconds, so that a long pause of this process counts only once.
+A server lags when its disk is stuck or full, or while it awaits a snapshot. The monitor samples the leader's commit
+index once per election timeout, and the index of five samples ago must be applied by now. The monitor counts samples,
+not seconds, so that a long pause of this process counts only once.
 
-No read is therefore older than nine election timeouts: those five, two until a member notices that its leader is gone,
-and two more if that leader had lost its majority and had to notice that first.
+A read is therefore stale by at most nine election timeouts: five for the lag, two until a follower notices that its
+leader is gone, and two more if that leader had lost its majority and had to notice that first.
 
-Clients are accepted again when there is a leader and this member has applied everything that the leader had committed.
+Clients are accepted again when there is a leader and this server has applied everything that the leader had committed.
 
-A member without a majority never acknowledges a write, but the leader on the other side of the partition expires its
-clients' sessions. So a client is also disconnected when the writer has acknowledged no report of session activity for
-the session's whole timeout.
+During a partition, the leader on the majority side expires the sessions of the minority's clients. So a client is also
+disconnected when the leader has acknowledged no report of session activity for that session's whole timeout.
 """
 
 from __future__ import annotations
@@ -47,18 +47,24 @@ from zkbridge.server.sessions.touches import TouchReporter
 _log = structlog.get_logger()
 
 NO_LEADER_ELECTIONS: Final = 5
-"""Election timeouts until clients are disconnected without a leader: enough for a split vote and a new election."""
-NEW_CONNECTIONS_ELECTIONS: Final = 1
-"""Election timeouts until new connections are refused, and writes too if there is no majority."""
-NO_MAJORITY_ELECTIONS: Final = 3
-"""Election timeouts until clients are disconnected without a majority.
+"""How many election timeouts the server waits for a leader before it disconnects its clients.
 
-After a leader's death, one busy peer looks like a partition, and this gives it time to answer.
+The time is enough for a split vote and a new election.
+"""
+NEW_CONNECTIONS_ELECTIONS: Final = 1
+"""How many election timeouts without a leader or a majority pass before the server refuses new connections.
+
+Without a majority, the clients that wait for a write are disconnected after the same time.
+"""
+NO_MAJORITY_ELECTIONS: Final = 3
+"""How many election timeouts without contact with a majority pass before the server disconnects its clients.
+
+After a leader's death, one busy peer looks like a partition. The delay gives that peer time to answer.
 """
 CONTACT_CHECKS: Final = 10
 """How often per election timeout the contact with the majority is checked."""
 BARRIER_RETRY_S: Final = 0.1
-"""The pause before a dropped barrier is requested again."""
+"""The pause before a failed linearizable read is retried."""
 NO_LEADER: Final = "no leader is known: this member cannot reach a majority, or no leader is elected"
 NO_MAJORITY: Final = "no majority of the members answers: they are down, or this member is partitioned from them"
 BEHIND: Final = "this member can't keep up with its leader: its disk is full or too slow, or the network is too slow"
@@ -66,7 +72,7 @@ BEHIND: Final = "this member can't keep up with its leader: its disk is full or 
 
 @final
 class QuorumMonitor(LeadershipListener):
-    """Disconnects the clients when this member loses the quorum or lags, and accepts them again when it recovers."""
+    """Disconnects clients when this server loses the quorum or lags, and accepts clients again after recovery."""
 
     def __init__(
         self,
@@ -91,7 +97,7 @@ class QuorumMonitor(LeadershipListener):
         self._refusal_timer: asyncio.TimerHandle | None = None
         """The timer after which new connections are refused."""
         self._outage_timer: asyncio.TimerHandle | None = None
-        """The timer after which clients are disconnected. It stops only when this member has caught up with a leader.
+        """The timer after which clients are disconnected. It is cancelled once this server has caught up with a leader.
         """
         self._committed: Final[deque[int]] = deque(maxlen=NO_LEADER_ELECTIONS)
         """The commit index at each of the latest checks, oldest first."""
@@ -117,7 +123,10 @@ class QuorumMonitor(LeadershipListener):
                 self._count_down(NO_LEADER_ELECTIONS)
 
     def _count_down(self, elections: int) -> None:
-        """Counts down one election timeout at a time, so that a pause of this process uses up only one."""
+        """Disconnects the clients after `elections` election timeouts, unless the timer is cancelled first.
+
+        Each election timeout has its own timer, so that a long pause of this process counts only once.
+        """
         if elections:
             self._outage_timer = asyncio.get_running_loop().call_later(
                 self._election_s, self._count_down, elections - 1
@@ -137,16 +146,16 @@ class QuorumMonitor(LeadershipListener):
         self._outage.begin(reason)
 
     def request_catch_up(self) -> None:
-        """Requests a barrier, to learn when this member has caught up with the leader after an interruption."""
+        """Starts a linearizable read, to learn when this server has caught up with the leader after an interruption."""
         if self._has_leader and (self._outage_timer is not None or self._is_in_outage):
             self._backend.request_barrier(_CatchUpBarrier(self))
 
     def caught_up(self) -> None:
-        """Ends the countdown or the outage, since this member has reached the barrier of `request_catch_up`."""
+        """Cancels the scheduled disconnect or accepts clients again, now that this server has caught up."""
         if not self._has_leader:
             return
         if self._committed and self._ensemble.log_positions()[0] < self._committed[-1]:
-            self.request_catch_up()  # The barrier is too old: the member is behind again.
+            self.request_catch_up()  # The linearizable read is too old: this server is behind again.
             return
         self.end()
         if self._is_in_outage:
@@ -161,7 +170,10 @@ class QuorumMonitor(LeadershipListener):
         self._refusal_timer = self._outage_timer = None
 
     async def serve_contact(self) -> None:
-        """Checks periodically that a majority is in contact. It acts two checks early, since timers run late."""
+        """Checks periodically that this server is in contact with a majority, and refuses clients if it is not.
+
+        Each deadline is enforced two checks early, since timers run late.
+        """
         interval_ms = self._election_ms / CONTACT_CHECKS
         while True:
             await asyncio.sleep(interval_ms / 1000)
@@ -188,7 +200,10 @@ class QuorumMonitor(LeadershipListener):
             client.abort()
 
     async def serve_lag(self) -> None:
-        """Checks once per election timeout that this member keeps up with the leader. It sends no messages."""
+        """Disconnects the clients if this server lags far behind the leader. Checks once per election timeout.
+
+        The check uses only local state and sends no messages.
+        """
         committed = self._committed
         while True:
             await asyncio.sleep(self._election_s)
@@ -214,7 +229,7 @@ class QuorumMonitor(LeadershipListener):
 
 @final
 class _CatchUpBarrier(BarrierToken):
-    """A barrier that notifies the monitor when this member has caught up with the leader."""
+    """Notifies the monitor when a linearizable read completes, which shows that this server has caught up."""
 
     __slots__ = ("_monitor",)
 

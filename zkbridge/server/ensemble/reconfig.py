@@ -1,15 +1,15 @@
-"""Handles ZooKeeper's reconfig request: changes the store's members, and then their record in /zookeeper/config.
+"""Handles ZooKeeper's reconfig request: changes the Raft membership, and then updates /zookeeper/config.
 
-1. This server validates the request against its own replica.
-2. It asks the store's leader to add, promote and remove members.
+1. This server validates the request against its in-memory tree.
+2. This server asks the Raft leader to add, promote and remove members.
 3. The request becomes an ordinary write of /zookeeper/config, which also produces the reply.
 4. If this server is to leave, it is removed last, since a removed member receives no more writes.
 
-The store's members are authoritative, and `config_node` corrects a record that differs. A request waits for that
-correction, because its changes are added to the record's lines and could bring back a member that has just left.
+The Raft membership is authoritative, and `config_node` corrects /zookeeper/config if it differs. A request waits for
+that correction, because a request that builds on an outdated znode could add a member again that has just left.
 
-Differs: ZooKeeper applies a request's changes atomically, whereas here they happen one by one and a refusal undoes
-none. So everything that can be checked is checked before the first change.
+Differs: ZooKeeper applies a request's changes atomically. zkbridge applies them one by one, and does not undo earlier
+changes if a later change is refused. So everything that can be checked is checked before the first change.
 """
 
 from __future__ import annotations
@@ -43,9 +43,9 @@ _Result = TypeVar("_Result")
 
 _BODY: Final = 8
 RETRY_TIMEOUT_S: Final = 10.0
-"""How long a change is retried while members are down or lag.
+"""How long a membership change is retried while members are down or lag.
 
-The store's leader counts a member as healthy only after 5 s of contact.
+The Raft leader counts a member as healthy only after 5 s of contact.
 """
 RETRY_PAUSE_S: Final = 0.2
 CHECK_INTERVAL_S: Final = 1.0
@@ -85,7 +85,7 @@ class Reconfiguration(Reconfigurer):
         self._request_arrived.set()
 
     async def serve(self) -> None:
-        """Carries out each reconfig request, and checks /zookeeper/config while there is none."""
+        """Carries out each reconfig request. Between requests, checks that /zookeeper/config is up to date."""
         while True:
             try:
                 async with asyncio.timeout(CHECK_INTERVAL_S):
@@ -141,7 +141,7 @@ class Reconfiguration(Reconfigurer):
             self._record.check()
 
     async def _leave(self, request: _Request) -> None:
-        """Removes this server's own member once /zookeeper/config is written without it, then answers the client."""
+        """Removes this server from the cluster once the new /zookeeper/config is written, then answers the client."""
         client, pending = request.client, request.pending
         while not (pending.body or pending.kind == REFUSED or client.is_closing):  # noqa: ASYNC110  # rare
             await asyncio.sleep(LEAVE_PAUSE_S)
@@ -172,12 +172,12 @@ class Reconfiguration(Reconfigurer):
             request.client.flush()
 
     async def _change_members(self, wanted: Sequence[ServerLine], named: Sequence[ServerLine] | None) -> bool:
-        """Adds members before removing any, so that there are never fewer than at the end.
+        """Changes the Raft membership to `wanted`. Adds members before removing any.
 
-        `named` lists the servers to remove, and None removes every member that is not `wanted`. An incremental request
-        so leaves alone a member that is being added through etcd's API at the same time.
+        `named` lists the servers to remove. If it is None, every member that is not in `wanted` is removed. With a
+        list, a member that is being added through etcd's API at the same time is not affected.
 
-        Returns True if this server is to leave, which the caller has to do. Raises ConfigRefused before the first
+        Returns True if this server is to leave; the caller then has to remove it. Raises ConfigRefused before the first
         change, and MembershipRefused at any change.
         """
         ensemble = self._ensemble
@@ -208,7 +208,7 @@ class Reconfiguration(Reconfigurer):
         return is_leaving
 
     async def _check_outcome(self, matches: Sequence[tuple[ServerLine, EnsembleMember | None]]) -> None:
-        """Raises ConfigRefused if a voter is to lose its vote, or no majority of the wanted voters runs."""
+        """Raises ConfigRefused if a voter would become an observer, or if no majority of the new voters is running."""
         for line, member in matches:
             if line.is_observer and member is not None and not member.is_learner:
                 raise ConfigRefused(
@@ -228,7 +228,10 @@ class Reconfiguration(Reconfigurer):
             raise ConfigRefused(NEW_CONFIG_NO_QUORUM, f"the new participants have no majority: start {names}")
 
     def _member_of(self, line: ServerLine, members: Sequence[EnsembleMember]) -> EnsembleMember | None:
-        """Returns the line's member, found by the line's addresses or by the recorded ones of its server id."""
+        """Returns the Raft member for a `server.N` line, or None.
+
+        The member is found by the line's addresses, or else by the addresses that /zookeeper/config lists for server N.
+        """
         member = member_of(line, members)
         if member is not None:
             return member
@@ -236,7 +239,7 @@ class Reconfiguration(Reconfigurer):
         return None if before is None else member_of(before, members)
 
     def _has_new_addresses(self, line: ServerLine) -> bool:
-        """Returns whether the request gives the server other hosts or quorum ports than /zookeeper/config does."""
+        """Returns whether the line's hosts or quorum ports differ from that server's entry in /zookeeper/config."""
         before = self._shown_line(line.server_id)
         return before is not None and quorum_addresses(before) != quorum_addresses(line)
 
@@ -282,15 +285,18 @@ def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLi
 
 
 def _disconnect(client: Connection, refused: MembershipRefused) -> None:
-    """Reports an unknown outcome by disconnecting, as ZooKeeper does. An error code would mean that nothing changed."""
+    """Disconnects a client whose reconfig has an unknown outcome, as ZooKeeper does.
+
+    An error code would tell the client that nothing has changed.
+    """
     _log.warning("reconfig_left_undecided", peer=client.peer, reason=str(refused))
     client.abort()
 
 
 async def _with_retries(change: Callable[[], Awaitable[_Result]]) -> _Result:
-    """Returns the result of `change`, retrying temporary refusals for up to `RETRY_TIMEOUT_S`.
+    """Returns the result of a membership change, retrying temporary refusals for up to `RETRY_TIMEOUT_S`.
 
-    Otherwise raises MembershipRefused, which is marked as undecided if any attempt was.
+    Raises MembershipRefused if no attempt succeeds. Its `is_undecided` is set if any attempt had an unknown outcome.
     """
     deadline_ms = monotonic_ms() + int(RETRY_TIMEOUT_S * 1000)
     is_undecided = False

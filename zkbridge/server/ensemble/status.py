@@ -22,7 +22,7 @@ from zkbridge.tree.replica import Replica
 
 @final
 class QuorumView(LeadershipListener):
-    """Builds a `QuorumStatus` from the live state. It stores only the time at which this member became the leader."""
+    """Builds the ensemble's status for monitoring, on demand. Also records when this server became the leader."""
 
     def __init__(
         self,
@@ -42,14 +42,14 @@ class QuorumView(LeadershipListener):
         self._leads_since_ms = -1
 
     def leadership_changed(self, leader_id: int, is_writer: bool) -> None:
-        """Records when this member began to lead. `is_writer` means that it has also applied the log."""
+        """Records when this server became the leader. `is_writer` means that it leads and has applied its whole log."""
         if not is_writer:
             self._leads_since_ms = -1
         elif self._leads_since_ms < 0:
             self._leads_since_ms = monotonic_ms()
 
     def membership(self) -> Membership:
-        """Returns the membership in /zookeeper/config, or the configuration file's while that znode is empty."""
+        """Returns the membership in /zookeeper/config. While that znode is empty, uses the configuration file."""
         shown = read_config(self._replica.znodes[CONFIG_PATH].data)
         peer = self._config.quorum_peer
         return shown if shown.lines or peer is None else peer.membership

@@ -1,8 +1,10 @@
 """Reports active sessions to the leader, which expires all sessions of an ensemble.
 
-Each server reports twice a tick. The leader counts a session's silence from the arrival of a report. The server counts
-from when it sent the last acknowledged report, so a server that cannot report disconnects its clients first. A report
-may be lost with its connection, so later reports repeat its sessions until the leader acknowledges one.
+Each server reports twice a tick. The leader restarts a session's timeout when a report arrives. The reporting server
+measures the same timeout from when it sent the last acknowledged report. So a server that cannot reach the leader
+disconnects its clients before their sessions expire.
+
+A report can be lost, so later reports repeat its sessions until the leader acknowledges a report.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from zkbridge.sessions.table import SessionTable
 
 @final
 class EnsembleTouchReporter(EmbeddedTouchReporter):
-    """Sends this server's reports on a follower, and receives the other servers' reports on the leader."""
+    """On a follower, reports the active sessions to the leader. On the leader, receives the followers' reports."""
 
     def __init__(
         self, backend: Backend, table: SessionTable, ensemble: Ensemble, link: WriterLink, permit: WritePermit
@@ -31,7 +33,7 @@ class EnsembleTouchReporter(EmbeddedTouchReporter):
         self._link: Final = link
         self._permit: Final = permit
         self._unacknowledged: dict[int, int] = {}
-        """The sessions that the leader has not acknowledged, with the time of their latest report."""
+        """Maps each session whose report the leader has not acknowledged to the time of the session's latest report."""
         self._acknowledged_ms = monotonic_ms()
 
     def begin(self) -> None:
@@ -67,7 +69,7 @@ class EnsembleTouchReporter(EmbeddedTouchReporter):
         }
 
     def take(self, member_id: int, report: SessionTouches) -> None:
-        """Touches the sessions in another server's report and acknowledges it, if this server is the writer."""
+        """On the leader, restarts the timeouts of the sessions in a follower's report, and acknowledges the report."""
         if not self._is_writer:
             return
         now_ms = monotonic_ms()

@@ -1,4 +1,4 @@
-"""Receives the revisions and notifications of an external etcd, and detects events that its watch has lost."""
+"""Receives the revisions and notifications of an external etcd, and detects when the etcd watch has lost events."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ _log = structlog.get_logger()
 
 @final
 class ExternalFeed(RevisionFeed):
-    """Keeps the committer's table of key revisions current, and reloads the tree if a revision does not fit it."""
+    """Applies an external etcd's revisions to the in-memory tree, and records each key's latest revision.
+
+    Reloads the whole tree if a revision shows that earlier events were missed.
+    """
 
     def __init__(
         self, state: ServerState, committer: ExternalCommitter, tracker: SessionTracker, parents: ParentRepair
@@ -48,7 +51,7 @@ class ExternalFeed(RevisionFeed):
 
 @final
 class EtcdListener(ExternalStoreListener):
-    """Handles outages of etcd, and other servers that start or die."""
+    """Handles outages of etcd, and the start or death of other servers that use the same etcd."""
 
     def __init__(self, outage: StoreOutage, role: ExternalRole, expirer: SessionExpirer) -> None:
         self._outage: Final = outage

@@ -1,4 +1,4 @@
-"""The external mode: a server whose store is an etcd cluster to which other servers write too."""
+"""Assembles a server whose store is an external etcd cluster, to which other servers write too."""
 
 from __future__ import annotations
 
@@ -25,16 +25,20 @@ from zkbridge.tree.overlay import Overlay
 from zkbridge.tree.znode import INT32_MAX
 
 EXTERNAL_LEASE_SLACK_MS: Final = 30_000
-"""A session's lease outlives the session by this much, plus twice the longest session timeout.
+"""A session's etcd lease outlives the session by this much, plus twice the longest session timeout.
 
-The other servers notice a server's death after about 12 s, and then give each of its sessions a full timeout. The lease
-must last until then, even if the client was last active a third of a timeout earlier or reconnected with a longer one.
+When a server dies, the other servers notice after about 12 s, and then restart the timeouts of the dead server's
+sessions. The lease must outlast that timeout, even if the client was last active a third of a timeout before the death,
+or had reconnected with a longer timeout.
 """
 
 
 @final
 class ExternalMode(Mode):
-    """Plans every write on the replica, and commits it only if the keys that the plan read are unchanged."""
+    """A server on an external etcd, which writes with optimistic concurrency.
+
+    Each write is validated against the in-memory tree, and commits only if the keys that were read are unchanged.
+    """
 
     def __init__(self, config: Config, backend: ExternalBackend) -> None:
         state = ServerState(config)
@@ -74,6 +78,6 @@ class ExternalMode(Mode):
         return self._store.subscribe(self.feed, self._store_listener, self.state.keyspace.prefix)
 
     def begin(self) -> None:
-        """Renews every session's lease once, since no server may have run to renew them."""
+        """Renews every session's lease at startup, since all servers may have been down for a while."""
         for session_id in self.state.replica.sessions:
             self.touches.touch(session_id)

@@ -6,7 +6,10 @@ from zkbridge.config.external_etcd import ExternalEtcd
 
 
 def open_external(settings: ExternalEtcd, prefix: str) -> EtcdBackend:
-    """Returns a backend that connects once it is served. Raises BackendError if a certificate cannot be read."""
+    """Returns the client for an external etcd. The client connects only when its `serve` task runs.
+
+    Raises BackendError if a certificate cannot be read.
+    """
     return connect_external(
         settings.endpoints,
         settings.user,

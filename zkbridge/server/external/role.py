@@ -1,4 +1,4 @@
-"""The writer role on an external etcd. Every server has it once it has loaded its replica and claimed a name."""
+"""Decides when a server may write to an external etcd: after it has loaded the tree and claimed a server id."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zkbridge.server.writer.role import WriterRole, WriterTask
 
 @final
 class ExternalRole(WriterRole):
-    """Lets this server write whenever etcd is reachable. There is no fence, since all servers write."""
+    """Lets this server write whenever etcd is reachable. No leader is elected, since all servers write."""
 
     def __init__(
         self,
@@ -34,7 +34,7 @@ class ExternalRole(WriterRole):
             task.writer_ended()
 
     def resume(self) -> None:
-        """Writes again. Every session gets its full timeout, since no client could reconnect during the outage."""
+        """Resumes writing after an outage of etcd. Restarts all session timeouts, since no client could reconnect."""
         self._begin()
         self._tracker.restart_timeouts()
 

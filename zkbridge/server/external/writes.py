@@ -1,15 +1,16 @@
-"""Plans clients' writes for an external etcd. Plans read the replica only, never the writes in flight.
+"""Submits clients' writes to an external etcd. Writes are validated against the applied tree, without writes in flight.
 
-The head of a pipeline is planned as soon as no write in flight changes a key that it reads. The writes directly
-behind it are submitted at once if they are independent, and the store keeps their order. Any other request waits until
-it is the head. For example, in `set /a, set /b, set /b, get /b, set /c`:
+A connection's oldest request is submitted as soon as no write in flight changes a key that the request reads. The
+writes directly behind it are submitted at once if they are independent, and etcd receives them in order. Any other
+request waits until it is the oldest. For example, in `set /a, set /b, set /b, get /b, set /c`:
 
 - The first two writes are submitted together, and the second `set /b` when they are applied.
 - `set /c` is submitted when `get /b` is answered, so that the read cannot see a later write.
 
 Invariants:
-1. Every entry ahead of a write in flight in its pipeline is also a write in flight.
-2. A reply that changes nothing (an error, a check) is given only to the head, and only after the store confirms it.
+1. In a connection's queue, every request ahead of a write in flight is also a write in flight.
+2. A request that changes nothing (an error, a check) is answered only when it is the connection's oldest request, and
+   only after etcd has confirmed that the keys which it read are unchanged.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _PATH: Final = 12
 
 @final
 class ExternalWriteHandler(WriteHandler):
-    """Plans clients' writes and submits them to the external committer."""
+    """Turns clients' write requests into etcd transactions, and submits those to an external etcd."""
 
     __slots__ = ("_committer", "_expirer", "_table", "_waiting", "_writes")
 
@@ -60,7 +61,7 @@ class ExternalWriteHandler(WriteHandler):
             return False
         if entries[0] is not pending:
             # The request has just arrived, so it is the last entry.
-            if entries[-2].kind == IN_FLIGHT and self._send(owner, client, pending, is_head=False):  # I1
+            if entries[-2].kind == IN_FLIGHT and self._send(owner, client, pending, is_head=False):  # invariant 1
                 return True
             pipeline.plan_later(pending)
             return False
@@ -72,7 +73,7 @@ class ExternalWriteHandler(WriteHandler):
         return True
 
     def _send_followers(self, owner: PipelineOwner, client: Connection) -> None:
-        """Submits the independent writes that queued up behind the head, which has just been submitted."""
+        """Submits the writes that follow the client's oldest request, up to the first write that has to wait."""
         pipeline = client.pipeline
         for pending in list(pipeline.entries)[1:]:
             if pending.kind != UNPLANNED:
@@ -83,9 +84,10 @@ class ExternalWriteHandler(WriteHandler):
                 break
 
     def _send(self, owner: PipelineOwner, client: Connection, pending: Pending, is_head: bool) -> bool:
-        """Plans and submits one write. Returns False if it conflicts with a write in flight or has to be the head.
+        """Validates one write and submits it to etcd. `is_head` means that it is the connection's oldest request.
 
-        A head that has to wait is resubmitted when the conflicting write is decided.
+        Returns False if the write has to wait, either for a conflicting write in flight or until it is the oldest
+        request. The oldest request is retried when the conflicting write finishes.
         """
         context = client.context
         assert context is not None
@@ -133,9 +135,9 @@ class ExternalWriteHandler(WriteHandler):
 
 
 def _parent_of_create(frame: bytes) -> bytes:
-    """Returns the parent path of a create request without planning it, to detect a conflict with a sibling cheaply.
+    """Extracts the parent's path from an encoded create request, to detect conflicts between siblings cheaply.
 
-    For a malformed request the result is arbitrary. That request may wait needlessly before its planner refuses it.
+    For a malformed request the result is arbitrary, so such a request may wait needlessly before it is refused.
     """
     if len(frame) < _PATH:
         return b"/"

@@ -1,17 +1,19 @@
-"""Routes the requests of established sessions to the replica or the write handler, and sends the replies in order.
+"""Handles the requests of clients that have a session, and sends the replies in order.
 
-A read on an empty pipeline is answered immediately. A write is planned, submitted, and answered when its revision is
-applied. A request that cannot be answered yet waits in the connection's pipeline (see `connection.pipeline`).
+A read is answered at once from the in-memory tree, unless earlier requests of the connection are unanswered. A write is
+submitted to the store, and answered when its revision is applied. A request that cannot be answered yet waits in the
+connection's queue (see `connection.pipeline`).
 
 Invariants:
 1. A connection's replies are sent in the order of its requests, except that auth and SASL are answered at once, as in
    ZooKeeper.
-2. An error that was computed on plans in flight is sent when those have taken effect. If one fails, the request is
-   planned again (docs/design.md#writes-in-flight).
+2. An error can depend on writes in flight, such as NodeExists for a znode that is still being created. Such an error is
+   sent only after those writes have succeeded. If one of them fails, the request is validated again
+   (docs/design.md#writes-in-flight).
 3. A request runs with the credentials that its connection had when the request arrived.
-4. Requests wait in the pipeline while the client does not read its replies, and while the slicer has no time for long
-   work: a long read, more than one slice of replies or of waiting writes, or a large reply after the first one of an
-   event-loop iteration.
+4. A client's requests wait while the client does not read its replies. Expensive work also waits if the event-loop
+   iteration has used up its time (see `etcdcore.slicing`). Expensive work is a read for which `is_long_read` is true, a
+   big batch of replies or of waiting writes, and every large reply except the iteration's first.
 """
 
 from __future__ import annotations
@@ -61,7 +63,10 @@ _log = structlog.get_logger()
 
 READS_UNTIMED_MAX: Final = 16
 BYTES_UNTIMED_MAX: Final = 32 * 1024
-"""A batch of reads within both limits takes less than a millisecond, so its latency is recorded as 0."""
+"""A batch of reads is not timed if it has at most `READS_UNTIMED_MAX` replies and at most this many bytes.
+
+Such a batch takes less than a millisecond, so its latency is recorded as 0.
+"""
 
 _BODY: Final = 8
 _UNKNOWN_OPCODE_ZXID: Final = -1
@@ -70,7 +75,7 @@ _OUT_OF_ORDER_ZXID: Final = 0
 
 @final
 class Dispatcher(PipelineOwner, WriterTask):
-    """Handles each request of a connection that has a session, and answers from the connection's pipeline."""
+    """Handles the requests of every connection that has a session, and sends each connection's replies in order."""
 
     def __init__(
         self,
@@ -100,7 +105,9 @@ class Dispatcher(PipelineOwner, WriterTask):
         self._update_latency_ms: Final = statistics.update_latency_ms
         self._refusal_reason: str | None = None
         self._has_large_reply = False
-        """Whether this event-loop iteration has built a large reply. Until it has, reply sizes are not estimated."""
+        """Whether a large reply was built in this event-loop iteration. If so, further reads are checked for size
+        first.
+        """
         self._is_receiving = True
         self._is_submitting = True
 
@@ -166,7 +173,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                 step_bytes += len(answer)
                 if len(answer) > LARGE_REPLY_BYTES:
                     self._note_large_reply()
-                if step_bytes > OUTPUT_STEP_BYTES:  # I4
+                if step_bytes > OUTPUT_STEP_BYTES:  # invariant 4
                     client.end_slice()
                     step_bytes = 0
                     is_full = client.is_peer_full
@@ -239,7 +246,10 @@ class Dispatcher(PipelineOwner, WriterTask):
             self.drain(client)
 
     def _refuse_read_only(self, client: Connection, pending: Pending) -> None:
-        """Refuses a write or sync of a read-only client. Only closing a connection-local session succeeds."""
+        """Refuses a write or sync of a read-only client.
+
+        The exception is closeSession for a session that was created in read-only mode, and so is not in the store.
+        """
         client.pipeline.append(pending)
         if pending.opcode == opcodes.CLOSE_SESSION and not self._tracker.knows(client.session_id):
             pending.mark_submitted()
@@ -280,7 +290,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         client.output.append(encode_reply(xid, _OUT_OF_ORDER_ZXID, b""))
 
     def _submit(self, client: Connection, pending: Pending) -> bool:
-        """Passes an UNPLANNED entry to the write handler, or refuses it. Returns False if it has to wait."""
+        """Submits a queued write to the store, or refuses the write. Returns False if the write has to wait."""
         if self._refusal_reason is not None:
             pending.mark_refused(SYSTEM_ERROR, b"", is_ready=True)
             self.drain(client)
@@ -293,14 +303,17 @@ class Dispatcher(PipelineOwner, WriterTask):
     # Outgoing replies
 
     def drain(self, client: Connection) -> None:
-        """Sends the replies that are ready at the head of the client's pipeline, and plans the writes that reach it."""
+        """Processes the client's queued requests in order, until a request has to wait.
+
+        Reads and finished writes are answered, and waiting writes are submitted to the store.
+        """
         pipeline = client.pipeline
         entries = pipeline.entries
         if not pipeline.begin_drain():
             return
         step_bytes = 0
         cost = 0
-        while entries and not client.is_closing and not client.is_peer_full:  # I4
+        while entries and not client.is_closing and not client.is_peer_full:  # invariant 4
             head = entries[0]
             kind = head.kind
             if kind == READ:
@@ -313,7 +326,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                     step_bytes = 0
             elif kind == REFUSED:
                 if not head.is_ready:
-                    break  # I2
+                    break  # invariant 2
                 pipeline.popleft()
                 self._answer_refused(client, head)
             elif kind == UNPLANNED:
@@ -331,7 +344,10 @@ class Dispatcher(PipelineOwner, WriterTask):
         pipeline.end_drain()
 
     def resubmit(self, client: Connection) -> None:
-        """Drains the pipeline, and then submits the waiting writes behind its head without awaiting its reply."""
+        """Sends the client's replies that are ready, and submits its waiting writes to the store.
+
+        Unlike `drain`, this method also submits writes that are queued behind an unanswered request.
+        """
         self.drain(client)
         pipeline = client.pipeline
         if not (pipeline.unplanned_count and self._write_handler.accepts_any_entry) or client.is_closing:
@@ -352,7 +368,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             self.drain(client)
 
     def _answer_read(self, client: Connection, pending: Pending) -> int:
-        """Answers a read that waited in the pipeline, and returns the size of the reply's body."""
+        """Answers a read that was queued, and returns the size of the reply's body."""
         try:
             answer = self._readers[pending.opcode](client, pending.frame, pending.credentials)
         except JuteError:
@@ -379,7 +395,10 @@ class Dispatcher(PipelineOwner, WriterTask):
         return len(answer)
 
     def _must_wait(self, client: Connection, opcode: int, frame: bytes) -> bool:
-        """Returns True, and ends the client's slice, if the read is long and the slicer has no time for it (I4)."""
+        """Returns True if the read is expensive and this event-loop iteration has no time left (invariant 4).
+
+        In that case the client's requests are scheduled to continue later.
+        """
         is_long = is_long_read(opcode) or (
             self._has_large_reply and self._reads.estimate_reply_bytes(opcode, frame) > LARGE_REPLY_BYTES
         )
@@ -424,11 +443,11 @@ class Dispatcher(PipelineOwner, WriterTask):
     # Changes in whether writes are accepted
 
     def writer_began(self) -> None:
-        """Submits the writes that waited for this server to become the writer."""
+        """Submits the queued writes, now that this server may write to the store."""
         self._submit_waiting()
 
     def writer_ended(self) -> None:
-        """Resubmits the waiting writes, so that they go to the next writer."""
+        """Retries the queued writes, so that they are forwarded now that this server is no longer the leader."""
         self._submit_waiting()
 
     def _submit_waiting(self) -> None:
@@ -440,11 +459,11 @@ class Dispatcher(PipelineOwner, WriterTask):
         self._is_receiving = False
 
     def stop_submitting(self) -> None:
-        """Leaves unsubmitted writes in their pipelines from now on, because the server is shutting down."""
+        """Stops submitting writes to the store, because the server is shutting down. Queued writes get no reply."""
         self._is_submitting = False
 
     def write_state_changed(self, reason: str | None) -> None:
-        """Refuses writes for this reason from now on, or accepts them again if it is None."""
+        """Makes the server refuse writes for `reason`. None makes the server accept writes again."""
         self._refusal_reason = reason
 
     @property

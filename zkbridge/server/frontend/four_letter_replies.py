@@ -1,4 +1,4 @@
-"""Sends the replies to four-letter words. A long listing is built in pieces, as the slicer and the client allow."""
+"""Sends the replies to four-letter words. A long reply is sent in pieces, so that other clients are not delayed."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zkbridge.server.connection.connection import Connection
 
 @final
 class WordReplies:
-    """Sends replies to four-letter words, and holds each connection's unfinished listing."""
+    """Sends the replies to four-letter words, and keeps the unsent rest of each connection's long reply."""
 
     __slots__ = ("_listings",)
 
@@ -27,7 +27,7 @@ class WordReplies:
             self.resume(client)
 
     def resume(self, client: Connection) -> None:
-        """Continues the client's listing, if it has one."""
+        """Continues sending a long reply to the client, if one is unfinished."""
         pieces = self._listings.get(client)
         while pieces is not None and not client.is_closing and not client.is_peer_full and client.has_time():
             piece = next(pieces, None)
@@ -38,5 +38,5 @@ class WordReplies:
                 client.flush()
 
     def forget(self, client: Connection) -> None:
-        """Drops the unfinished listing of a connection that has closed."""
+        """Discards the unsent rest of a long reply, because the connection has closed."""
         self._listings.pop(client, None)

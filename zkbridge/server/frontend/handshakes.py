@@ -1,11 +1,12 @@
 """Limits the rate of connect requests, so that a reconnect storm does not delay the connected clients.
 
-When a server dies, all its clients reconnect to the others at once, and each costs the writer a write. Up to
-`BURST_MAX` requests are processed immediately. The rest wait, and `SLICE_MAX` are processed after each `PAUSE_S`.
+When a server dies, all its clients reconnect to the other servers at once, and each reconnect needs a write to the
+store. Up to `BURST_MAX` requests are processed immediately. The rest wait, and a batch of `SLICE_MAX` requests is
+processed after each `PAUSE_S`.
 
 Invariants:
 1. Requests are processed in the order in which they arrived.
-2. An open connection has at most one waiting request, and a closed one has none.
+2. An open connection has at most one waiting request, and a closed connection has none.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from zkbridge.server.sessions.tracker import SessionTracker
 BURST_MAX: Final = 64
 SLICE_MAX: Final = 16
 PAUSE_S: Final = 0.002
-"""The pause between slices, about twice a slice's duration.
+"""The pause between two batches of connect requests, about twice the time that a batch takes.
 
 At this rate 10,000 clients reconnect within the shortest session timeout, 4 s.
 """
@@ -39,17 +40,17 @@ class Handshakes:
         self._connections: Final = connections
         self._waiting: Final[OrderedDict[Connection, bytes]] = OrderedDict()
         self._taken_count = 0
-        """The requests processed since the last pause ended. The pause timer runs unless this is 0."""
+        """The number of connect requests processed since the last pause ended. A timer is running unless it is 0."""
 
     def receive(self, client: Connection, frame: bytes) -> None:
-        """Processes or queues a connect request. Raises ProtocolError if it is processed at once and refused."""
+        """Processes or queues a connect request. Raises ProtocolError if the request is refused immediately."""
         if self._waiting or self._taken_count >= BURST_MAX:
             self._waiting[client] = frame
         else:
             self._take(client, frame)
 
     def forget(self, client: Connection) -> None:
-        """Drops the waiting request of a connection that has closed."""
+        """Drops the queued connect request of a connection that has closed."""
         self._waiting.pop(client, None)
 
     def _take(self, client: Connection, frame: bytes) -> None:

@@ -41,7 +41,10 @@ class FourLetterHandler(ABC):
 
     @abstractmethod
     def answer(self, word: str, mask: bytes, is_secure: bool) -> bytes | Iterator[bytes]:
-        """Returns the reply to a word. On the TLS-only port (`is_secure`), it lists that port's clients."""
+        """Returns the reply to a four-letter word. `mask` is the argument of `stmk`.
+
+        `is_secure` means that the word arrived on the TLS-only port. A list of clients then shows that port's clients.
+        """
 
     @abstractmethod
     def allows(self, word: str) -> bool: ...
@@ -49,7 +52,7 @@ class FourLetterHandler(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SecureClients(ABC):
-    """The listener's view of TLS: the identities in client certificates, and the state of the TLS ports."""
+    """The interface through which the listener gets the identities in client certificates, and the TLS ports' state."""
 
     @abstractmethod
     def credentials_of(self, client: Connection, credentials: Credentials) -> Credentials:
@@ -68,7 +71,7 @@ class SecureClients(ABC):
 
 @final
 class Listener(ConnectionListener):
-    """Accepts client connections, and routes their frames to the handshake queue or the dispatcher."""
+    """Accepts client connections. Passes connect requests to `Handshakes`, and all later requests to `Dispatcher`."""
 
     def __init__(
         self,
@@ -197,7 +200,7 @@ class Listener(ConnectionListener):
         self._connections.flush_dirty()
 
     def client_writable(self, client: Connection) -> None:
-        """Builds the replies that waited because the client was not reading or the slicer had no time."""
+        """Resumes a client's replies, which were paused because the socket was full or to serve other clients."""
         if client.session is not None:
             self._dispatcher.resubmit(client)
         else:

@@ -1,8 +1,8 @@
-"""Answers the requests that do not change the tree from the replica, and registers their watches.
+"""Answers read requests from the in-memory tree, and registers their watches.
 
 Each handler takes the connection, the request's frame and the credentials that the connection had when the request
-arrived. It returns the reply's body or an error code, and raises JuteError for a short request. No handler awaits, so
-no change can fall between a read and the watch that it sets (docs/zookeeper-protocol.md#order).
+arrived. A handler returns the reply's body or an error code, and raises JuteError for a truncated request. No handler
+awaits, so the tree cannot change between a read and the registration of its watch (docs/zookeeper-protocol.md#order).
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ _ADD_WATCH_DONE: Final = bytes(4)
 _ADD_WATCH_PERSISTENT: Final = 0
 _ADD_WATCH_RECURSIVE: Final = 1
 _NEVER_WATCHED: Final = "no path"
-"""Replaces a null path in a lookup of watches, so that an invalid watcher type is still reported first."""
+"""An invalid path that stands in for a null path in checkWatches and removeWatches.
+
+The lookup then runs as usual, so an invalid watcher type is still reported before a missing watch.
+"""
 
 COUNT_BYTES: Final = 4
 _ELEMENT_BYTES: Final = 32
@@ -56,7 +59,10 @@ _ELEMENT_BYTES: Final = 32
 
 
 def bytes_of_names(answer: bytes) -> int:
-    """Returns the bytes of the names in an encoded list without their length prefixes, as ZooKeeper counts them."""
+    """Returns the total size of the child names in a getChildren reply, as ZooKeeper's statistics count it.
+
+    The length prefixes are not counted.
+    """
     return len(answer) - COUNT_BYTES - COUNT_BYTES * read_int(answer, 0)
 
 
@@ -92,7 +98,7 @@ class ReadRequests:
         }
 
     def estimate_reply_bytes(self, opcode: int, frame: bytes) -> int:
-        """Estimates the reply to a read of one znode without building it. Returns 0 for any other request."""
+        """Estimates the size of the reply to getData, getACL or getChildren. Returns 0 for any other request."""
         if opcode not in (opcodes.GET_DATA, opcodes.GET_ACL, opcodes.GET_CHILDREN, opcodes.GET_CHILDREN2):
             return 0
         try:
@@ -191,9 +197,9 @@ class ReadRequests:
         return body if code == OK else RefusedAnswer(code, body)
 
     def _note_multi(self, request: MultiReadRequest, credentials: Credentials) -> None:
-        """Records each read of a multiRead in the namespace statistics.
+        """Adds each read of a multiRead to the statistics of its top-level znode.
 
-        It looks up the znodes again, because the results are already encoded.
+        The znodes are looked up again, because the results are already encoded.
         """
         for _, operation in request.operations:
             path = operation.path

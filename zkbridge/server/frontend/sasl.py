@@ -1,6 +1,6 @@
-"""Handles a client's SASL packets, and authenticates or disconnects it. `zkbridge.sasl` has the exchange itself.
+"""Handles a client's SASL packets, and authenticates or disconnects the client.
 
-Source: ZooKeeper ZooKeeperServer.processSasl.
+`zkbridge.sasl` implements DIGEST-MD5. Source: ZooKeeper ZooKeeperServer.processSasl.
 """
 
 from __future__ import annotations
@@ -30,13 +30,14 @@ _ZXID: Final = 0
 
 @final
 class SaslHandler:
-    """Authenticates clients against the configured users' passwords.
+    """Authenticates clients by SASL against the configured users' passwords.
 
-    Without users, every packet gets a null token and the connection stays open (docs/zookeeper-protocol.md#acls).
+    If SASL is not configured, every packet is answered with a null token, and the connection stays open
+    (docs/zookeeper-protocol.md#acls).
     """
 
     def __init__(self, settings: SaslSettings | None, auth_rules: AuthRules) -> None:
-        """Reads the users' file. Raises ConfigError, which names the file and the remedy."""
+        """Reads the file of users and passwords. Raises ConfigError if the file cannot be used."""
         self._passwords: Final = None if settings is None else read_users(settings)
         self._auth_rules: Final = auth_rules
         self._is_enforced: Final = "sasl" in auth_rules.enforced_schemes

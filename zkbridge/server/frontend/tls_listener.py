@@ -1,7 +1,8 @@
-"""Accepts TLS clients, on a TLS-only port or on the plaintext port, where the first byte distinguishes them.
+"""Accepts TLS clients on a TLS-only port, or on a port shared with plaintext clients (detected by the first byte).
 
-It uses `etcdcore.SecurePort`, as etcd's client port does. A client that is silent, slow or sends garbage holds only a
-socket until it is disconnected. After its TLS handshake, a connection is passed to the listener like any other.
+The module uses `etcdcore.SecurePort`, as the port for etcd clients does. A client that is silent, is slow or sends
+garbage occupies only a socket until it is disconnected. After the TLS handshake, `Listener` handles the connection like
+a plaintext connection.
 
 Source: ZooKeeper NettyServerCnxnFactory (CnxnChannelHandler, DualModeSslHandler, CertificateVerifier).
 """
@@ -33,10 +34,10 @@ _NO_SUCH_FAMILY: Final = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
 
 @final
 class TlsListener(SecureClients):
-    """Owns the ports that accept TLS, from `open` to `close`."""
+    """Opens and closes the client ports that accept TLS."""
 
     def __init__(self, settings: TlsSettings, auth_rules: AuthRules, statistics: ServerStatistics) -> None:
-        """Loads the certificates. Raises ConfigError, which names the file and the remedy."""
+        """Loads the certificates. Raises ConfigError if a file cannot be used."""
         self._settings: Final = settings
         self._auth_rules: Final = auth_rules
         self._statistics: Final = statistics

@@ -1,4 +1,4 @@
-"""Collects what the four-letter words, the AdminServer and Prometheus report.
+"""Collects the data that the four-letter words, the AdminServer and the Prometheus metrics report.
 
-In reading order: `four_letter`, `metrics`, `environment`, `pauses`. The package reads the state of any `Mode`.
+In reading order: `four_letter`, `metrics`, `environment`, `pauses`.
 """

@@ -1,6 +1,7 @@
 """Describes the process for `envi` and the AdminServer, under ZooKeeper's property names.
 
-Monitoring tools expect some of Java's names, so all are present. For example, `java.version` is Python's version.
+Monitoring tools expect some of the Java properties, so all are present. For example, `java.version` is Python's
+version.
 """
 
 import getpass
@@ -18,7 +19,7 @@ MEBIBYTE: Final = 1 << 20
 
 
 def environment_of_process() -> Sequence[tuple[str, str]]:
-    """Returns the properties that follow `zookeeper.version`, in ZooKeeper's order, and then zkbridge's own."""
+    """Returns the properties for `envi`: ZooKeeper's, in its order and without `zookeeper.version`, then zkbridge's."""
     home = os.environ.get("HOME", "?")
     total_mb, free_mb = _machine_memory_mb()
     return [

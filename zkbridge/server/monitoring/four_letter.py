@@ -29,12 +29,15 @@ from zkbridge.tree.acl import Acl
 from zkbridge.tree.paths import CONFIG_PATH
 
 STANDALONE_SERVER_ID: Final = 0
-"""The server id that `conf` shows without an ensemble. ZooKeeper shows 0 too, though its session ids begin with 1."""
+"""The server id that `conf` shows without an ensemble. A standalone ZooKeeper also shows 0."""
 
 
 @final
 class LiveFourLetterHandler(FourLetterHandler):
-    """Answers four-letter words from a `LiveStatus`. It is separate since a class cannot have two compiled bases."""
+    """Answers four-letter words with the data of a `LiveStatus`.
+
+    The two classes are separate because mypyc allows only one compiled base class.
+    """
 
     def __init__(self, status: LiveStatus, whitelist: frozenset[str]) -> None:
         self._status: Final = status
@@ -222,7 +225,7 @@ class LiveStatus(AdminStatus):
 
 
 def _distinct(lists: list[list[str]]) -> Iterator[str]:
-    """Yields each path once. Duplicates are rare: only a persistent watch can share a path with another kind."""
+    """Yields each watched path once. The code is fast for the usual case that only the first list has paths."""
     first, *others = lists
     yield from first
     if any(others):

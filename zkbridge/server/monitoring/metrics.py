@@ -1,7 +1,7 @@
-"""Collects ZooKeeper's metrics and zkbridge's own on demand.
+"""Collects ZooKeeper's metrics and zkbridge's own metrics on demand.
 
-The counters themselves are never reset, so Prometheus never sees one decrease. For `mntr`, this module subtracts their
-values at the last `srst`.
+The counters are never reset, because a Prometheus counter must not decrease. For `mntr`, this module subtracts the
+value that each counter had at the last `srst`.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ NEVER_HAPPENS: Final = (
     "throttled_ops",
     "unrecoverable_error_count",
 )
-"""ZooKeeper's counters of events that cannot occur in this server. They are exported as 0 for existing alerts."""
+"""ZooKeeper's counters of events that cannot occur in zkbridge. They are exported as 0, so existing alerts work."""
 _NEVER: Final = "Always 0: this event cannot occur in zkbridge."
 
 
@@ -94,7 +94,7 @@ class ServerMetrics:
         self._initialized: Final = Summary()
 
     def reset(self) -> None:
-        """Resets for `srst` the metrics that `ServerStatistics` does not hold."""
+        """Handles `srst` for the metrics that are kept outside `ServerStatistics`."""
         self._counted_before = {name: count for name, count, _ in self._counters()}
         self._exceeded_before = dict(self._replica.quotas.exceeded)
         watches = self._watches
@@ -106,7 +106,7 @@ class ServerMetrics:
         self._backend.reset_statistics()
 
     def _note_start(self) -> None:
-        """Records the durations of startup, the first time that the store reports them."""
+        """Records the startup metrics once, as soon as the store reports how long it took to open."""
         store = self._backend.statistics()
         if store is not None and store.open_ms >= 0 and not self._opened.count:
             self._opened.observe(store.open_ms)
@@ -141,7 +141,7 @@ class ServerMetrics:
         ]
 
     def zookeeper_metrics(self) -> list[Metric]:
-        """Returns those of ZooKeeper's counters and summaries that apply to this server."""
+        """Returns the counters and summaries that this server exports under ZooKeeper's metric names."""
         statistics, watches = self._statistics, self._watches
         before = self._counted_before
         metrics: list[Metric] = [
@@ -245,7 +245,7 @@ class ServerMetrics:
         return metrics
 
     def own_metrics(self) -> list[prometheus.Family]:
-        """Returns zkbridge's own metrics, and the embedded store's under etcd's names."""
+        """Returns zkbridge's own metrics, and the embedded store's metrics under etcd's metric names."""
         committer, connections = self._committer, self._connections
         clients = connections.clients
         build = "compiled" if is_compiled() else "plain"
@@ -286,7 +286,7 @@ class ServerMetrics:
 
 
 def process_metrics() -> list[prometheus.Family]:
-    """Returns the process's resource use and garbage collections, under the names that Prometheus' clients use."""
+    """Returns the process's resource use and garbage collections, under the standard Prometheus metric names."""
     collections = prometheus.Family("python_gc_collections_total", COUNTER, "Times that a generation was collected.")
     for generation, statistics in enumerate(gc.get_stats()):
         collections.add({"generation": str(generation)}, statistics["collections"])

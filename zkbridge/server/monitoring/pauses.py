@@ -1,7 +1,7 @@
-"""Measures pauses of the server as the delay with which the event loop runs a timer.
+"""Detects pauses of the server by measuring how late the event loop runs a timer.
 
-ZooKeeper's JvmPauseMonitor does the same with a thread. The delay includes garbage collections, long requests, a busy
-machine and a stopped process.
+ZooKeeper's JvmPauseMonitor does the same with a thread. Causes of a pause are garbage collections, long requests, a
+busy machine and a stopped process.
 """
 
 import asyncio

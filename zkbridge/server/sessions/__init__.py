@@ -1,5 +1,6 @@
-"""Opens, moves, touches and expires sessions.
+"""Creates sessions, moves them between servers, tracks their activity, and expires them.
 
 In reading order: `tracker`, `opener`, `moves`, `touches`, `expirer`, `close_policy`, `parent_repair`, `log`.
-The package may import `connection` and `writer`, but no mode.
+
+The package may import `connection` and `writer`, but not `standalone`, `ensemble` or `external`.
 """

@@ -1,14 +1,15 @@
-"""Expires sessions, and closes those whose clients did not wait for their close. Runs on the writer only.
+"""Expires sessions, and closes the sessions whose clients sent closeSession and disconnected at once.
 
-One planned write closes a session: it deletes the ephemerals and the session's key, and updates the parents' children
-keys, in one revision. A mode's `ClosePolicy` may end a session in another way.
+Only a server that may write to the store does this work (the leader, in an ensemble). One transaction closes a session:
+it deletes the ephemerals and the session's key, and updates the parent znodes. A `ClosePolicy` may end a session in
+another way.
 
 Invariants:
-1. The lease of a session whose close is planned is revoked after that transaction.
-2. A failed close is retried until the replica shows that the session has ended, another server is the writer, or the
-   client has reconnected to another server, which then expires the session.
-3. A close that waited for another write, or lost a race, is planned again at once, as a client's write is. If it waited
-   for the next tick, only one of many closes that change the same parent would succeed in each tick.
+1. A session's lease is revoked after the transaction that closes the session.
+2. A failed close is retried until the session has ended, another server is the leader, or the client has reconnected to
+   another server, which then expires the session.
+3. A close that conflicted with another write is retried at once, as a client's write is. If it waited for the next
+   tick, only one of many closes that change the same parent would succeed in each tick.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from zkbridge.tree.overlay import Overlay
 
 @final
 class SessionExpirer(WriterTask):
-    """Plans and retries the closes of sessions. `expired_count` counts the expired sessions since the start."""
+    """Closes expired and abandoned sessions, and retries failed closes. `expired_count` counts from startup."""
 
     def __init__(
         self,
@@ -58,7 +59,7 @@ class SessionExpirer(WriterTask):
     # The role
 
     def writer_began(self) -> None:
-        """Starts expiring sessions. The session table still has those that the previous writer failed to close."""
+        """Starts expiring sessions, including any that the previous leader failed to close."""
         self.is_writer = True
 
     def writer_ended(self) -> None:
@@ -71,22 +72,22 @@ class SessionExpirer(WriterTask):
     # Sessions
 
     def session_closed(self, session_id: int) -> None:
-        """Forgets a session that the replica shows as ended, and revokes its lease if this server is the writer."""
+        """Forgets a session that has ended. If this server may write to the store, revokes the session's lease."""
         self._unwritten.pop(session_id, None)
         self._policy.session_closed(session_id)
         if self.is_writer:
-            self._backend.revoke_lease(session_id)  # I1
+            self._backend.revoke_lease(session_id)  # invariant 1
 
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """Returns the expired leases that belong to open sessions, which the store must not revoke.
+        """Returns those of the expired leases that belong to open sessions. The store must not revoke these leases.
 
-        Only the session table expires sessions, since a client may have reconnected with a timeout longer than its
-        lease.
+        A lease's expiry does not end a session, since the client may have reconnected with a timeout longer than the
+        lease's TTL.
         """
         return [lease_id for lease_id in lease_ids if self._table.get(lease_id) is not None]
 
     def expire(self, now_ms: int) -> None:
-        """Closes the sessions that have timed out. Closes that exceed one call's budget wait for the next call."""
+        """Closes the sessions that have timed out. If they have too many ephemerals, some wait for the next call."""
         for session in self._table.expired(now_ms, self._backend.expiry_delay_ms()):
             if self._is_responsible(session.session_id):
                 self.expired_count += 1
@@ -106,11 +107,11 @@ class SessionExpirer(WriterTask):
         return record is None or self._owners.is_responsible_for(record.bridge)
 
     def write_close(self, session_id: int) -> None:
-        """Plans and submits the session's close, if it is still due."""
+        """Submits the transaction that closes the session, if the session still has to be closed."""
         # This is checked for each close: a store that accepts no writes drops the first at once, and none may follow.
         if session_id not in self._unwritten or not self._committer.can_submit:
             return
-        if not self._is_responsible(session_id):  # I2
+        if not self._is_responsible(session_id):  # invariant 2
             del self._unwritten[session_id]
             self._table.reopened(session_id, monotonic_ms())
             return
@@ -125,7 +126,10 @@ class SessionExpirer(WriterTask):
             self._committer.discard_planning()
 
     def bridges_changed(self, live: frozenset[str]) -> None:
-        """Gives each session of a server that has died a full timeout, so that its client can reconnect elsewhere."""
+        """Restarts the timeouts of the sessions of servers that have died, so that the clients can reconnect elsewhere.
+
+        `live` has the names of the servers that are running.
+        """
         gone = self._owners.update_live(live)
         if gone:
             now_ms = monotonic_ms()
@@ -134,27 +138,27 @@ class SessionExpirer(WriterTask):
                     self._table.changed(record.session_id, record.timeout_ms, record.password, now_ms)
 
     def client_left(self, session_id: int) -> None:
-        """Closes a session whose client sent closeSession and disconnected before that was planned."""
+        """Closes a session whose client sent closeSession and disconnected before the request was submitted."""
         if self.is_writer and self._table.closing(session_id) is not None:
             self._unwritten[session_id] = None
             self.write_close(session_id)
 
     def close_failed(self, plan: Plan) -> None:
-        """Schedules a retry if the failed plan was a session's close. Closing a session twice does no harm.
+        """Schedules a retry if the failed write (`plan`) was a session's close. Closing a session twice does no harm.
 
-        If another server is the writer by now, the session stays open, since its client may have reconnected there.
+        If this server is no longer the leader, the session stays open, since the client may have reconnected elsewhere.
         """
         if plan.opcode != opcodes.CLOSE_SESSION or self._table.get(plan.session_id) is None:
             return
         if self.is_writer:
-            self._unwritten[plan.session_id] = None  # I2
+            self._unwritten[plan.session_id] = None  # invariant 2
         else:
             self._table.reopened(plan.session_id, monotonic_ms())
 
 
 @final
 class _Close(PendingWrite):
-    """Receives the outcome of a close for which no client waits."""
+    """A callback that retries a session's close if the write fails. No client waits for the result."""
 
     __slots__ = ("_expirer", "_session_id")
 
@@ -169,7 +173,7 @@ class _Close(PendingWrite):
         self._expirer.close_failed(plan)
 
     def plan_again(self) -> None:
-        self._expirer.write_close(self._session_id)  # I3
+        self._expirer.write_close(self._session_id)  # invariant 3
 
     def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         self._expirer.close_failed(plan)

@@ -1,17 +1,18 @@
-"""Logs the life of sessions: opened, reattached, disconnected, expired, closed.
+"""Logs session events: opened, reattached, disconnected, expired, closed.
 
-Each event gets a line, so that an operator can find a session id from an application's log. To keep thousands of short
-sessions cheap, only the first LINES_MAX events of a kind are logged each second, and one more line has the totals.
+Each event gets a line, so that an operator can look up a session id from an application's log. To keep thousands of
+short sessions cheap, only the first LINES_MAX events of a kind are logged each second, and one more line has the
+totals.
 
     session_opened session_id=0x1000… peer=10.0.0.7:41212 timeout_ms=30000
     session_disconnected session_id=0x1000… peer=10.0.0.7:41212
     session_expired session_id=0x1000… peer=10.0.0.7:41212 timeout_ms=30000 ephemerals=2
     sessions_summed_up opened=4012 closed=3998 lines_max=10
 
-`peer` is the address of the session's last connection, or "" if it has had none since this server started.
+`peer` is the address of the session's last connection, or "" if the session has had no connection to this process.
 
 Invariants:
-1. A kind has at most LINES_MAX lines between two ticks, and a tick writes one line at most.
+1. Each kind of event has at most LINES_MAX lines between two calls of `tick`, which writes at most one line itself.
 2. Clients' data and passwords are never logged.
 """
 
@@ -27,7 +28,7 @@ from zkbridge.types import hex_of
 _log = structlog.get_logger()
 
 LINES_MAX: Final = 10
-"""The lines that are logged each second for each kind of event."""
+"""The most lines that are logged in one second for each kind of session event."""
 
 TICK_S: Final = 1.0
 
@@ -47,20 +48,25 @@ class SessionLog:
         self._closed = 0
 
     def opened(self, session_id: int, peer: str, timeout_ms: int) -> None:
-        """Logs a new session."""
         self._opened += 1
         if self._opened <= LINES_MAX:
             _log.info("session_opened", session_id=hex_of(session_id), peer=peer, timeout_ms=timeout_ms)
 
     def only_counts_opened(self) -> bool:
-        """Counts an opened session and returns True if it is past the limit, so that the caller need not format it."""
+        """Returns True if no more opened sessions may be logged in this second, and then counts one opened session.
+
+        The caller then skips `opened`, which saves formatting its arguments.
+        """
         if self._opened < LINES_MAX:
             return False
         self._opened += 1
         return True
 
     def only_counts_closed(self) -> bool:
-        """Counts a closed session and returns True if it is past the limit, so that the caller need not format it."""
+        """Returns True if no more closed sessions may be logged in this second, and then counts one closed session.
+
+        The caller then skips `closed`, which saves formatting its arguments.
+        """
         if self._closed < LINES_MAX:
             return False
         self._closed += 1
@@ -85,7 +91,6 @@ class SessionLog:
             _log.info("session_disconnected", session_id=hex_of(session_id), peer=peer)
 
     def expired(self, session_id: int, peer: str, timeout_ms: int, ephemeral_count: int) -> None:
-        """Logs that a session has expired."""
         self._expired += 1
         if self._expired <= LINES_MAX:
             _log.info(
@@ -97,13 +102,13 @@ class SessionLog:
             )
 
     def closed(self, session_id: int, peer: str, ephemeral_count: int) -> None:
-        """Logs that a session was closed by its client or by a foreign write."""
+        """Logs that a session was closed by its client, or by an etcd client's write."""
         self._closed += 1
         if self._closed <= LINES_MAX:
             _log.info("session_closed", session_id=hex_of(session_id), peer=peer, ephemerals=ephemeral_count)
 
     def tick(self) -> None:
-        """Logs the total of each kind of event that exceeded the limit in the last second, and resets the counts."""
+        """Logs a total for each kind of event that exceeded `LINES_MAX` in the last second. Resets the counts."""
         many: dict[str, int] = {}
         for kind, count in (
             ("opened", self._opened),

@@ -1,11 +1,11 @@
-"""Moves a session to this server when its client reconnects here.
+"""Moves a session to this server when the session's client reconnects to this server.
 
-This server writes its own name into the session's key, unless the key has changed meanwhile. When that write is
+This server writes its own name into the session's etcd key, unless the key has changed meanwhile. When that write is
 applied, this server answers the client, and the previous server closes the old connection.
 
 Invariants:
-1. The client is answered only when the replica shows the move, so no request of the old connection follows.
-2. A session is reported as unknown only after the replica has caught up with a barrier.
+1. The client is answered only after the move is applied, so no request of the old connection takes effect later.
+2. A session is reported as unknown only after a linearizable read, since this server may lag.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ class Attacher(ABC):
 
     @abstractmethod
     def attach_here(self, client: Connection, request: ConnectRequest) -> None:
-        """Attaches the client to its session, which is now this server's, or answers that the session has expired."""
+        """Attaches the client to its session on this server, or replies that the session has expired."""
 
 
 @final
 class ReconnectingClient:
-    """A client that reconnects to its session and has not been answered yet."""
+    """A client that is reconnecting to its session and waits for the connect response."""
 
     __slots__ = ("_attacher", "client", "request")
 
@@ -53,7 +53,7 @@ class ReconnectingClient:
         self.request: Final = request
 
     def attach_here(self) -> None:
-        """Has the attacher answer the client, unless the client has disconnected meanwhile."""
+        """Answers the client's connect request, unless the client has disconnected meanwhile."""
         if not self.client.is_closing:
             self._attacher.attach_here(self.client, self.request)
 
@@ -79,17 +79,21 @@ class SessionMoves:
         self._owners: Final = owners
 
     def fetch(self, reconnecting: ReconnectingClient) -> None:
-        """Moves the client's session to this server if necessary, and then calls `returning.attach_here`."""
+        """Moves the client's session to this server if another server has it, and then answers the client."""
         record = self._overlay.replica.sessions.get(reconnecting.request.session_id)
         if record is not None and record.bridge == self._owners.own:
             reconnecting.attach_here()
         elif record is None:
-            self._backend.request_barrier(_LookupBarrier(self, reconnecting))  # I2
+            self._backend.request_barrier(_LookupBarrier(self, reconnecting))  # invariant 2
         else:
             self.take_over(reconnecting)
 
     def take_over(self, reconnecting: ReconnectingClient) -> None:
-        """Submits the write that moves the session here. The replica must have it, or have passed a barrier."""
+        """Checks the session's password, and submits the write that moves the session to this server.
+
+        A session that this server does not know is reported as expired. So the caller must first do a linearizable read
+        if the session is unknown.
+        """
         client, request = reconnecting.client, reconnecting.request
         if client.is_closing:
             return
@@ -107,12 +111,12 @@ class SessionMoves:
             self._table.touch_by_id(request.session_id, monotonic_ms())
             self._committer.submit(plan, _Move(self, reconnecting))
         else:
-            client.abort()  # A plan in flight closes the session. It is decided when the client retries.
+            client.abort()  # A write in flight closes the session. The result is known by the time the client retries.
 
 
 @final
 class _LookupBarrier(BarrierToken):
-    """A barrier that resumes a reconnect to a session which the replica did not have."""
+    """Resumes a client's reconnect after a linearizable read, which was needed because the session was unknown."""
 
     __slots__ = ("_moves", "_reconnecting")
 
@@ -141,7 +145,7 @@ class _Move(PendingWrite):
         self._reconnecting: Final = reconnecting
 
     def applied(self, plan: Plan) -> None:
-        self._reconnecting.attach_here()  # I1
+        self._reconnecting.attach_here()  # invariant 1
 
     def refused(self, plan: Plan) -> None:
         pass

@@ -18,7 +18,10 @@ from zkbridge.sessions.owners import SessionOwners
 from zkbridge.tree.overlay import Overlay
 
 LEASE_SLACK_MS: Final = 15_000
-"""How much longer than its session a lease lives. It covers the batching of renewals and a restart."""
+"""How much longer a session's etcd lease lasts than the session's timeout.
+
+The margin covers the delay of batched renewals, and a restart of the server.
+"""
 
 
 def lease_ttl_s(timeout_ms: int, slack_ms: int) -> int:
@@ -28,13 +31,16 @@ def lease_ttl_s(timeout_ms: int, slack_ms: int) -> int:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SessionApplicant(Attacher):
-    """Requests sessions for clients. It learns that one is open when the replica applies it."""
+    """The caller of `SessionOpener.open`, which is notified if the session could not be created.
+
+    Success has no callback: the new session appears in the applied revisions.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def opening_failed(self, session_id: int) -> None:
-        """Called when the new session was not written, or its outcome is unknown. The client has to reconnect."""
+        """Called when writing a new session has failed or has an unknown outcome. The client has to reconnect."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -46,7 +52,7 @@ class SessionOpener(ABC):
     @property
     @abstractmethod
     def can_open(self) -> bool:
-        """True if a new session can be written now, or can wait for the next writer."""
+        """True if a new session can be written now, or if the request can wait for the next leader."""
 
     @abstractmethod
     def open(self, applicant: SessionApplicant, session_id: int, timeout_ms: int, password: bytes) -> None:
@@ -54,15 +60,15 @@ class SessionOpener(ABC):
 
     @abstractmethod
     def fetch(self, reconnecting: ReconnectingClient) -> None:
-        """Moves a session to this server. Calls `attach_here` when the replica shows the move or its refusal."""
+        """Moves a reconnecting client's session to this server. Answers the client once the result is applied."""
 
     def forward_close(self, session_id: int) -> None:  # noqa: B027  # only an ensemble has a writer elsewhere
-        """Forwards to the writer, if that is another server, a close whose client left before it was submitted."""
+        """On a follower, forwards a closeSession to the leader after its client has disconnected without waiting."""
 
 
 @final
 class LocalSessionOpener(SessionOpener):
-    """Plans the writes of sessions on this server. It grants a session's lease before it submits the opening."""
+    """Writes new and moved sessions directly to the store. A new session's lease is granted before its key is put."""
 
     __slots__ = ("_backend", "_committer", "_keyspace", "_lease_slack_ms", "_moves", "_overlay", "_owners")
 
@@ -106,7 +112,10 @@ class LocalSessionOpener(SessionOpener):
 
 @final
 class _Opening(PendingWrite):
-    """Reports a failed opening to the applicant. On success, the client is answered when the replica applies it."""
+    """A callback that notifies `applicant` if the write of a new session fails.
+
+    On success, the client is answered when this server applies the write.
+    """
 
     __slots__ = ("_applicant",)
 

@@ -1,10 +1,11 @@
-"""Writes the pzxid of parents whose ephemeral children were deleted by the end of a lease.
+"""Stores the pzxid of znodes whose ephemeral children were deleted by the revocation of an etcd lease.
 
-A lease's revocation deletes the children's keys without a plan, so it does not update the parents' children keys. Each
-replica derives the new pzxid from that revision, but a server that loads the tree later cannot. The repair stores it.
+A revocation deletes the children's keys, but does not update the key that holds the parent's pzxid. A running server
+derives the new pzxid from the revocation's revision, but a server that loads the tree later cannot. So a separate
+write, the repair, stores the pzxid.
 
-The repair is best effort. A repair that lost a race is planned again at once: by the next tick it would find other
-writes ahead of it again.
+The repair is best effort. A repair that conflicted with another write is retried at once, since at the next tick it
+would probably meet new conflicts.
 """
 
 from __future__ import annotations
@@ -24,17 +25,23 @@ from zkbridge.tree.changes import CreatedCountSet
 from zkbridge.tree.overlay import Overlay
 
 GUARDED_PARENTS_MAX: Final = 5
-"""Parents in one write to an external etcd. Each may cost three compares, and the lowest supported limit is 16."""
+"""The most parent znodes whose pzxid one transaction updates on an external etcd.
+
+Each parent may need three compares, and etcd's `--max-txn-ops` may be as low as 16.
+"""
 GUARDED_WRITES_MAX: Final = 10
-"""The number of such writes that one call of `repair` submits."""
+"""The most transactions that one call of `repair` submits to an external etcd."""
 BULK_PARENTS_MAX: Final = 5_000
-"""Parents in one write to the embedded store."""
+"""The most parent znodes whose pzxid one transaction updates on the embedded store."""
 BULK_LENGTH_MAX: Final = 1024 * 1024
-"""The total length of their paths, in characters, beyond which no parent is added."""
+"""The limit on the total length, in characters, of the parents' paths in one transaction on the embedded store."""
 
 
 class ParentRepair(PendingWrite):
-    """Holds the parents that need a repair, and receives the outcomes of the repairs. A subclass forms the batches."""
+    """Stores the new pzxid of znodes whose ephemeral children were deleted by a lease revocation.
+
+    This class keeps the paths of those znodes and handles failed writes. A subclass forms the batches.
+    """
 
     def __init__(self, committer: Committer, overlay: Overlay, keyspace: Keyspace) -> None:
         self._committer: Final = committer
@@ -43,11 +50,11 @@ class ParentRepair(PendingWrite):
         self._paths: Final[dict[str, None]] = {}
 
     def add(self, parents: Sequence[str]) -> None:
-        """Records parents that need a repair. Every server does, since it may become the writer."""
+        """Records znodes whose stored pzxid is out of date. Followers do so too, since they may become the leader."""
         self._paths.update(dict.fromkeys(parents))
 
     def plan_seen(self, plan: Plan) -> None:
-        """Forgets the parents that another server's plan has repaired."""
+        """Forgets the znodes whose pzxid was stored by `plan`, a write of another server."""
         if plan.opcode == opcodes.SETTLE_PARENTS:
             for change in plan.changes:
                 if isinstance(change, CreatedCountSet):
@@ -55,13 +62,13 @@ class ParentRepair(PendingWrite):
 
     @abstractmethod
     def repair(self) -> None:
-        """Submits the next repairs. The writer calls it twice a tick."""
+        """Submits the next writes that store outdated pzxids. Called twice a tick while this server may write."""
 
     def _has_work(self) -> bool:
         return bool(self._paths) and self._committer.can_submit
 
     def _submit(self, paths: list[str]) -> bool:
-        """Returns False if the batch has to wait for a plan in flight."""
+        """Submits one write that stores the pzxid of `paths`. Returns False if it has to wait for another write."""
         plan = plan_settle_parents(paths, self._overlay, server_context(self._keyspace, wall_ms()))
         if plan == MUST_WAIT:
             return False
@@ -74,7 +81,7 @@ class ParentRepair(PendingWrite):
         return True
 
     def refused(self, plan: Plan) -> None:
-        """Records the batch's parents again, except those that the conflicting write has updated."""
+        """Queues the znodes of a rejected write for a retry, except those whose pzxid has changed meanwhile."""
         znodes = self._overlay.replica.znodes
         for change in plan.changes:
             if isinstance(change, CreatedCountSet):
@@ -91,14 +98,14 @@ class ParentRepair(PendingWrite):
 
 @final
 class BulkParentRepair(ParentRepair):
-    """For the embedded store: submits one large batch at a time, and the next as soon as that one is applied."""
+    """Stores outdated pzxids in the embedded store, one large transaction after the other."""
 
     def repair(self) -> None:
         if self._has_work():
             self._submit(self._next_batch())
 
     def _next_batch(self) -> list[str]:
-        """Skips the parents that a plan in flight changes, so that they do not delay the others."""
+        """Returns the next znodes to update. Skips any that a write in flight changes, to avoid waiting for it."""
         paths: list[str] = []
         length = 0
         for path in self._paths:
@@ -115,7 +122,7 @@ class BulkParentRepair(ParentRepair):
 
 @final
 class GuardedParentRepair(ParentRepair):
-    """For an external etcd, which limits the compares of a transaction: submits several small batches at a time."""
+    """Stores outdated pzxids in an external etcd, in several small transactions, since etcd limits their size."""
 
     def repair(self) -> None:
         for _ in range(GUARDED_WRITES_MAX):

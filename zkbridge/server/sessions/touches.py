@@ -1,6 +1,6 @@
-"""Renews the leases of the sessions whose clients were active.
+"""Renews the etcd leases of the sessions whose clients were active.
 
-Invariant: a session is renewed only because bytes came from its client.
+Invariant: a session's lease is renewed only because the session's client has sent data.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from zkbridge.backend.interface import Backend
 
 
 class TouchReporter:
-    """Collects the sessions that were touched since the last report, and reports them to the store in one batch."""
+    """Collects the sessions whose clients were active since the last report, and renews their leases in one batch."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend: Final = backend
         self._touched: dict[int, None] = {}
 
     def begin(self) -> None:
-        """Called when clients may connect, so that `silence_ms` starts at 0."""
+        """Called when the server starts to accept clients. `silence_ms` counts from this moment."""
 
     def touch(self, session_id: int) -> None:
         """Records that the session's client was active."""
@@ -29,11 +29,14 @@ class TouchReporter:
         self._touched.pop(session_id, None)
 
     def report(self) -> None:
-        """Reports the touched sessions. The session tracker calls it twice a tick."""
+        """Renews the leases of the sessions that were active since the last call. Called twice a tick."""
         self._renew(self._take_touched())
 
     def silence_ms(self) -> int:
-        """Returns how long the server that expires the sessions may have been without a report from this one."""
+        """Returns how long the leader may have received no report of active sessions from this server.
+
+        Returns 0 if this server expires sessions itself.
+        """
         return 0
 
     def _take_touched(self) -> dict[int, None]:

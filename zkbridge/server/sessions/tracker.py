@@ -1,10 +1,10 @@
-"""Connects clients to their sessions, and keeps the session table in step with the replica.
+"""Connects clients to their sessions, and keeps the in-memory session table consistent with the store.
 
-In the store, a session is a lease and a key with the same id. `expirer` normally ends a silent session, and the lease
-ends it if every server is gone. The lease is renewed only when the client sends something, so even a session that this
-server has lost track of ends.
+In the store, a session is an etcd lease and a key with the same id. Normally `expirer` ends an inactive session. If all
+servers are down, the lease's expiry ends the session. The lease is renewed only when the client sends data, so a
+session ends even if this server has lost track of it.
 
-Invariant: a session is opened, moved or ended when the replica applies that change, never before.
+Invariant: a session is opened, moved or ended when this server applies the store's revision, never before.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ _log = structlog.get_logger()
 
 @final
 class SessionTracker(SessionApplicant):
-    """Handles connect requests, touches sessions, and applies session changes to the session table."""
+    """Handles connect requests, records client activity, and applies the store's changes to the session table."""
 
     def __init__(
         self,
@@ -119,8 +119,8 @@ class SessionTracker(SessionApplicant):
     def _serve_read_only(self, client: Connection, request: ConnectRequest) -> None:
         """Connects a read-only client while there is no quorum.
 
-        An existing session is attached, although the majority may expire it meanwhile. A new session is local to the
-        connection.
+        The client may reconnect to an existing session, although the majority may expire that session meanwhile. A new
+        session is not written to the store, and ends with its connection.
 
         Differs: in read-only mode, ZooKeeper accepts only local sessions.
         """
@@ -162,7 +162,7 @@ class SessionTracker(SessionApplicant):
             answer.leave()
 
     def answer_reconnect(self, client: Connection, session: Session, with_read_only: bool) -> None:
-        """Sends the connect response that `attach_here` delayed, unless the client has disconnected."""
+        """Sends the connect response to a reconnecting client, unless the client has disconnected meanwhile."""
         if client.is_closing:
             self._table.detach(session.session_id, client)
         else:
@@ -187,7 +187,7 @@ class SessionTracker(SessionApplicant):
         client.established()
 
     def be(self, server_id: int) -> None:
-        """Sets the id that this server has claimed on an external etcd. It is the first byte of new session ids."""
+        """Sets the server id that this server has claimed on an external etcd. New session ids begin with that byte."""
         self._owners.set_own_name(str(server_id))
         self._ids = SessionIds(server_id, wall_ms())
 
@@ -200,7 +200,7 @@ class SessionTracker(SessionApplicant):
             self._table.changed(record.session_id, record.timeout_ms, record.password, now_ms)
 
     def restored(self) -> None:
-        """Adds the sessions of the newly loaded replica to the table, each with its full timeout."""
+        """Adds the sessions that were loaded at startup to the session table, each with its full timeout."""
         self._touches.begin()
         now_ms = monotonic_ms()
         for record in self._replica.sessions.values():
@@ -234,7 +234,10 @@ class SessionTracker(SessionApplicant):
             self._establish(holder, session, with_read_only)
 
     def _moved(self, session_id: int) -> None:
-        """Closes the connection of a session that has moved to another server. Its requests no longer take effect."""
+        """Closes the connection of a session that has moved to another server.
+
+        That connection's requests no longer take effect.
+        """
         self._touches.forget(session_id)
         session = self._table.get(session_id)
         holder = None if session is None else session.take_holder()
@@ -260,7 +263,7 @@ class SessionTracker(SessionApplicant):
     # Liveness
 
     def knows(self, session_id: int) -> bool:
-        """Returns whether the session is in the store, as opposed to being local to a read-only connection."""
+        """Returns whether the session is in the store. A session that was created in read-only mode is not."""
         return self._table.get(session_id) is not None
 
     def touch(self, session: Session, now_ms: int) -> None:
@@ -269,7 +272,7 @@ class SessionTracker(SessionApplicant):
         self._touches.touch(session.session_id)
 
     def detach(self, client: Connection) -> None:
-        """Detaches a closed connection from its session, which stays open unless the client had asked to close it."""
+        """Detaches a closed connection from its session. The session stays open unless the client sent closeSession."""
         session_id = client.session_id
         if session_id and self._table.detach(session_id, client):
             self.log.disconnected(session_id, client.peer)
@@ -285,7 +288,7 @@ class SessionTracker(SessionApplicant):
             client.abort()
 
     async def serve(self) -> None:
-        """Twice a tick, reports the touched sessions and logs the exceeded quotas."""
+        """Twice a tick, reports the active sessions to keep them alive, and logs the exceeded quotas."""
         pause_s = self._tick_ms / 2000
         while True:
             await asyncio.sleep(pause_s)
@@ -313,7 +316,7 @@ def _count_deleted(changes: list[Change]) -> int:
 
 @final
 class _Reattachment(PendingWrite):
-    """Delays the connect response to a reconnecting client until the writes of its previous connection are decided."""
+    """Delays the connect response to a reconnecting client until the session's earlier writes have finished."""
 
     __slots__ = ("_client", "_session", "_tracker", "_with_read_only")
 

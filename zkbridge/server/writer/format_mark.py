@@ -1,4 +1,4 @@
-"""Writes the format version of the keyspace into a new tree. The loader refuses a version that it does not know."""
+"""Writes the version of zkbridge's key format into a new store. A server refuses to load an unknown version."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zkbridge.server.writer.role import WriterTask
 
 @final
 class FormatMark(WriterTask):
-    """Writes the format key when this server becomes the writer, if the key was missing when it loaded the tree."""
+    """Writes the key that holds the data format's version, if it was missing at startup, once this server may write."""
 
     def __init__(self, committer: Committer, keyspace: Keyspace) -> None:
         self._committer: Final = committer
@@ -22,7 +22,7 @@ class FormatMark(WriterTask):
         self._is_missing = False
 
     def loaded(self, has_format: bool) -> None:
-        """Records whether the loaded tree had the format key."""
+        """Records whether the store had the key with the data format's version when the tree was loaded."""
         self._is_missing = not has_format
 
     def writer_began(self) -> None:

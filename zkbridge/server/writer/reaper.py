@@ -25,12 +25,12 @@ from zkbridge.tree.znode import CONTAINER_OWNER, is_session_owner, ttl_of
 _log = structlog.get_logger()
 
 SCAN_STEP: Final = 2000
-"""The number of containers and TTL znodes that one slice of a scan checks."""
+"""The number of containers and TTL znodes that a scan checks before it may yield to the event loop."""
 
 
 @final
 class Reaper(WriterTask):
-    """Scans for containers and TTL znodes to delete once per interval, and deletes up to `per_minute_max` a minute."""
+    """Periodically deletes empty containers and expired TTL znodes, at most `per_minute_max` a minute."""
 
     def __init__(
         self,
@@ -59,7 +59,7 @@ class Reaper(WriterTask):
         self._is_writer = False
 
     async def serve(self) -> None:
-        """Scans periodically while this server is the writer, and spreads the deletions evenly."""
+        """Periodically deletes empty containers and expired TTL znodes at an even rate, if this server may write."""
         while True:
             await asyncio.sleep(self._interval_ms / 1000)
             for path in await self.candidates() if self._is_writer else ():
@@ -88,7 +88,10 @@ class Reaper(WriterTask):
         return age_ms > ttl_of(znode.owner)
 
     def reap(self, path: str) -> None:
-        """Deletes a candidate if it is still due. A client may have used or recreated it since the scan."""
+        """Deletes a container or TTL znode, after checking again that it is empty and due for deletion.
+
+        A client may have used or recreated the znode since the scan.
+        """
         if not (self._is_writer and self._committer.can_submit and self._is_due(path, wall_ms())):
             return  # The next scan finds it again.
         plan = plan_delete_container(path, self._overlay, server_context(self._keyspace, wall_ms()))
@@ -100,7 +103,10 @@ class Reaper(WriterTask):
 
 @final
 class _Deletion(PendingWrite):
-    """Receives a deletion's outcome. It retries a lost race at once, since the next scan could lose again."""
+    """Receives the result of deleting a container or TTL znode.
+
+    If the deletion conflicted with another write, it is retried at once, since the next scan could conflict again.
+    """
 
     __slots__ = ("_path", "_reaper")
 

@@ -1,15 +1,18 @@
-"""The writer role, which a server holds from the moment its write of the fence key is applied.
+"""Decides when this server may write to the store. A server that may write is called the writer.
 
-    IDLE --may write--> TAKING --fence applied--> HELD
-      ^                    ^---dropped, or an etcd client has changed the fence
-      '---- may no longer write, from any state
+On the embedded store, the server whose Raft member is the leader writes a new value to the fence key (a take-over).
+That key names the one server that may write. The server is the writer from the moment the take-over is applied.
 
-On the embedded store, the server whose member leads may write. The member of a standalone server always leads. Only
-the writer expires sessions, deletes containers and repairs parents.
+    IDLE --becomes leader--> TAKING --take-over applied--> HELD
+      ^                        ^---take-over dropped, or an etcd client has changed the fence key
+      '---- loses the leadership, from any state
+
+A standalone server is always the leader. Only the writer expires sessions, deletes containers and stores outdated
+pzxids.
 
 Invariants:
-1. The writer tasks begin when the role is held, and end as soon as it is lost.
-2. At most one take-over (a write of the fence key) is in flight, and each has a unique value.
+1. Each `WriterTask` begins when this server becomes the writer, and ends as soon as the server stops being the writer.
+2. At most one take-over is in flight, and each take-over writes a unique value.
 """
 
 from __future__ import annotations
@@ -32,32 +35,38 @@ _log = structlog.get_logger()
 @trait
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriterTask:
-    """A component that is notified when this server starts or stops being the writer."""
+    """A component that is notified when this server gains or loses the right to write to the store.
+
+    In an ensemble, only the leader has that right.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def writer_began(self) -> None:
-        """Called when this server has become the writer."""
+        """Called when this server may start writing to the store. In an ensemble, it has become the leader."""
 
     @abstractmethod
     def writer_ended(self) -> None:
-        """Called when this server has lost the writer role or stopped acquiring it. Nothing may be submitted."""
+        """Called when this server may no longer write to the store. The method must not submit a write.
+
+        The call can also come without a preceding `writer_began`, if a new leader is deposed before it could write.
+        """
 
     def writes_resumed(self) -> None:
-        """Called on the writer when the store accepts writes again after its disk was full."""
+        """Called when the store accepts this server's writes again after the disk was full."""
         return
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriterRole(ABC):
-    """Decides when this server may write. Its writer tasks begin and end accordingly."""
+    """Decides when this server may write to the store, and notifies each `WriterTask` of a change."""
 
     @abstractmethod
     async def acquire(self) -> bool:
-        """Becomes a writer, or learns which server is. Returns False if the store dropped the attempt.
+        """Waits until this server may write to the store, or until another server is known to be the leader.
 
-        The replica must be loaded.
+        Returns False if the store dropped this server's attempt. The tree must be loaded before the call.
         """
 
 
@@ -65,13 +74,16 @@ _FENCE_VALUE: Final = Struct("<QQI")  # member id, nonce of the process, number 
 
 
 def writer_of(fence_value: bytes) -> int:
-    """Returns the member id of the writer that wrote this fence, or 0 if the value is not a fence's."""
+    """Returns the Raft member id in a value of the fence key, which names the one server that may write.
+
+    Returns 0 if the value is malformed.
+    """
     return int(_FENCE_VALUE.unpack(fence_value)[0]) if len(fence_value) == _FENCE_VALUE.size else 0
 
 
 @final
 class WritePermit:
-    """A shared flag that is set while this server's member leads, so that it may write. Only the role changes it."""
+    """A shared flag that is set while this server is the Raft leader. Only `FencedRole` changes the flag."""
 
     __slots__ = ("may_write",)
 
@@ -84,7 +96,10 @@ class WritePermit:
 
 @final
 class FencedRole(WriterRole):
-    """Acquires the writer role by writing the fence key. It begins and ends `tasks` in the given order."""
+    """Gains the right to write for a new Raft leader, by putting the fence key, which names the one server that may.
+
+    The `tasks` are notified in the given order when this server gains or loses that right.
+    """
 
     def __init__(
         self,
@@ -105,8 +120,11 @@ class FencedRole(WriterRole):
         self._is_held = False
 
     def take_over(self) -> None:
-        """Writes the fence key if this server may write. The role is held once that write is applied."""
-        if self._permit.may_write and not self._is_taking and not self._is_held:  # I2
+        """If this server is the leader, writes its id to the fence key, which names the one server that may write.
+
+        This server may submit other writes once that write is applied.
+        """
+        if self._permit.may_write and not self._is_taking and not self._is_held:  # invariant 2
             self._is_taking = True
             self._is_known.clear()
             self._take_over_count += 1
@@ -118,7 +136,10 @@ class FencedRole(WriterRole):
         return self._is_held or not self._permit.may_write
 
     def fence_applied(self, token: WriteToken, revision: int) -> None:
-        """Begins the writer tasks, now that the store has applied this server's fence, unless it no longer leads."""
+        """Lets this server start writing, now that the store has applied its claim to be the only writing server.
+
+        The claim is a write of the fence key. It is abandoned if this server is no longer the leader.
+        """
         assert self._committer.fence_taken(token, revision), "a token that is not a plan must be a take-over"
         self._is_taking = False
         if not self._permit.may_write:
@@ -131,20 +152,24 @@ class FencedRole(WriterRole):
             task.writer_began()
 
     def fence_dropped(self) -> None:
-        """Records that the store did not write the fence, and wakes `acquire` so that its caller retries."""
+        """Records that the store dropped this server's claim to be the only writing server. `acquire` then returns."""
         self._is_taking = False
         self._is_known.set()
 
     def check_fence(self) -> None:
-        """Takes the fence back if the committer has lost it while the role is held, as after an etcd client's write."""
+        """Claims the right to write again if this leader has lost it, as it does when an etcd client puts the fence
+        key.
+
+        The fence key names the one server that may write.
+        """
         if self._is_held and self._committer.is_deposed:
             self._take_back()
 
     def fence_seen(self, value: bytes) -> None:
-        """Takes the fence back if another value has replaced it while the role is held.
+        """Writes the fence key again if an etcd client has overwritten it while this server is the leader.
 
-        Followers cannot find the writer under a foreign value, and no refused write of this server may ever reveal the
-        change.
+        The fence key names the one server that may write, and followers read it to find that server. Waiting until a
+        write is refused is not enough, because this server may have nothing to write.
         """
         if self._is_held and value != self._committer.fence_value:
             self._committer.lose_fence()
@@ -156,16 +181,20 @@ class FencedRole(WriterRole):
         self.take_over()
 
     def store_writable(self) -> None:
-        """Retries a dropped take-over and resumes the writer tasks, now that the store accepts writes again."""
+        """Resumes writing after the disk was full, and notifies each `WriterTask`.
+
+        If the store had dropped this leader's claim to the right to write, the claim is repeated.
+        """
         self.store_progressed()
         if self._is_held:
             for task in self._tasks:
                 task.writes_resumed()
 
     def store_progressed(self) -> None:
-        """Restores the fence if an overloaded store has dropped a take-over or cost the committer its fence.
+        """Claims the right to write again if this leader has lost that right, or its claim, to an overload of the
+        store.
 
-        The feed calls this after each batch, because there is no notification that an overload has ended.
+        Called after each batch of applied revisions, because the store does not report the end of an overload.
         """
         self.check_fence()
         if self._take_over_count:
@@ -174,24 +203,27 @@ class FencedRole(WriterRole):
     # Changes of leader
 
     def is_under(self, fence_value: bytes) -> bool:
-        """Returns whether this is the server's current fence, which others may apply before this server does."""
+        """Returns whether this server is the leader and `fence_value` is the value with which it claimed leadership.
+
+        A follower sends this value with its forwarded requests, possibly before this server has applied the claim.
+        """
         return self._permit.may_write and fence_value == self._committer.fence_value
 
     def may_begin(self) -> None:
-        """Starts a take-over, because this server's member leads and has applied all earlier entries."""
+        """Claims the right to write, because this server is the Raft leader and has applied all earlier log entries."""
         if not self._permit.may_write:
             self._permit.change(may_write=True)
             self.take_over()
 
     def must_end(self) -> None:
-        """Gives up the role, because this server's member no longer leads. Writes in flight are still decided."""
+        """Stops writing, because this server is no longer the Raft leader. Writes in flight still get their results."""
         if self._permit.may_write:
             self._permit.change(may_write=False)
             self._committer.lose_fence()
             self._end_tasks()  # Requests may also be waiting for a take-over in flight.
 
     def other_leads(self) -> None:
-        """Ends the wait in `acquire`, because another server is the writer or is about to be."""
+        """Makes `acquire` return, because another server is the leader."""
         self._is_known.set()
 
     def _end_tasks(self) -> None:

@@ -1,4 +1,5 @@
-"""Plans the writes of clients on this server, and answers them when the outcome is known.
+"""Turns clients' write requests into etcd operations, and answers the clients when the result is known.
 
-In reading order: `local`, `planners`, `callbacks`. The package may import `connection` and `sessions`, but no mode.
+In reading order: `local`, `planners`, `callbacks`. The package may import `connection` and `sessions`, but not
+`standalone`, `ensemble` or `external`.
 """

@@ -1,6 +1,6 @@
-"""Callbacks that deliver an outcome from the store to one entry of one connection's pipeline.
+"""Callbacks that deliver the store's result for a write or a sync to the waiting client request.
 
-Invariant: a closed connection gets no reply, and its closing does not affect the writes that it has in flight.
+Invariant: a closed connection gets no reply, but its writes in flight still take effect.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ _log = structlog.get_logger()
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PipelineOwner(ABC):
-    """Sends the replies of pipelines and submits their waiting writes. The dispatcher implements it."""
+    """The interface through which callbacks resume a client's queued requests. `Dispatcher` implements it."""
 
     @abstractmethod
     def drain(self, client: Connection) -> None:
-        """Sends the replies that are ready at the head of the client's pipeline."""
+        """Sends the client's replies in order, up to the first request that has no result yet."""
 
     @abstractmethod
     def resubmit(self, client: Connection) -> None:
-        """Submits all of the client's writes that wait to be planned, and sends the replies that are ready."""
+        """Submits the client's waiting writes to the store, and sends the replies that are ready."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -43,11 +43,11 @@ class Reconfigurer(ABC):
 
     @abstractmethod
     def receive(self, owner: PipelineOwner, client: Connection, pending: Pending) -> None:
-        """Takes a reconfig entry of the client's pipeline. It is planned like a write once the members have changed."""
+        """Starts a reconfig request. Once the members have changed, the request continues as an ordinary write."""
 
 
 def mark_submitted(pending: Pending, client: Connection, table: SessionTable) -> None:
-    """Marks a client's write as in flight. If it closes the session, the client's later requests are dropped."""
+    """Marks a client's write as in flight. After a closeSession, the client's later requests are dropped."""
     pending.mark_submitted()
     if pending.opcode == opcodes.CLOSE_SESSION:
         client.leave()
@@ -56,7 +56,7 @@ def mark_submitted(pending: Pending, client: Connection, table: SessionTable) ->
 
 @final
 class ClientBarrier(BarrierToken):
-    """Answers a client's sync when its barrier is reached."""
+    """A callback that answers a client's sync when this server has caught up with the store."""
 
     __slots__ = ("_client", "_owner", "_pending")
 
@@ -79,7 +79,7 @@ class ClientBarrier(BarrierToken):
 
 @final
 class ClientWrite(PendingWrite):
-    """Receives the outcome of a client's write, whose request waits in the connection's pipeline."""
+    """A callback that receives the store's result for a client's write, and answers or retries the request."""
 
     __slots__ = ("_client", "_expirer", "_owner", "_pending", "_table")
 
@@ -131,7 +131,10 @@ class ClientWrite(PendingWrite):
 
 @final
 class UnconfirmedReply(PendingWrite):
-    """Releases a reply that was computed on plans in flight when they are applied, or has it recomputed."""
+    """A callback for a reply, usually an error, that is valid only if the writes in flight succeed.
+
+    If those writes succeed, the reply is sent. Otherwise the request is validated again.
+    """
 
     __slots__ = ("_client", "_owner", "_pending")
 
@@ -163,10 +166,10 @@ class UnconfirmedReply(PendingWrite):
 
 @final
 class ClientWaiter(PendingWrite):
-    """Resubmits a request when the plan in flight that blocks it is decided.
+    """A callback that retries a client's request when the write in flight that blocks the request has finished.
 
-    Create one only if `Pending.begin_wait` returns True. The request may have been planned by then, so this never
-    answers it.
+    Create the callback only if `Pending.begin_wait` returns True. The callback never answers the request, because other
+    code may have submitted the request meanwhile.
     """
 
     __slots__ = ("_client", "_owner", "_pending")

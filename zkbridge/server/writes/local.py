@@ -1,7 +1,7 @@
-"""The `WriteHandler` interface that the dispatcher calls, and the handler that plans writes on this server.
+"""The `WriteHandler` interface, and the implementation that submits clients' writes to the embedded store.
 
-A request is an entry of its connection's pipeline until it is answered (see `connection.pipeline`). It runs with the
-credentials that its connection had when it arrived.
+A request stays in its connection's queue until it is answered (see `connection.pipeline`). It runs with the credentials
+that the connection had when the request arrived.
 """
 
 from __future__ import annotations
@@ -24,30 +24,39 @@ from zkbridge.sessions.table import SessionTable
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriteHandler(ABC):
-    """Plans the writes of clients, or forwards them to the server that does."""
+    """Submits clients' writes to the store, or forwards them to the leader."""
 
     __slots__ = ()
 
     @abstractmethod
     def submit(self, owner: PipelineOwner, client: Connection, pending: Pending) -> bool:
-        """Submits or refuses an UNPLANNED entry of the client's pipeline. Returns False if it has to stay unplanned.
+        """Submits or refuses a client's queued write. Returns False if the write has to wait.
 
-        The handler calls `owner` when the entry can be answered or submitted again.
+        The handler calls `owner` later, when the write can be answered or should be retried.
         """
 
     @property
     def accepts_any_entry(self) -> bool:
-        """True if `submit` accepts any entry of a pipeline, and False if only the oldest or the newest."""
+        """True if `submit` may be called for a write anywhere in a connection's queue.
+
+        If False, `submit` may be called only for the oldest or the newest request.
+        """
         return True
 
     @abstractmethod
     def take_waiting(self) -> list[Connection]:
-        """Removes and returns the connections that waited for writes to be accepted. The caller resubmits them."""
+        """Returns and forgets the connections whose writes waited because this server could not write.
+
+        The caller retries those writes.
+        """
 
 
 @final
 class LocalWriteHandler(WriteHandler):
-    """Plans each write on the overlay and submits the plan to the committer."""
+    """Turns each write request into a transaction, and submits the transaction to the embedded store.
+
+    A request is validated against the tree as it will be after the writes in flight.
+    """
 
     __slots__ = ("_committer", "_expirer", "_table", "_waiting", "_writes")
 
@@ -91,7 +100,7 @@ class LocalWriteHandler(WriteHandler):
         return True
 
     def _answer_view(self, owner: PipelineOwner, client: Connection, pending: Pending, code: int, body: bytes) -> None:
-        """Sends a reply that changes nothing, as soon as the plans in flight on which it was computed are applied."""
+        """Answers a request that changes nothing, once the writes in flight on which the reply depends are applied."""
         pending.mark_refused(code, body, is_ready=False)
         if self._committer.confirm(UnconfirmedReply(owner, client, pending)):
             pending.mark_ready(body)

@@ -1,4 +1,4 @@
-"""Decodes the requests that change the tree, and calls the planner for each opcode."""
+"""Decodes write requests, and calls the function that validates each and computes its etcd operations (a plan)."""
 
 from __future__ import annotations
 
@@ -79,17 +79,20 @@ PLANNERS: Final[dict[int, Planner]] = {
     opcodes.RECONFIG: _reconfig,
     opcodes.CLOSE_SESSION: _close_session,
 }
-"""For each write opcode, the function that decodes the request and plans it."""
+"""For each write opcode, the function that decodes the request, validates it and computes its etcd operations."""
 
 
 def reconfig_error_without_ensemble(*, is_enabled: bool) -> int:
-    """Returns the error with which a standalone ZooKeeper answers reconfig, which it lacks even if it is enabled."""
+    """Returns the error code with which a standalone ZooKeeper answers reconfig. `is_enabled` is `reconfigEnabled`."""
     return UNIMPLEMENTED if is_enabled else RECONFIG_DISABLED
 
 
 @final
 class WriteRequests:
-    """Plans write requests on the overlay. `reconfig_error` answers every reconfig, unless it is 0."""
+    """Validates write requests and computes their etcd operations.
+
+    If `reconfig_error` is not 0, every reconfig request fails with that error code.
+    """
 
     def __init__(self, overlay: Overlay, close_policy: ClosePolicy, *, reconfig_error: int) -> None:
         self._overlay: Final = overlay
@@ -99,9 +102,10 @@ class WriteRequests:
         self._now_ms = 0
 
     def plan(self, opcode: int, frame: bytes, context: PlanContext, received_ms: int) -> Plan | FailedMulti | int:
-        """Returns the plan, a failed multi, an error code, or MUST_WAIT if the request has to wait.
+        """Decodes and validates a write request, and returns its etcd operations as a `Plan`.
 
-        Requests that arrived in the same millisecond share one reading of the wall clock.
+        Otherwise returns a failed multi, an error code, or MUST_WAIT if the request has to wait. Requests that arrived
+        in the same millisecond share one reading of the wall clock.
         """
         if received_ms != self._received_ms:
             self._received_ms = received_ms
