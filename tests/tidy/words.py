@@ -42,6 +42,7 @@ ORDINARY_PHRASES = (
 
 RELEASED_LIST = Path(__file__).with_name("released_words.txt")
 
+_NOT_IN_A_WORD = r"(?:(?<![A-Za-z0-9])|(?![A-Za-z0-9]))"
 _WORD_GAP = re.compile(r"_|(?<=[a-z0-9])(?=[A-Z])")
 _ORDINARY = re.compile(rf"\b(?:{ORDINARY_PHRASES})", re.IGNORECASE)
 _PRIVATE = re.compile(rf"\b(?:{'|'.join(REPLACEMENTS)})\b", re.IGNORECASE)
@@ -56,7 +57,7 @@ def released_texts():
 def private_words(text, released=()):
     """Yields the line number, the word and its replacement for each private word in `text`."""
     if released:
-        text = re.sub(rf"(?<![A-Za-z0-9])(?:{'|'.join(map(re.escape, released))})(?![A-Za-z0-9])", "-", text)
+        text = re.sub(rf"{_NOT_IN_A_WORD}(?:{'|'.join(map(re.escape, released))}){_NOT_IN_A_WORD}", "-", text)
     text = _ORDINARY.sub("-", _WORD_GAP.sub(" ", text))
     for match in _PRIVATE.finditer(text):
         better = next(better for words, better in REPLACEMENTS.items() if re.fullmatch(words, match[0], re.IGNORECASE))

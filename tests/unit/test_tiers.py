@@ -14,8 +14,8 @@ PARTS = [part for parts in TIERS.values() for part in parts]
 
 def files_under(paths):
     """The test files that the paths name whole."""
-    places = [ROOT / path for path in paths if "::" not in path]
-    return {file for place in places for file in (place.rglob("test_*.py") if place.is_dir() else [place])}
+    roots = [ROOT / path for path in paths if "::" not in path]
+    return {file for root in roots for file in (root.rglob("test_*.py") if root.is_dir() else [root])}
 
 
 def files_of(parts):

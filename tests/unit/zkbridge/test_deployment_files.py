@@ -36,7 +36,7 @@ def test_the_manifests_probe_the_pages_for_probes_and_set_what_can_be_set(name: 
     assert all(selector.get("matchLabels", selector) == labels for selector in selectors)
 
 
-def test_whoever_stops_a_server_waits_until_it_can_have_ended() -> None:
+def test_each_deployment_file_gives_a_server_enough_time_to_stop() -> None:
     """It answers what is in flight, hands over the lead, decides what it has taken, and closes two ports."""
     election_s = ELECTION_TIMEOUT.default / 1000
     longest_s = DRAIN_TIMEOUT_S + election_s + STOP_DRAIN_S + 2 * STOP_S

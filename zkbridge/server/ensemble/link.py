@@ -47,7 +47,7 @@ class ForwardedRequest(ABC):
     def mark_requested(self, nonce: int, number: int, now_ms: int) -> None:
         """Numbers the request and encodes it for sending.
 
-        `nonce` is random for each run of this process. It tells apart requests that have the same number before and
+        `nonce` is random for each run of this process. It distinguishes requests that have the same number before and
         after a restart.
         """
         self.queued_ms = now_ms

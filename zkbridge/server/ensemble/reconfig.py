@@ -287,7 +287,7 @@ def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLi
 def _disconnect(client: Connection, refused: MembershipRefused) -> None:
     """Disconnects a client whose reconfig has an unknown outcome, as ZooKeeper does.
 
-    An error code would tell the client that nothing has changed.
+    An error code would mean to the client that nothing has changed.
     """
     _log.warning("reconfig_left_undecided", peer=client.peer, reason=str(refused))
     client.abort()
