@@ -1,8 +1,10 @@
 """An etcd v3 server in Python: Raft, write-ahead log, MVCC store, leases, watches and etcd's gRPC API.
 
-Start reading at `server.server`. The package never imports `zkbridge`. `__all__` is its public API (docs/api.md);
-`zkbridge` uses only that, the client and a few shared modules such as `text_files`. Each name is imported on first
-use, so `etcdcore --version` does not load the store, and a member without listeners does not load gRPC, HTTP or TLS.
+Start reading at `server.server`. The package never imports `zkbridge`. `__all__` is the public API (docs/api.md).
+`zkbridge` uses only that API, the client and a few shared modules such as `text_files`.
+
+Each public name is imported on first use. So `etcdcore --version` does not load the store, and a member that opens no
+port does not load gRPC, HTTP or TLS.
 """
 
 from importlib import import_module

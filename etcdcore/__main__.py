@@ -12,13 +12,13 @@ _EXIT_CLOSED_PIPE = 1
 
 
 def _end_by_interrupt() -> None:
-    """Kills the process with SIGINT, so that its parent sees that a signal ended it."""
+    """Kills this process with SIGINT, so that the parent process sees a death by signal, not an exit code."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     os.kill(os.getpid(), signal.SIGINT)
 
 
 def _interrupted(_: int, frame: FrameType | None) -> None:
-    """Handles SIGINT. During an import it exits at once, because importlib's callbacks can swallow the exception."""
+    """Handles SIGINT. During an import the process exits at once, because importlib can swallow KeyboardInterrupt."""
     if frame is not None and frame.f_code.co_filename.startswith("<frozen importlib"):
         _end_by_interrupt()
     raise KeyboardInterrupt

@@ -1,4 +1,4 @@
-"""The click group of both commands. Its error messages suggest corrections for typos and mask secrets."""
+"""The base click group of `zkbridge` and `etcdcore`. Usage errors suggest corrections for typos and mask secrets."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -10,11 +10,14 @@ from etcdcore.masking import Masker
 from etcdcore.spelling import closest, did_you_mean
 
 _ARGUMENTS: Final = "etcdcore.arguments"
-"""The key in `Context.meta` of the whole command line."""
+"""The key under which the whole command line is stored in click's `Context.meta`."""
 
 
 class CommandGroup(click.Group):
-    """A click group whose subclasses define the secret flags and the common aliases of flags and subcommands."""
+    """A click group whose usage errors suggest corrections for typos and mask secrets.
+
+    A subclass defines which flags are secret, and which alternative names users often type for flags and subcommands.
+    """
 
     def masker(self) -> Masker:
         return Masker({})
@@ -65,7 +68,10 @@ class CommandGroup(click.Group):
             raise click.ClickException(shown) from None
 
     def _meant_flag(self, ctx: click.Context, typed: str) -> str | None:
-        """Returns the flag to suggest for a mistyped one. A subcommand's flag is prefixed with the subcommand."""
+        """Returns the flag to suggest for a mistyped flag, or None.
+
+        If the suggested flag belongs to a subcommand, the result starts with that subcommand's name.
+        """
         commands = {"": ctx.command}
         if isinstance(ctx.command, click.Group):
             found = {f"{name} ": ctx.command.get_command(ctx, name) for name in ctx.command.list_commands(ctx)}

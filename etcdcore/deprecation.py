@@ -7,7 +7,7 @@ import warnings
 def warn_deprecated(message: str) -> None:
     """Issues a DeprecationWarning that points at the first caller outside this package.
 
-    A fixed stack level would be wrong in one of the two builds, because compiled functions have no frames.
+    A fixed `stacklevel` cannot be right both with and without mypyc, because compiled functions have no stack frames.
     """
     level = 1
     frame = inspect.currentframe()

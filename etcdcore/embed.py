@@ -33,7 +33,7 @@ class Etcd:
         self._serving: Final = serving
         self.server: Final = server
         self.client: Final = self.new_client()
-        """An in-process client without a user. `new_client` creates one that logs in."""
+        """An in-process client that is not logged in. `new_client` creates a client that logs in as a user."""
 
     @property
     def config(self) -> ServerConfig:

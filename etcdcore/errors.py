@@ -45,7 +45,10 @@ class EngineError(Exception):
 
 
 class EngineFull(EngineError):
-    """The engine's disk or memory map is full. If a write raises it, all changes since the last commit are lost."""
+    """The disk or the storage engine's memory map is full.
+
+    If a write raises this error, all changes since the last commit are lost.
+    """
 
 
 class EngineMapFull(EngineFull):
@@ -53,10 +56,10 @@ class EngineMapFull(EngineFull):
 
 
 class EngineCommitFailed(EngineError):
-    """A commit failed, and the engine has rolled back to its previous commit.
+    """A commit failed, and the storage engine has rolled back to its previous commit.
 
-    The in-memory indexes are now ahead of the engine. The member must reload the store and the lessor, and apply the
-    log again from the engine's applied index.
+    The in-memory state is now ahead of the engine. The member must reload the keys and leases from the engine, and
+    apply the log again from the engine's applied index.
     """
 
 
@@ -81,7 +84,7 @@ class DecodeError(RaftError):
 
 
 class ProposalDropped(RaftError):
-    """Raft did not accept the proposal. Nothing was appended, so it may be retried, here or on the leader."""
+    """Raft did not accept the proposal. Nothing was appended, so a retry on this member or on the leader is safe."""
 
 
 class ConfChangeRefused(ProposalDropped):
@@ -93,7 +96,7 @@ class LogCompacted(RaftError):
 
 
 class LogUnavailable(RaftError):
-    """The log does not hold the index that was asked for yet."""
+    """The requested index is beyond the end of the Raft log."""
 
 
 class LogLost(RaftError):
@@ -162,7 +165,7 @@ class ResponseTooLarge(CoreError):
 class AppliedResponseTooLarge(CoreError):
     """The write was applied, but its response exceeds `--max-response-bytes`.
 
-    The code is UNKNOWN, so that no client concludes that the request had no effect.
+    The gRPC code is UNKNOWN, so that no client concludes that the request had no effect.
     """
 
     text: ClassVar[str] = "etcdserver: request was applied, but its response is larger than --max-response-bytes"
@@ -467,10 +470,10 @@ class ClusterCorrupt(CoreError):
 
 
 def is_outcome_unknown(error: CoreError) -> bool:
-    """Returns True if a write that failed with this error may have been applied, or may still be.
+    """Returns True if a write that failed with this error may have been applied, or may be applied later.
 
-    etcd gives the same errors for a write that it has proposed. The two errors for a missing response count too, so
-    every other error means that the write had no effect.
+    These errors are the timeouts and ServerStopped, as in etcd, and the two errors for an applied write whose response
+    is too large or lost. After any other error, the write had no effect.
     """
     if isinstance(error, (AppliedResponseTooLarge, AppliedResponseLost)):
         return True

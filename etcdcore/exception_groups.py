@@ -2,7 +2,10 @@
 
 
 def unwrap_group(group: BaseExceptionGroup[BaseException]) -> BaseException:
-    """Returns the only exception in the group, at any depth, or the first nested group that holds several."""
+    """Unwraps nested exception groups for as long as each holds a single item.
+
+    Returns the innermost exception, or the first group that holds several items.
+    """
     if len(group.exceptions) > 1:
         return group
     inner = group.exceptions[0]

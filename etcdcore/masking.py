@@ -1,7 +1,7 @@
-"""Masks secrets wherever a setting is shown: pages, logs, errors and reports. Both packages use this module.
+"""Masks secrets wherever zkbridge or etcdcore shows a setting: in web pages, logs, errors and reports.
 
-Each table of settings marks its secrets, and a `Masker` is built from the table. A name that is not in the table counts
-as secret if it looks like one. Free text is searched for `password=...` and for credentials in URLs.
+A `Masker` is built from a program's list of settings, which marks the secret ones. An unknown setting counts as secret
+if its name suggests a secret. Free text is searched for `password=...` and for credentials in URLs.
 """
 
 import re
@@ -55,7 +55,10 @@ def _mask_field(value: object) -> object:
 
 
 class Masker:
-    """Masks the secrets of one table of settings. `marks` maps each name, without dashes, to whether it is secret."""
+    """Masks the values of a program's secret settings.
+
+    `marks` maps each setting's name, without leading dashes, to True if the setting is secret.
+    """
 
     def __init__(self, marks: Mapping[str, bool]) -> None:
         self._marks: Final = {fold(name): is_secret for name, is_secret in marks.items()}
@@ -75,7 +78,11 @@ class Masker:
         )
 
     def name(self, name: str) -> str:
-        """Returns a setting's name for display. Masks text after a secret's name, as the `=` may be missing."""
+        """Returns a setting's name, as the user typed it, in a form that is safe to display.
+
+        Any text that follows the name of a secret setting is masked. The user may have omitted the `=`, as in
+        `--passwordabc`.
+        """
         if fold(name) not in self._marks:
             for pattern in self._secret_patterns:
                 found = re.search(pattern, name)
@@ -93,7 +100,10 @@ class Masker:
         return start + found if found and masked != value else masked
 
     def arguments(self, arguments: Sequence[str]) -> list[str]:
-        """Returns a command line for display, with secrets masked. Stray words after a secret count as part of it."""
+        """Returns a command line for display, with secrets masked.
+
+        All words between a secret flag and the next flag are masked, since the secret may contain unquoted spaces.
+        """
         shown: list[str] = []
         is_value_next = is_after_secret = False
         for word in arguments:

@@ -38,7 +38,7 @@ def process_families() -> Iterator[Family]:
 
 
 def etcd_process_families() -> Iterator[Family]:
-    """Yields `process_families` and the further process metrics that etcd exports."""
+    """Yields the metrics of `process_families`, plus the other process metrics that etcd exports."""
     aliases = {"process_max_fds": "os_fd_limit", "process_open_fds": "os_fd_used"}
     for family in process_families():
         yield family

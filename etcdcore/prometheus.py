@@ -75,9 +75,10 @@ def histogram(name: str, help_text: str, samples: Iterable[tuple[Labels, Histogr
 
 
 def render(families: Iterable[Family], names: frozenset[str] | None = None) -> str:
-    """Returns the text of a page. A family without samples still gets its HELP and TYPE lines.
+    """Returns the metrics in Prometheus' text format. A metric without samples still gets its HELP and TYPE lines.
 
-    If `names` is not empty, the page has only the samples with these names, and only their families.
+    If `names` is not empty, only the samples with these names are included, and metrics without such a sample are
+    omitted.
     """
     lines: list[str] = []
     for family in families:
@@ -116,7 +117,10 @@ def _float_text(value: float) -> str:
 
 
 def _bound_text(bound: float) -> str:
-    """Formats a bucket's bound as Go does. The text is a label value, so it is part of the series' identity."""
+    """Formats a histogram bucket's upper bound exactly as Go does.
+
+    The text is the value of the label `le`, so another spelling would be another time series.
+    """
     if bound < _EXPONENT_FROM:
         return _float_text(bound)
     digits, _, exponent = f"{bound:.16e}".partition("e")

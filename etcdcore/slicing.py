@@ -1,7 +1,8 @@
-"""Shares an event loop between long work and everything else, by time.
+"""Limits the time that long-running work takes from each event-loop iteration, so that other requests stay fast.
 
-Long work is any work whose cost a client chooses: a large range, a deep pipeline, the clean-up after a million watches.
-It runs in steps and asks the loop's `Slicer` before each step. Heartbeats and small requests do not ask.
+Long work is any work whose cost a client chooses: a large range, many pipelined requests, the clean-up after a million
+watches. Such work runs in steps, and checks with the loop's `Slicer` before each step. Heartbeats and small requests
+run without that check. The time that long work gets in one iteration is called a slice.
 
     def serve(self):                              async def serve(self):
         while self.has_steps():                       while has_steps():
@@ -13,7 +14,7 @@ It runs in steps and asks the loop's `Slicer` before each step. Heartbeats and s
 Invariants:
 1. In one event-loop iteration, all long work together runs for `SLICE_S` plus one step, however many jobs there are.
 2. Deferred jobs run in the order in which they were deferred, and new long work queues behind them.
-3. A deferred job is granted at least one step each time it is called.
+3. A deferred job may run at least one step each time it is called.
 """
 
 from __future__ import annotations
@@ -26,23 +27,26 @@ from typing import Final, TypeVar, final
 from weakref import WeakKeyDictionary
 
 SLICE_S: Final = 0.005
-"""A small write takes about five event-loop iterations, so long work delays it by some 25 ms."""
+"""The time that all long-running work together may take in one event-loop iteration.
+
+A small write needs about five iterations, so long-running work delays the write by about 25 ms.
+"""
 
 REST_SHARE: Final = 0.25
-"""After a step overruns its slice, long work pauses for this fraction of the overrun.
+"""If long-running work exceeds its time in an event-loop iteration, the work pauses for this fraction of the excess.
 
-Without the pause, a small write would wait for such a step in each of its event-loop iterations.
+Without the pause, a small write would wait behind an overlong step in each event-loop iteration that the write needs.
 """
 
 REST_S_MIN: Final = 0.001
-"""The resolution of the loop's timers. A shorter pause is skipped."""
+"""The shortest pause of long-running work. A shorter pause is skipped, because the loop's timers are too coarse."""
 
 _Result = TypeVar("_Result")
 
 
 @final
 class Slicer:
-    """The time budget of one event loop for long work, and the queue of the jobs that wait for it."""
+    """Limits the time that long-running jobs take in each event-loop iteration, and queues the jobs that must wait."""
 
     __slots__ = ("_deadline_s", "_is_granted", "_is_in_job", "_is_scheduled", "_jobs", "_rest_s")
 
@@ -50,14 +54,17 @@ class Slicer:
         self._jobs: Final[deque[Callable[[], None]]] = deque()
         self._deadline_s = 0.0
         self._is_scheduled = False
-        """True while a slice or a pause is running and its end is scheduled."""
+        """True while a callback is scheduled that will renew the time budget and run the waiting jobs."""
         self._is_in_job = False
         self._is_granted = False
         self._rest_s = 0.0
 
     def has_time(self) -> bool:
-        """Returns True if the caller may run one step now. Otherwise the caller passes its continuation to `defer`."""
-        if self._is_granted:  # I3
+        """Returns True if long-running work may run one more step in this event-loop iteration.
+
+        After False, the caller passes the rest of its work to `defer`.
+        """
+        if self._is_granted:  # Invariant 3.
             self._is_granted = False
             return True
         if not self._is_scheduled:
@@ -72,9 +79,9 @@ class Slicer:
             self._begin_slice()
 
     async def run(self, step: Callable[[], _Result]) -> _Result:
-        """Calls `step` now or in a later slice, and returns its result or raises its exception.
+        """Calls `step` as soon as an event-loop iteration has time left for long-running work, and returns the result.
 
-        If the waiting task is cancelled, `step` is not called.
+        An exception from `step` is raised to the caller. If the waiting task is cancelled, `step` is not called.
         """
         if self.has_time():
             return step()
@@ -126,7 +133,10 @@ _slicers: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, Slicer]] = WeakKeyD
 
 
 def current_slicer() -> Slicer:
-    """Returns the slicer of the running event loop. A bridge and its embedded member share it."""
+    """Returns the running event loop's `Slicer`, which limits the time for long-running work in each iteration.
+
+    All code on one loop shares the object, for example a zkbridge server and its embedded etcdcore member.
+    """
     loop = asyncio.get_running_loop()
     slicer = _slicers.get(loop)
     if slicer is None:

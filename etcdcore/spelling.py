@@ -1,4 +1,7 @@
-"""Finds the name that was probably meant by a mistyped flag, subcommand, key or variable. Both packages use it."""
+"""Finds the name that a user probably meant by a mistyped flag, subcommand, key or environment variable.
+
+Both zkbridge and etcdcore use this module.
+"""
 
 import difflib
 import functools
@@ -18,7 +21,10 @@ def fold(name: str) -> str:
 
 
 def closest(typed: str, names: Iterable[str], aliases: Mapping[str, str] | None = None) -> str | None:
-    """Returns the name most similar to `typed`, or None if none is close. A match on an alias returns its target."""
+    """Returns the name most similar to `typed`, or None if no name is close.
+
+    `aliases` maps alternative spellings to names. If an alias is the best match, the name for that alias is returned.
+    """
     by_folded = {fold(alias): name for alias, name in (aliases or {}).items()} | {fold(name): name for name in names}
     folded = fold(typed[:_NAME_LENGTH_MAX])
     if folded in by_folded:

@@ -130,22 +130,25 @@ class MemberCounts:
         """The number of failed promotions, by error text."""
         self.slow_apply_count = 0
         self.slow_apply_s = SLOW_APPLY_S
-        """Entries that take longer to apply are counted as slow."""
+        """The threshold above which the time to apply one log entry is counted as slow."""
         self.commit_s: Final = Histogram(DISK_BOUNDS_S)
-        """The duration of nonempty engine commits."""
+        """The durations of the storage engine's commits, excluding commits without writes."""
         self.checkpoint_s: Final = Histogram(DISK_BOUNDS_S)
-        """The duration of checkpoints: the engine's sync plus saving the snapshot marker."""
+        """The durations of checkpoints. A checkpoint syncs the store to disk and saves the Raft snapshot's metadata."""
         self.marker_s: Final = Histogram(DISK_BOUNDS_S)
-        """The time taken to write and sync a snapshot marker."""
+        """The durations of writing and syncing the small file with a Raft snapshot's metadata."""
         self.checkpoint_revision = -1
-        """The store's revision at the last checkpoint, or -1 if there was none since the start."""
+        """The store's revision when the store was last synced to disk, or -1 if that has not happened since startup."""
         self.checkpointed_at_s = 0.0
-        """The event-loop time of the last checkpoint."""
+        """The event-loop time at which the store was last synced to disk."""
         self.apply_s: Final = Histogram(APPLY_BOUNDS_S)
         """The time taken to apply each log entry, which holds a batch of commands."""
 
         self.range_s: Final = Histogram(APPLY_BOUNDS_S)
-        """The duration of one range in `RANGES_PER_SAMPLE`. Timing each would cost as much as a small range itself."""
+        """The durations of range reads.
+
+        Only one read in every `RANGES_PER_SAMPLE` is timed, because the timing costs as much as a small read.
+        """
         self.compaction_step_ms: Final = Histogram(exponential_bounds(1.0, 2.0, 13))
         """How long each compaction step took."""
         self.compaction_ms: Final = Histogram(exponential_bounds(100.0, 2.0, 14))

@@ -1,12 +1,13 @@
-"""Reads the files that operators write: configuration, passwords, certificates. Both packages use this module.
+"""Reads the text files that operators write for zkbridge and etcdcore: configuration, passwords, certificates.
 
-Editors and shells save one text in many ways. All of these decode to the same string:
+Editors and shells save the same text in many ways. All of these decode to the same string:
 
     UTF-8, UTF-16, UTF-32    with or without a byte-order mark, in either byte order
     line ends                LF, CRLF or CR; the result has LF
     concatenated files       a byte-order mark at the start of a later line is dropped too
 
-Every failure is an `OSError` whose `strerror` states the cause, so a caller reports it like a missing file.
+Every failure is an `OSError` whose `strerror` states the cause, so a caller can report any failure in the same way as a
+missing file.
 """
 
 import codecs
@@ -18,8 +19,12 @@ from typing import Final, Literal
 FILE_BYTES_MAX: Final = 16 << 20
 
 NotUtf8 = Literal["latin-1", "replace", "surrogateescape"]
-"""How to decode an 8-bit file that is not valid UTF-8: all of it as Latin-1 (java.util.Properties), or as UTF-8 with
-U+FFFD for each bad byte (Java's readers), or as UTF-8 with the bad bytes preserved (`os.environ`)."""
+"""How to decode a file with an 8-bit encoding that is not valid UTF-8.
+
+- `latin-1` decodes the whole file as Latin-1, like java.util.Properties.
+- `replace` decodes UTF-8 and turns each invalid byte into U+FFFD, like Java's readers.
+- `surrogateescape` decodes UTF-8 and preserves the invalid bytes, like `os.environ`.
+"""
 
 # The little-endian mark of UTF-32 begins with that of UTF-16, so it is tried first.
 _MARKS: Final = (
@@ -45,7 +50,7 @@ def read_text(path: str | os.PathLike[str], *, not_utf8: NotUtf8 = "latin-1", by
 
 
 def read_bytes(path: str | os.PathLike[str], *, bytes_max: int = FILE_BYTES_MAX) -> bytes:
-    """Reads a file or a pipe, but never more than the limit. Raises OSError."""
+    """Reads a whole file or pipe. Raises OSError if reading fails or the content exceeds `bytes_max`."""
     chunks: list[bytes] = []
     size = 0
     with open(path, "rb") as file:

@@ -1,9 +1,10 @@
-"""Encodes and decodes protobuf varints for the handwritten codecs of both packages.
+"""Encodes and decodes protobuf varints for the handwritten codecs of zkbridge and etcdcore.
 
-A varint holds seven bits in each byte, lowest group first. The high bit is set in every byte but the last, so 300 is
-`ac 02`. A negative int64 is stored as its two's complement and takes ten bytes.
+A varint holds seven bits in each byte, least significant bits first. The high bit is set in every byte but the last, so
+300 is `ac 02`. A negative int64 is stored as its two's complement and takes ten bytes.
 
-`decode_varint` is the decoder. `decode_bounded_varint` and `read_varint` add the limits that untrusted input needs.
+`decode_varint` is for trusted data. `decode_bounded_varint` and `read_varint` add the limits that untrusted input
+needs.
 """
 
 from typing import Final

@@ -50,14 +50,18 @@ _UNCHECKED_KINDS: Final[tuple[int, ...]] = (
     CLUSTER_VERSION,
     DOWNGRADE_INFO,
 )
-"""The command kinds that etcd does not authorize at apply. It checks them before the log, or not at all."""
+"""The kinds of command that are applied without a check for the root role.
+
+As in etcd, these commands are authorized before they are proposed to Raft, or not at all.
+"""
 
 
 @final
 class AdminState:
-    """The replicated state other than keys and leases: auth, tokens, alarms and members. The applier owns it.
+    """The replicated state other than keys and leases: users, roles, auth tokens, alarms and members.
 
-    `entry_index` is the index of the log entry that is being applied. It becomes part of new simple tokens.
+    `entry_index` is the index of the log entry that is being applied. As in etcd, a new simple auth token ends in that
+    index.
     """
 
     __slots__ = ("alarms", "auth", "entry_index", "members", "tokens")
@@ -142,7 +146,10 @@ class AdminState:
     # Membership changes arrive as Raft conf change entries, with a MemberChange as their context.
 
     def check_change(self, change: "MemberChange") -> CoreError | None:
-        """Returns an error if the membership change is invalid now. It runs before the log, and again at apply."""
+        """Returns an error if the membership change is invalid for the current member list, otherwise None.
+
+        A change is checked before it is proposed to Raft, and again when it is applied.
+        """
         member = change.member
         if change.kind == CHANGE_ADD:
             return self.members.check_add(member, change.learners_max)
@@ -172,10 +179,11 @@ class AdminState:
 
 @final
 class MemberChange:
-    """A change of the member table, carried as the context of a Raft conf change entry.
+    """A change of the member list, carried as the context of a Raft conf change entry.
 
-    `learners_max` is the proposer's limit, so that all members use the same one. `number` identifies the change, so
-    that a retried request is applied only once. It is 0 for a change that is never retried.
+    `learners_max` is the learner limit of the proposing member, so that all members check the change against the same
+    limit. `number` identifies the change, so that a retried request is applied only once. A change that is never
+    retried has the number 0.
     """
 
     __slots__ = ("kind", "learners_max", "member", "number")

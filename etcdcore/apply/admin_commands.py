@@ -15,7 +15,7 @@ from etcdcore.auth.records import Permission
 from etcdcore.errors import CommandFormatError
 
 ADMIN: Final = 8
-"""The kind byte that marks any admin command in a batch."""
+"""The first byte of every encoded auth, alarm or member command in a log entry."""
 
 AUTH_ENABLE: Final = 1
 AUTH_DISABLE: Final = 2
@@ -57,7 +57,7 @@ _FIELD_COUNTS: Final = {
 """The minimum number of fields of each kind. MEMBER_ATTRIBUTES has one more for each client URL."""
 
 CLIENT_URLS_MAX: Final = 253
-"""The field count is one byte, and two fields precede the URLs."""
+"""The most client URLs that a member can publish. A command has at most 255 fields, and two precede the URLs."""
 
 _HEAD: Final = Struct("<BBB")
 _LENGTH: Final = Struct("<I")
@@ -116,7 +116,8 @@ def auth_disable() -> AdminCommand:
 def authenticate(user_name: str, prefix: str) -> AdminCommand:
     """Builds the command for a login whose password has been verified.
 
-    `prefix` is the random part of the simple token, and is empty if no simple token is wanted.
+    `prefix` is the random part of the simple auth token that the command creates. With an empty prefix, no such token
+    is created.
     """
     return AdminCommand(AUTHENTICATE, (user_name.encode(), prefix.encode()))
 

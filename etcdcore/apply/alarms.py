@@ -37,7 +37,7 @@ class Alarm:
         return hash((self.member_id, self.kind))
 
     def __repr__(self) -> str:
-        """Formats the alarm as etcd's Status lists it among its errors."""
+        """Formats the alarm as it appears in the `errors` field of etcd's Status response."""
         name = ALARM_NAMES[self.kind] if self.kind < len(ALARM_NAMES) else str(self.kind)
         return f"memberID:{self.member_id} alarm:{name} "
 
@@ -58,14 +58,20 @@ class Alarms:
         return len(self._active) > 0
 
     def listed(self, kind: int = ALARM_NONE, member_id: int = 0) -> list[Alarm]:
-        """Returns the alarms of one kind (NONE: all) and one member (0: all), sorted by kind and member."""
+        """Returns the active alarms, sorted by kind and member.
+
+        `kind` and `member_id` filter the result, unless they are ALARM_NONE and 0.
+        """
         return sorted(
             (alarm for alarm in self._active if kind in (ALARM_NONE, alarm.kind) and member_id in (0, alarm.member_id)),
             key=_order_of,
         )
 
     def activate(self, member_id: int, kind: int) -> list[Alarm]:
-        """Raises an alarm and returns it in a list, which is empty for NONE or beyond ALARMS_MAX."""
+        """Activates an alarm and returns a list with that alarm.
+
+        The list is empty, and nothing changes, for the kind ALARM_NONE or if a new alarm would exceed ALARMS_MAX.
+        """
         if kind == ALARM_NONE:
             return []
         alarm = Alarm(member_id, kind)
@@ -78,7 +84,10 @@ class Alarms:
         return [alarm]
 
     def deactivate(self, member_id: int, kind: int) -> list[Alarm]:
-        """Disarms an alarm and returns it in a list, empty if it was not active. Member 0 is not a wildcard."""
+        """Disarms an alarm and returns a list with that alarm, or an empty list if the alarm was not active.
+
+        A `member_id` of 0 does not mean all members.
+        """
         alarm = Alarm(member_id, kind)
         if alarm not in self._active:
             return []

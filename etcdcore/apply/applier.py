@@ -1,4 +1,4 @@
-"""Applies committed commands, one at a time, to the store, the lessor and the admin state.
+"""Applies committed commands, one at a time, to the keys, leases, users, alarms and member list.
 
 Invariants:
 1. The same commands on the same state give the same state, results and events on every member.
@@ -37,7 +37,7 @@ from etcdcore.apply.results import (
 from etcdcore.apply.txn import (
     check,
     check_put_now,
-    choose,
+    choose_branch,
     delete_keys,
     execute,
     execute_delete,
@@ -55,12 +55,15 @@ from etcdcore.types import KeyEvent
 
 @final
 class Applier:
-    """Applies commands to a store and a lessor that share one engine. The constructor attaches keys to their leases."""
+    """Applies committed commands to the MVCC store and the leases, which must share one storage engine.
+
+    The constructor attaches the stored keys to their leases.
+    """
 
     __slots__ = ("admin", "lessor", "permissions", "store")
 
     def __init__(self, store: Store, lessor: Lessor, admin: AdminState | None = None) -> None:
-        """If `admin` is omitted, the applier creates an admin state without initial members."""
+        """`admin` holds the users, alarms and member list. If omitted, these are loaded from the store's engine."""
         self.store: Final = store
         self.lessor: Final = lessor
         self.admin: Final = AdminState(store.engine, SimpleTokens(), ()) if admin is None else admin
@@ -70,18 +73,19 @@ class Applier:
             if entry.lease in lessor.leases:
                 lessor.attach(entry.lease, key)
 
-    def apply(self, command: Command, events: list[KeyEvent] | None = None, reads: bool = True) -> Outcome:
-        """Applies a command that has passed `check_command`, and returns its result or error.
+    def apply(self, command: Command, events: list[KeyEvent] | None = None, with_pairs: bool = True) -> Outcome:
+        """Applies a command that has passed `check_command`, and returns the command's result or error.
 
-        Its events are appended to `events`, if given, and all belong to the store's revision after the command. If
-        `reads` is False, the result holds no pairs.
+        The watch events of the command are appended to `events`, if given. They all have the store's new revision. A
+        caller that discards the result passes False for `with_pairs`. The key-value pairs of ranges and of `prev_kv`
+        are then not read.
         """
         if isinstance(command, Txn):
-            return self._apply_txn(command, events, reads)
+            return self._apply_txn(command, events, with_pairs)
         if isinstance(command, Put):
-            return self._apply_put(command, events, reads)
+            return self._apply_put(command, events, with_pairs)
         if isinstance(command, DeleteRange):
-            result = execute_delete(self.store, self.lessor, command, events, reads)
+            result = execute_delete(self.store, self.lessor, command, events, with_pairs)
             self.store.end_revision()
             return result
         if isinstance(command, LeaseRevoke):
@@ -89,33 +93,37 @@ class Applier:
         if isinstance(command, LeaseGrant):
             return self._apply_grant(command)
         if isinstance(command, Range):
-            return read_range(self.store, command) if reads else RangeResult(self.store.current_revision, [], False, 0)
+            return (
+                read_range(self.store, command)
+                if with_pairs
+                else RangeResult(self.store.current_revision, [], False, 0)
+            )
         if isinstance(command, Compaction):
             return self._apply_compaction(command)
         if isinstance(command, AdminCommand):
             return self.admin.apply(command, self.store.current_revision)
-        return self._apply_as_user(command, events, reads)
+        return self._apply_as_user(command, events, with_pairs)
 
     def range(self, wanted: Range) -> RangeResult | CoreError:
         """Serves a range from the state applied so far. See `read_range` for the errors."""
         return read_range(self.store, wanted)
 
-    def _apply_txn(self, txn: Txn, events: list[KeyEvent] | None, reads: bool) -> Outcome:
+    def _apply_txn(self, txn: Txn, events: list[KeyEvent] | None, with_pairs: bool) -> Outcome:
         store = self.store
-        path = choose(store, txn)
-        error = check(store, self.lessor, path)
+        chosen = choose_branch(store, txn)
+        error = check(store, self.lessor, chosen)
         if error is not None:
             return error
-        if len(path.branch) > 1:
+        if len(chosen.branch) > 1:
             store.counts.txn_count += 1
-        responses = execute(store, self.lessor, path, events, reads)
-        return TxnResult(store.end_revision(), path.succeeded, responses)
+        responses = execute(store, self.lessor, chosen, events, with_pairs)
+        return TxnResult(store.end_revision(), chosen.succeeded, responses)
 
     def apply_plain(self, txn: Txn, events: list[KeyEvent] | None) -> int:
-        """Applies a transaction of simple puts and deletes without building results, and returns the revision.
+        """Applies a transaction of simple puts and deletes without building results, and returns the store's revision.
 
-        This is the fast path of most writes. It changes nothing and returns 0 if a compare fails or an operation is not
-        `is_plain`. The caller then uses `apply`.
+        This is the fast path of most writes. If a compare fails, or an operation could fail or returns data (see
+        `is_plain`), nothing changes and the result is 0. The caller then uses `apply`.
         """
         store = self.store
         lessor = self.lessor
@@ -134,14 +142,14 @@ class Applier:
             store.counts.txn_count += 1
         return store.end_revision()
 
-    def _apply_put(self, put: Put, events: list[KeyEvent] | None, reads: bool) -> PutResult | CoreError:
+    def _apply_put(self, put: Put, events: list[KeyEvent] | None, with_pairs: bool) -> PutResult | CoreError:
         if put.lease and put.lease not in self.lessor.leases:
             # A single put checks the lease before the key. A put in a transaction checks them in the opposite order.
             return LeaseNotFound()
         error = check_put_now(self.store, self.lessor, put)
         if error is not None:
             return error
-        result = execute_put(self.store, self.lessor, put, events, reads)
+        result = execute_put(self.store, self.lessor, put, events, with_pairs)
         self.store.end_revision()
         return result
 
@@ -164,7 +172,7 @@ class Applier:
         error = self.store.compact(compaction.revision)
         return CompactionResult(self.store.current_revision) if error is None else error
 
-    def _apply_as_user(self, wrapped: AsUser, events: list[KeyEvent] | None, reads: bool) -> Outcome:
+    def _apply_as_user(self, wrapped: AsUser, events: list[KeyEvent] | None, with_pairs: bool) -> Outcome:
         """Checks the user's permissions and the active alarms, in etcd's order, and then applies the command."""
         command = wrapped.command
         admin = self.admin
@@ -176,7 +184,7 @@ class Applier:
                 error = admin.alarms.refusal(cost_of(command) > 0)
             if error is None:
                 error = self.permissions.check_command(wrapped.user_name, wrapped.auth_revision, command)
-        return self.apply(command, events, reads) if error is None else error
+        return self.apply(command, events, with_pairs) if error is None else error
 
     def check_invariants(self) -> None:
         self.store.check_invariants()

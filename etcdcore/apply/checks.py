@@ -1,4 +1,6 @@
-"""Validates a command without reading the store. These checks run before it enters the log, and not at apply.
+"""Validates a command without reading the store.
+
+These checks run before the command is proposed to Raft, and are not repeated when the command is applied.
 
 Source: etcd server/etcdserver/api/v3rpc/key.go, docs/etcd-api.md#transactions.
 """
@@ -33,7 +35,7 @@ OPERATIONS_MAX: Final = 128
 """etcd's default for `--max-txn-ops`."""
 
 EMPTY_OP: Final[Op] = Range(b"")
-"""Represents a transaction operation with no request set. `check_txn` recognizes it by identity and refuses it."""
+"""The placeholder for a transaction operation (RequestOp) with no request set. `check_txn` refuses this object."""
 
 
 def check_command(command: Command, operations_max: int = OPERATIONS_MAX) -> CoreError | None:
@@ -101,11 +103,11 @@ def _check_operations(txn: Txn, operations_max: int) -> CoreError | None:
 
 @final
 class _Writes:
-    """Collects the keys that one branch of a transaction puts and the intervals that it deletes, to find duplicates.
+    """Finds keys that a transaction's branch writes twice, by collecting the branch's puts and deletes.
 
-    It follows etcd's checkIntervals, including two known gaps. A delete in a later nested transaction does not conflict
-    with a put in an earlier one. A delete with an open end (a zero byte) counts as an empty interval and conflicts with
-    nothing.
+    The check follows etcd's checkIntervals, and misses the same two cases. A delete in a later nested transaction does
+    not conflict with a put in an earlier one. A delete without an upper bound (a range end of one zero byte) conflicts
+    with nothing.
     """
 
     __slots__ = ("ends", "puts", "starts")
@@ -117,7 +119,7 @@ class _Writes:
         self.ends: Final[list[bytes]] = []
 
     def collect(self, branch: Sequence[Op]) -> bool:
-        """Adds the writes of a branch. Returns True if it writes a key twice."""
+        """Adds the puts and deletes of a transaction's branch. Returns True if the branch writes a key twice."""
         for op in branch:
             if isinstance(op, DeleteRange):
                 self._add_deleted(op.key, op.range_end or op.key + b"\0")

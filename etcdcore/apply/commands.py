@@ -1,11 +1,11 @@
-"""The commands that a log entry carries. Each one encodes itself in the format of `layout`.
+"""The commands that a log entry carries. Each command encodes itself in the binary format of the module `layout`.
 
-`Compare` and `Txn` cache their encoding. A writer builds its fence compare and its failure branch once, and reuses them
-in every transaction.
+`Compare` and `Txn` cache their encoding, because zkbridge reuses the same compare and the same failure branch in all
+its transactions.
 
 Invariants:
 1. Commands are immutable.
-2. Decoding an encoded batch gives an equal batch.
+2. Decoding an encoded batch of commands gives an equal batch.
 """
 
 from collections.abc import Sequence
@@ -247,10 +247,10 @@ class Range:
 @final
 @mypyc_attr(acyclic=True)
 class Txn:
-    """A transaction. It runs `success` if all compares hold on the state before it, and `failure` otherwise.
+    """An etcd transaction. If all compares hold, the operations in `success` run, otherwise those in `failure`.
 
-    `note` is opaque metadata that the listeners on all members receive if the transaction succeeds. It is stored in the
-    log, not in the keyspace.
+    `note` is opaque metadata from the caller. If the compares hold, every member passes the note to the code that
+    subscribes to its applied changes. The note is stored in the Raft log, not under a key.
     """
 
     __slots__ = ("compares", "encoded", "failure", "note", "success")
@@ -273,7 +273,7 @@ class Txn:
         return encoded
 
     def encode_into(self, parts: list[bytes]) -> int:
-        """Appends the encoding to `parts` and returns its length. A log entry joins all parts only once."""
+        """Appends the encoding to `parts` and returns its length. The caller joins the parts once per log entry."""
         compares = self.compares
         success = self.success
         failure = self.failure
@@ -317,7 +317,10 @@ class Compaction:
 @final
 @mypyc_attr(acyclic=True)
 class LeaseGrant:
-    """A command that grants a lease. The proposer has chosen a nonzero `lease_id` and raised `ttl_s` to the minimum."""
+    """A command that grants a lease.
+
+    The proposing member has already chosen a nonzero `lease_id`, and raised `ttl_s` to the minimum TTL if necessary.
+    """
 
     __slots__ = ("lease_id", "ttl_s")
 
@@ -347,10 +350,10 @@ PlainCommand = Put | DeleteRange | Range | Txn | Compaction | LeaseGrant | Lease
 
 @final
 class AsUser:
-    """Wraps a client's command, so that the user's permissions and the active alarms are checked at apply.
+    """Wraps a client's command, so that the user's permissions and the active alarms are checked when it is applied.
 
-    `auth_revision` is the auth revision at which the user was authenticated. An anonymous caller has 0 and an empty
-    name. Unwrapped commands come from the server itself and are not checked.
+    `auth_revision` is the auth revision at which the user was authenticated. For an anonymous client, the revision is 0
+    and the name is empty. Commands without this wrapper come from the server itself and are not checked.
     """
 
     __slots__ = ("auth_revision", "command", "user_name")
@@ -374,7 +377,10 @@ def encode_batch_head(count: int) -> bytes:
 
 
 def encode_stamped_head(member_id: int, nonce: int, number: int, count: int) -> bytes:
-    """Encodes a batch header with a stamp. Member id, nonce and number identify the batch, even if it is resent."""
+    """Encodes the header of a batch of `count` commands, with fields that identify the batch.
+
+    `member_id`, `nonce` and `number` together are unique to the batch, and stay the same if the batch is sent again.
+    """
     return STAMPED_HEAD.pack(STAMPED_VERSION, member_id, nonce, number, count)
 
 

@@ -17,9 +17,10 @@ from etcdcore.mvcc.store import Store
 
 
 def holds(store: Store, compare: Compare) -> bool:
-    """Returns True if the compare holds on the current state.
+    """Returns True if a transaction's compare holds on the store's current state.
 
-    With a range end, it must hold for every key of the interval. An empty interval is treated like a missing key.
+    A compare with a range end must hold for every key of the interval. An interval without keys is treated like a
+    missing key.
     """
     if compare.range_end:
         keys = store.live_keys_between(compare.key, compare.range_end)

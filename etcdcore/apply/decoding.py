@@ -62,17 +62,23 @@ from etcdcore.apply.layout import (
 from etcdcore.errors import CommandFormatError
 
 TXN_DEPTH_MAX: Final = 130
-"""Deeper nesting cannot pass `check_txn`, since each level uses at least one of the 128 operations."""
+"""The deepest nesting of transactions that is decoded.
+
+No valid transaction is deeper, since each level uses at least one of the 128 operations that `check_txn` allows.
+"""
 GUARDS_BYTES_MAX: Final = 1 << 20
-"""The limit of the decoder's cache of compares, enough for ten thousand sessions. A full cache is cleared."""
+"""The size limit of the cache of decoded transaction compares. A full cache is cleared.
+
+zkbridge uses one list of compares for each ZooKeeper session, and this size is enough for ten thousand sessions.
+"""
 
 
 @final
 class BatchDecoder:
-    """Decodes log entries, with a cache for the parts that repeat.
+    """Decodes the commands in log entries, with a cache for the parts that repeat.
 
-    A writer puts the same guards into all its transactions: the compares and the failure branch. Those are decoded
-    once, and later transactions share the objects.
+    zkbridge repeats the same compares and the same failure branch in many transactions. Those parts are decoded once,
+    and later transactions share the decoded objects.
     """
 
     __slots__ = ("_compares", "_failure", "_failure_bytes", "_guards", "_guards_bytes")
@@ -82,7 +88,7 @@ class BatchDecoder:
         """Maps the encoded compare list of a transaction to its decoded compares."""
         self._guards_bytes = 0
         self._compares: Final[dict[bytes, Compare]] = {}
-        """Caches single compares, since all lists of a bridge start with the same one and differ in the session's."""
+        """Maps one encoded compare to its decoded form, so that different compare lists share their common compares."""
         self._failure: tuple[Op, ...] = ()
         self._failure_bytes = b""
 
@@ -151,7 +157,10 @@ class BatchDecoder:
         return found, end
 
     def _take_failure(self, data: bytes, offset: int, count: int) -> int:
-        """Decodes the failure branch into `_failure`, unless it is unchanged. Returns the offset after it."""
+        """Decodes a transaction's failure branch into `_failure`, and returns the offset after the branch.
+
+        Decoding is skipped if the bytes equal those of the previous transaction's failure branch.
+        """
         end = offset + len(self._failure_bytes)
         if count == len(self._failure) and data[offset:end] == self._failure_bytes:
             return end

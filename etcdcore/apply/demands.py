@@ -1,4 +1,4 @@
-"""Estimates the work of a write beyond its changes: the pairs that it reads and the keys that it visits."""
+"""Estimates how much reading a write request causes: the key-value pairs returned and the keys visited."""
 
 from typing import Final
 
@@ -8,11 +8,17 @@ from etcdcore.mvcc.store import Store
 
 MANY_PAIRS: Final = 1 << 40
 VISITED_KEYS_EXTRA: Final = 1_000_000
-"""A transaction may visit each key of the store twice, to compare and to delete, plus this many more."""
+"""Part of the limit on the keys that one transaction may visit in its compares and deletes.
+
+The limit is twice the number of keys in the store, plus this many.
+"""
 
 
 def count_read_pairs(op: Op) -> int:
-    """Returns an upper bound on the pairs in the response. It is at least MANY_PAIRS if an interval is read."""
+    """Returns an upper bound on the number of key-value pairs in the operation's response.
+
+    If the operation returns the pairs of an interval, the bound is at least MANY_PAIRS.
+    """
     if isinstance(op, Put):
         return 1 if op.prev_kv else 0
     if isinstance(op, Txn):
@@ -28,7 +34,7 @@ def count_read_pairs(op: Op) -> int:
 
 
 def has_read(op: Op, result: OpResult) -> bool:
-    """Returns True if the branches that were executed contain a range or ask for previous pairs."""
+    """Returns True if the executed part of the operation reads key-value pairs, with a range or with `prev_kv`."""
     if not isinstance(op, Txn):
         return count_read_pairs(op) > 0
     assert isinstance(result, TxnResult)

@@ -1,4 +1,4 @@
-"""The binary format of the commands in a log entry. `commands` writes it and `decoding` reads it.
+"""The binary format of the commands in a log entry. `commands` writes the format and `decoding` reads it.
 
 The format is little-endian and is not protobuf:
 
@@ -6,8 +6,8 @@ The format is little-endian and is not protobuf:
     stamped batch: version u8 | member id u64 | nonce u64 | number u64 | count u32 | command ...
     command: kind u8 | fields
 
-Members write stamped batches, which identify the submitter. A command's head holds the lengths of its byte fields, and
-the bytes follow the head.
+Members write stamped batches, whose extra fields identify the batch and the member that proposed it. A command starts
+with a fixed-size header (its head), which holds the lengths of the keys and values that follow.
 """
 
 from struct import Struct
@@ -58,13 +58,13 @@ AS_USER_HEAD: Final = Struct("<BQI")  # kind, auth revision, length of the user'
 
 LENGTHS_KEPT: Final = 2048
 LENGTHS: Final = [length.to_bytes(4, "little") for length in range(LENGTHS_KEPT)]
-"""The encodings of small lengths. A lookup costs a tenth as much as packing the number."""
+"""The u32 encodings of small lengths, indexed by length. A lookup costs a tenth as much as packing the number."""
 PLAIN_PUT: Final = PUT_HEAD.pack(PUT, 0, 0, 0, 0)[:10]
-"""The head of a put without flags or a lease, up to the length fields."""
+"""The first bytes of an encoded put that has no flags and no lease. The key and value lengths follow."""
 
 
 def txn_head(compare_count: int, success_count: int, failure_count: int) -> bytes:
-    """Encodes the head of a transaction, from a table if the counts are small."""
+    """Encodes the fixed-size header of a transaction. Headers with small counts are precomputed."""
     if compare_count < 4 and success_count < 16 and failure_count < 2:
         return _TXN_HEADS[compare_count << 5 | success_count << 1 | failure_count]
     return TXN_HEAD.pack(TXN, compare_count, success_count, failure_count)

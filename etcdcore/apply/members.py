@@ -32,7 +32,7 @@ _DOWNGRADE: Final = b"downgrade"
 
 @final
 class ClusterMember:
-    """An immutable entry of the member table. Its name is empty until the member has started once."""
+    """An immutable entry of the cluster's member list. `name` is empty until the member has started once."""
 
     __slots__ = ("client_urls", "is_learner", "member_id", "name", "peer_urls")
 
@@ -63,7 +63,10 @@ class ClusterMember:
 
 
 def derive_member_id(peer_urls: Sequence[str], token: str, now_s: int | None = None) -> int:
-    """Derives a member id from the peer URLs and the cluster token, as etcd does. A joining member adds the time."""
+    """Derives a member id from the peer URLs and the cluster token, as etcd does.
+
+    For a member that is added to a running cluster, the current time `now_s` is hashed too.
+    """
     text = "".join(sorted(peer_urls)) + token + ("" if now_s is None else str(now_s))
     return int.from_bytes(sha1(text.encode()).digest()[:8], "big")
 
@@ -76,10 +79,10 @@ def derive_cluster_id(member_ids: Sequence[int]) -> int:
 
 @final
 class Members:
-    """The member table, loaded from the engine.
+    """The cluster's member list, loaded from the storage engine.
 
-    While the stored tables are empty, `initial_members` are the members, because a cluster starts without log entries
-    that add them. They are written with the first change, so that snapshots include them from then on.
+    A new cluster has no log entries that add its first members. So while the engine holds no members, `initial_members`
+    is the list. These members are stored with the first change of the list, and snapshots include them from then on.
     """
 
     __slots__ = ("_engine", "_is_written", "cluster_version", "downgrade_target", "members", "removed")
@@ -111,7 +114,11 @@ class Members:
     # These checks run before a change enters the log, and again at apply.
 
     def check_add(self, added: ClusterMember, learners_max: int) -> CoreError | None:
-        """Checks an addition. May return MemberNotFound (removed id), MemberExists, PeerUrlsExist, TooManyLearners."""
+        """Returns an error if the member cannot be added, otherwise None.
+
+        The errors are MemberNotFound (the id belongs to a removed member), MemberExists, PeerUrlsExist and
+        TooManyLearners.
+        """
         if added.member_id in self.removed:
             return MemberNotFound()
         if added.member_id in self.members:
@@ -145,9 +152,9 @@ class Members:
     # The checks of `--strict-reconfig-check`, which only the leader makes.
 
     def can_add_voter(self) -> bool:
-        """Returns True if the started voters would still be a quorum after adding one that has not started.
+        """Returns True if the voters that have started would still be a quorum after a new, unstarted voter is added.
 
-        A single member may always add a second one.
+        A cluster of one member may always add a second member.
         """
         voters = self.voters()
         started = sum(1 for member in voters if member.is_started)
@@ -155,7 +162,7 @@ class Members:
         return (started == 1 and count == 2) or started >= count // 2 + 1
 
     def can_promote(self) -> bool:
-        """Returns True if the started voters would be a quorum after promoting a learner, which counts as started."""
+        """Returns True if the voters that have started would be a quorum after a running learner becomes a voter."""
         voters = self.voters()
         started = sum(1 for member in voters if member.is_started) + 1
         return started >= (len(voters) + 1) // 2 + 1
@@ -213,8 +220,8 @@ class Members:
 
     def check_invariants(self) -> None:
         stored = {int(key, 16): decode_member(int(key, 16), data) for key, data in self._engine.scan(MEMBERS, b"", b"")}
-        assert stored == self.members or (not stored and not self._is_written)  # I1
-        assert not self.removed & set(self.members)  # I2
+        assert stored == self.members or (not stored and not self._is_written)  # Invariant 1.
+        assert not self.removed & set(self.members)  # Invariant 2.
 
 
 def encode_member(member: ClusterMember) -> bytes:

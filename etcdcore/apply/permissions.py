@@ -1,4 +1,4 @@
-"""Checks a user's permissions for a command, both at apply and for local reads (docs/etcd-api.md#users).
+"""Checks a user's permissions for a command, when a write is applied or a read is served (docs/etcd-api.md#users).
 
 Both branches of a transaction are checked, including nested transactions. Source: etcd server/etcdserver/apply/auth.go.
 """
@@ -23,7 +23,10 @@ class Permissions:
         self.lessor: Final = lessor
 
     def check_command(self, user_name: str, auth_revision: int, command: object) -> CoreError | None:
-        """Checks a key operation or a lease revocation. Other commands are authorized before the log, if at all."""
+        """Returns an error if the user may not run this key operation or lease revocation, otherwise None.
+
+        Other commands always pass. They are authorized before they are proposed to Raft, or not at all.
+        """
         if isinstance(command, Put | DeleteRange | Range | Txn):
             return self.check_op(user_name, auth_revision, command)
         if isinstance(command, LeaseRevoke):

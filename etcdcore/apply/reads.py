@@ -22,7 +22,10 @@ from etcdcore.types import KeyValue
 
 FEW_KEYS_MAX: Final = 256
 FEW_BYTES_MAX: Final = 96 * 1024
-"""A range is small if it has at most FEW_KEYS_MAX keys, and at most this many bytes before its last pair."""
+"""The most bytes that `read_few_records` reads before it gives up on a range as too large.
+
+The last key-value pair may exceed the limit.
+"""
 
 
 def read_range(store: Store, wanted: Range) -> RangeResult | CoreError:
@@ -72,7 +75,10 @@ class RecordsResult:
 
 
 def is_plain(wanted: Range) -> bool:
-    """Returns True if the range needs only whole records in key order, so that `read_few_records` may serve it."""
+    """Returns True if the range request has no sorting, revision filter, `keys_only` or `count_only`.
+
+    `read_few_records` can answer such a request with the stored bytes.
+    """
     return (
         wanted.sort_order == SORT_NONE
         and wanted.sort_target == SORT_BY_KEY
@@ -83,9 +89,10 @@ def is_plain(wanted: Range) -> bool:
 
 
 def read_few_records(store: Store, wanted: Range) -> RecordsResult | CoreError | None:
-    """Serves a range that `is_plain` without decoding its records. Returns None if the range is not small.
+    """Serves a small range request with the stored KeyValue bytes, undecoded. The request must pass `is_plain`.
 
-    Returns RevisionCompacted or RevisionInFuture if its revision is unreadable.
+    Returns None if the range has too many keys or bytes to read at once. Returns RevisionCompacted or RevisionInFuture
+    if the requested revision is unreadable.
     """
     visible = store.visible_revision
     revision = wanted.revision

@@ -112,7 +112,7 @@ class AlarmResult:
 
 @final
 class AuthenticateResult:
-    """The result of a login: the simple token, empty if none was assigned, and the auth revision of the login."""
+    """The result of a login: the auth revision, and the new simple auth token, or "" if none was created."""
 
     __slots__ = ("auth_revision", "revision", "token")
 

@@ -31,12 +31,12 @@ from etcdcore.types import KeyValue
 
 KEY_COST: Final = 256
 COUNTED_KEY_COST: Final = 64
-"""The cost of a key that is only counted."""
+"""The bytes charged to a step's work budget for a key that is counted but not returned."""
 WHOLE_REVISION: Final = -1
 _CANDIDATE_BYTES: Final = 192
-"""The memory that a sort candidate uses, excluding its sort key."""
+"""The memory needed for one key-value pair while a range is sorted, excluding the field to sort by."""
 _RUN_LENGTH: Final = 2048
-"""Sort candidates are sorted in runs of this length, and the runs are merged."""
+"""A large range result is sorted in runs of this many key-value pairs, and the runs are then merged."""
 
 _Candidate = tuple[bytes, bytes, int, int]
 """A pair that awaits sorting: its sort key, its key, and the main and sub revision of its record."""
@@ -45,9 +45,9 @@ _RANK: Final = itemgetter(0)
 
 @final
 class RangeScan:
-    """A range read that runs in steps. `count` and `more` are valid once `is_done`.
+    """A range read that runs in bounded steps. `count` and `more` are valid once `is_done` is True.
 
-    `held_bytes` is the memory that its sort uses.
+    `held_bytes` is the memory that is in use for sorting the result.
     """
 
     __slots__ = (
@@ -70,7 +70,10 @@ class RangeScan:
     )
 
     def __init__(self, wanted: Range, revision: int, sub: int = WHOLE_REVISION) -> None:
-        """With `sub`, the scan sees only that many changes of the revision, like a range inside a transaction."""
+        """Prepares a read at `revision`. With `sub`, the read sees only the first `sub` changes of that revision.
+
+        A range inside a transaction needs this, because the range must not see the transaction's later writes.
+        """
         self._wanted: Final = wanted
         self._revision: Final = revision
         self._sub: Final = sub
@@ -93,7 +96,10 @@ class RangeScan:
         self.is_done = False
 
     def step(self, store: Store, records: list[bytes], budget: int) -> int:
-        """Appends the next serialized pairs of the response to `records`, and returns the remaining budget."""
+        """Reads the next part of the range, and appends its serialized KeyValues to `records`.
+
+        `budget` limits the work, measured in bytes. Returns the unused budget.
+        """
         merged = self._merged
         if merged is not None:
             return self._emit_sorted(store, merged, records, budget)
@@ -124,9 +130,7 @@ class RangeScan:
         return budget
 
     def _count_at_once(self, store: Store) -> None:
-        """Sets `count` without visiting the keys, if the scan is at the latest revision and the store can count
-        quickly.
-        """
+        """Sets `count` without visiting the keys, if the read is at the latest revision and few keys are deleted."""
         if self._sub < 0 and self._revision == store.visible_revision:
             count = store.count_quickly(self._wanted.key, self._wanted.range_end)
             if count >= 0:
@@ -134,7 +138,10 @@ class RangeScan:
                 self._is_counted = True
 
     def _take(self, store: Store, key: bytes, entry: KeyIndex, main: int, sub: int, records: list[bytes]) -> int:
-        """Filters one pair, and emits it or keeps it for the sort. Returns the bytes that were read."""
+        """Appends one key-value pair to `records`, or keeps the pair for sorting.
+
+        A pair that fails the request's revision filters is skipped. Returns the number of bytes read from the store.
+        """
         wanted = self._wanted
         read_bytes = 0
         if self._has_filter or self._is_sorted:
@@ -149,7 +156,10 @@ class RangeScan:
         return read_bytes + self._emit(store, key, main, sub, records)
 
     def _emit(self, store: Store, key: bytes, main: int, sub: int, records: list[bytes]) -> int:
-        """Appends a pair unless the limit is reached. Returns the bytes that were read."""
+        """Appends a serialized KeyValue to `records`, or sets `more` if the request's limit is reached.
+
+        Returns the bytes read from the store.
+        """
         self._taken_count += 1
         if 0 < self._wanted.limit < self._taken_count:
             self.more = True
@@ -219,7 +229,10 @@ class CompareScan:
         self.is_done = False
 
     def step(self, store: Store, budget: int) -> int:
-        """Evaluates the compare on the next keys, and returns the remaining budget."""
+        """Evaluates the compare on the next keys of its interval. `budget` limits the work, measured in bytes.
+
+        Returns the unused budget.
+        """
         compare = self._compare
         if compare.range_end and not store.sorted_keys.sort_some_pending():
             return 0
@@ -246,7 +259,11 @@ class CompareScan:
 
 
 def _read_pair(store: Store, key: bytes, entry: KeyIndex, main: int, sub: int, needs_value: bool) -> KeyValue:
-    """Returns the pair at a revision. If its value is not needed and it is current, only the index is read."""
+    """Returns the key's KeyValue at the revision (`main`, `sub`).
+
+    If that is the key's latest revision and `needs_value` is False, only the in-memory index is read, and the value is
+    empty.
+    """
     if not needs_value and entry.mod_main == main and entry.mod_sub == sub:
         return KeyValue(key, entry.create, main, entry.version, b"", entry.lease)
     return decode_record(store.read_record(main, sub))

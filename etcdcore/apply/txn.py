@@ -1,10 +1,10 @@
-"""Executes puts, deletes and transactions, including nested transactions, ranges and previous pairs.
+"""Executes puts, deletes and transactions, including nested transactions, ranges and `prev_kv`.
 
-A transaction takes three separate passes. `choose` evaluates all compares on the state before it, `check` finds any
-error, and `execute` then cannot fail. A single put or delete uses the same functions.
+A transaction takes three separate passes. `choose_branch` evaluates all compares on the state before the transaction,
+`check` finds any error, and `execute` then cannot fail. A single put or delete uses the same functions.
 
-Events are appended to `events`. If that is None, none are built. If `reads` is False, the results omit ranges and
-previous pairs. Neither affects the changes.
+Watch events are appended to the argument `events`, unless it is None. If the argument `with_pairs` is False, the
+results omit the key-value pairs of ranges and of `prev_kv`. Neither argument affects what is written.
 
 Source: etcd server/etcdserver/txn/txn.go.
 """
@@ -25,19 +25,22 @@ FEW_COMPARES_MAX: Final = 8
 
 
 @final
-class Path:
-    """The branch that a transaction takes. `nested` holds the paths of the transactions in that branch, in order."""
+class ChosenBranch:
+    """The branch, success or failure, that a transaction's compares select. `branch` holds the branch's operations.
+
+    `nested` holds the selected branch of each transaction among those operations, in order.
+    """
 
     __slots__ = ("branch", "nested", "succeeded")
 
-    def __init__(self, succeeded: bool, branch: tuple[Op, ...], nested: "list[Path]") -> None:
+    def __init__(self, succeeded: bool, branch: tuple[Op, ...], nested: "list[ChosenBranch]") -> None:
         self.succeeded: Final = succeeded
         self.branch: Final = branch
         self.nested: Final = nested
 
 
-_NONE_NESTED: Final[list[Path]] = []
-"""The empty list shared by all paths without nested transactions."""
+_NONE_NESTED: Final[list[ChosenBranch]] = []
+"""The empty list that every `ChosenBranch` without nested transactions shares."""
 
 
 def succeeds(store: Store, txn: Txn) -> bool:
@@ -45,24 +48,27 @@ def succeeds(store: Store, txn: Txn) -> bool:
     return all(holds(store, compare) for compare in txn.compares)
 
 
-def choose(store: Store, txn: Txn) -> Path:
-    """Returns the path of a transaction. All compares, nested ones included, see the state before the transaction."""
+def choose_branch(store: Store, txn: Txn) -> ChosenBranch:
+    """Evaluates a transaction's compares and returns the branch to execute, also for each nested transaction.
+
+    All compares, including nested ones, see the state before the outer transaction.
+    """
     succeeded = succeeds(store, txn)
     branch = txn.success if succeeded else txn.failure
     nested = _NONE_NESTED
     for op in branch:
         if isinstance(op, Txn):
-            nested = [*nested, choose(store, op)]
-    return Path(succeeded, branch, nested)
+            nested = [*nested, choose_branch(store, op)]
+    return ChosenBranch(succeeded, branch, nested)
 
 
-def check(store: Store, lessor: Lessor, path: Path) -> CoreError | None:
-    """Returns the first error on the path, or None.
+def check(store: Store, lessor: Lessor, chosen: ChosenBranch) -> CoreError | None:
+    """Returns the first error that executing the chosen branch of a transaction would cause, or None.
 
     The possible errors are RevisionInFuture, RevisionCompacted, KeyNotFound and LeaseNotFound.
     """
     nested = 0
-    for op in path.branch:
+    for op in chosen.branch:
         error: CoreError | None = None
         if isinstance(op, Put):
             if op.lease or op.ignore_value or op.ignore_lease:
@@ -70,7 +76,7 @@ def check(store: Store, lessor: Lessor, path: Path) -> CoreError | None:
         elif isinstance(op, Range):
             error = _check_range_now(store, op)
         elif isinstance(op, Txn):
-            error = check(store, lessor, path.nested[nested])
+            error = check(store, lessor, chosen.nested[nested])
             nested += 1
         if error is not None:
             return error
@@ -98,16 +104,21 @@ def check_put_now(store: Store, lessor: Lessor, put: Put) -> CoreError | None:
     return None
 
 
-def execute(store: Store, lessor: Lessor, path: Path, events: list[KeyEvent] | None, reads: bool) -> list[OpResult]:
-    """Executes the operations of the path in order, and returns their results. Each sees the earlier changes."""
+def execute(
+    store: Store, lessor: Lessor, chosen: ChosenBranch, events: list[KeyEvent] | None, with_pairs: bool
+) -> list[OpResult]:
+    """Executes the operations of a transaction's chosen branch in order, and returns their results.
+
+    Each operation sees the changes of the earlier ones.
+    """
     results: list[OpResult] = []
     nested = 0
-    for op in path.branch:
+    for op in chosen.branch:
         if isinstance(op, Put):
-            results.append(execute_put(store, lessor, op, events, reads))
+            results.append(execute_put(store, lessor, op, events, with_pairs))
         elif isinstance(op, DeleteRange):
-            results.append(execute_delete(store, lessor, op, events, reads))
-        elif isinstance(op, Range) and not reads:
+            results.append(execute_delete(store, lessor, op, events, with_pairs))
+        elif isinstance(op, Range) and not with_pairs:
             store.counts.range_count += 1
             results.append(RangeResult(store.visible_revision, [], False, 0))
         elif isinstance(op, Range):
@@ -115,15 +126,15 @@ def execute(store: Store, lessor: Lessor, path: Path, events: list[KeyEvent] | N
             assert isinstance(result, RangeResult), "a range passed its check and failed"
             results.append(result)
         else:
-            inner = path.nested[nested]
+            inner = chosen.nested[nested]
             nested += 1
-            responses = execute(store, lessor, inner, events, reads)
+            responses = execute(store, lessor, inner, events, with_pairs)
             results.append(TxnResult(store.visible_revision, inner.succeeded, responses))
     return results
 
 
 def is_plain(op: Op, lessor: Lessor) -> bool:
-    """Returns True if the operation is a put or delete that cannot fail now and needs no previous pair."""
+    """Returns True if the operation is a put or a delete that cannot fail and does not ask for `prev_kv`."""
     if isinstance(op, Put):
         if op.prev_kv or op.ignore_value or op.ignore_lease:
             return False
@@ -152,7 +163,10 @@ def is_serializable(txn: Txn) -> bool:
 
 
 def is_small_read(txn: Txn) -> bool:
-    """Returns True if a read-only transaction has only a few single-key compares and returns at most one pair."""
+    """Returns True if a read-only transaction is cheap: it returns at most one key, and has only a few compares.
+
+    Each compare must be on a single key.
+    """
     if len(txn.compares) > FEW_COMPARES_MAX or count_read_pairs(txn) > 1:
         return False
     return not any(compare.range_end for compare in txn.compares)
@@ -160,20 +174,20 @@ def is_small_read(txn: Txn) -> bool:
 
 def read_txn(store: Store, lessor: Lessor, txn: Txn) -> TxnResult | CoreError:
     """Serves a read-only transaction from the local state, in one step. Returns the same errors as `check`."""
-    path = choose(store, txn)
-    error = check(store, lessor, path)
+    chosen = choose_branch(store, txn)
+    error = check(store, lessor, chosen)
     if error is not None:
         return error
-    return TxnResult(store.current_revision, path.succeeded, execute(store, lessor, path, None, True))
+    return TxnResult(store.current_revision, chosen.succeeded, execute(store, lessor, chosen, None, True))
 
 
-def execute_put(store: Store, lessor: Lessor, put: Put, events: list[KeyEvent] | None, reads: bool) -> PutResult:
+def execute_put(store: Store, lessor: Lessor, put: Put, events: list[KeyEvent] | None, with_pairs: bool) -> PutResult:
     """Executes a put that has passed `check_put_now`."""
     key = put.key
     value = put.value
     lease = put.lease
     former: KeyValue | None = None
-    wants_former = reads and put.prev_kv
+    wants_former = with_pairs and put.prev_kv
     if wants_former or put.ignore_value:
         former = store.current_pair(key)
         if put.ignore_value and former is not None:
@@ -193,12 +207,12 @@ def put_pair(store: Store, lessor: Lessor, key: bytes, value: bytes, lease: int,
 
 
 def execute_delete(
-    store: Store, lessor: Lessor, op: DeleteRange, events: list[KeyEvent] | None, reads: bool
+    store: Store, lessor: Lessor, op: DeleteRange, events: list[KeyEvent] | None, with_pairs: bool
 ) -> DeleteRangeResult:
     store.counts.delete_count += 1
     keys = store.live_keys_between(op.key, op.range_end)
     former: list[KeyValue] = []
-    if reads and op.prev_kv:
+    if with_pairs and op.prev_kv:
         for key in keys:
             pair = store.current_pair(key)
             assert pair is not None

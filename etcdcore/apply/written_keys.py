@@ -7,7 +7,8 @@ from etcdcore.apply.permissions import Permissions
 def written_intervals(command: Command, permissions: Permissions) -> list[tuple[bytes, bytes]]:
     """Returns the intervals that the command may write, as (key, range end). Both branches of a transaction count.
 
-    It uses the current leases and permissions. A command that the user is not allowed to run writes nothing.
+    The result depends on the current leases and permissions. It is empty for a command that the user is not allowed to
+    run.
     """
     if isinstance(command, Put):
         return [(command.key, b"")]

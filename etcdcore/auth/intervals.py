@@ -18,7 +18,10 @@ class Intervals:
     __slots__ = ("_ends", "_starts")
 
     def __init__(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
-        """Takes (key, range end) pairs as in etcd's requests: an empty end is a single key, and a zero byte is open."""
+        """Takes (key, range end) pairs as in etcd's requests.
+
+        An empty range end means a single key, and a range end of one zero byte means no upper bound.
+        """
         starts: list[bytes] = []
         ends: list[bytes | None] = []
         for start, end in sorted([_interval(key, range_end) for key, range_end in ranges], key=_start_of):
@@ -36,8 +39,9 @@ class Intervals:
     def covers(self, key: bytes, range_end: bytes) -> bool:
         """Returns True if every key of the given interval is in the union.
 
-        An interval whose end is not after its key is empty. As in etcd, it is covered if its key is. (With several
-        intervals etcd may still refuse it, depending on the shape of its tree.)
+        An interval whose end is not after its start is empty. As in etcd, an empty interval counts as covered if its
+        start key is covered. (For a user with several intervals, etcd's answer also depends on the shape of its
+        interval tree.)
         """
         position = bisect_right(self._starts, key) - 1
         if position < 0:
@@ -55,7 +59,10 @@ class Intervals:
 
 
 def is_valid_range(key: bytes, range_end: bytes) -> bool:
-    """Returns True if a permission may use this interval: a nonempty key, and an end that is empty, open or greater."""
+    """Returns True if the interval is valid in a permission.
+
+    `key` must not be empty. `range_end` must be empty, one zero byte (no upper bound), or greater than `key`.
+    """
     return len(key) > 0 and (not range_end or range_end == OPEN_END or key < range_end)
 
 

@@ -27,12 +27,15 @@ _PublicKey = RSAPublicKey | EllipticCurvePublicKey | Ed25519PublicKey
 
 @final
 class JwtTokens:
-    """Verifies JWTs, and signs them if it has a private key or a shared secret. Bad keys raise TokenOptionsError."""
+    """Verifies JWTs, and also signs JWTs if a private key or a shared secret is given.
+
+    The constructor raises TokenOptionsError for an invalid key.
+    """
 
     __slots__ = ("_method", "_signing", "_ttl_s", "_verifying")
 
     def __init__(self, method: str, public_key: bytes, private_key: bytes, ttl_s: float) -> None:
-        """Takes the contents of the key files. They are PEM, except that for HS methods `private_key` is the secret."""
+        """Takes the contents of the key files, in PEM. For the HMAC methods (HS*), `private_key` is the raw secret."""
         self._method: Final = method
         self._ttl_s: Final = ttl_s
         if method.startswith("HS"):

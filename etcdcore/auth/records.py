@@ -16,7 +16,7 @@ WRITE: Final = 1
 READ_WRITE: Final = 2
 
 ROOT: Final = "root"
-"""The name of the user that auth requires, and of the role that makes any user an administrator."""
+"""The name of the user that must exist before auth is enabled, and also the name of the administrator role."""
 
 
 @final
@@ -46,9 +46,7 @@ class User:
         self.roles: Final = roles
         self.no_password: Final = no_password
         self.has_options: Final = has_options
-        """False in records from old etcd versions, which had no options. It is kept so that re-encoding changes
-        nothing.
-        """
+        """False if the stored user has no `options` field, as in old etcd versions. Encoding then omits the field."""
 
     @property
     def is_admin(self) -> bool:

@@ -49,7 +49,7 @@ from etcdcore.errors import (
 from etcdcore.mvcc.engine import AUTH, AUTH_ROLES, AUTH_USERS, Engine
 
 NAME_BYTES_MAX: Final = 511
-"""The longest user or role name. Names are engine keys, and this is LMDB's limit for a key."""
+"""The longest user or role name. Names are stored as LMDB keys, and this is LMDB's limit for a key."""
 
 _ENABLED: Final = b"authEnabled"
 _REVISION: Final = b"authRevision"
@@ -58,9 +58,10 @@ _NUMBER: Final = Struct(">Q")
 
 @final
 class AuthStore:
-    """Users, roles and the auth revision, loaded from the engine.
+    """Users, roles and the auth revision, loaded from the storage engine.
 
-    Only log entries change it. Checks and changes return their error as a value, or None on success.
+    The state changes only when a log entry is applied. The methods return an error as a value instead of raising it,
+    and None on success.
     """
 
     __slots__ = ("_engine", "_readable", "_writable", "is_enabled", "revision", "roles", "users")
@@ -118,7 +119,10 @@ class AuthStore:
         return None if user.is_admin else PermissionDenied()
 
     def check_login(self, user_name: str) -> User | CoreError:
-        """Returns the user whose password a login must match, or AuthNotEnabled or AuthenticationFailed."""
+        """Returns the user's record, so that the caller can verify the password of a login.
+
+        May return AuthNotEnabled or AuthenticationFailed instead.
+        """
         if not self.is_enabled:
             return AuthNotEnabled()
         user = self.users.get(user_name)
@@ -204,9 +208,9 @@ class AuthStore:
         return None
 
     def grant_role(self, user_name: str, role_name: str) -> CoreError | None:
-        """Grants a role to a user, unless the user has it. The root role need not exist.
+        """Grants a role to a user, unless the user has it already. May return UserNotFound or RoleNotFound.
 
-        May return UserNotFound or RoleNotFound.
+        The role `root` can be granted even if it was never created.
         """
         user = self.users.get(user_name)
         if user is None:
@@ -221,9 +225,9 @@ class AuthStore:
         return None
 
     def revoke_role(self, user_name: str, role_name: str) -> CoreError | None:
-        """Revokes a role from a user.
+        """Revokes a role from a user. May return UserNotFound or RoleNotGranted.
 
-        May return UserNotFound, RoleNotGranted, or InvalidAuthManagement for root's root role while auth is enabled.
+        While auth is enabled, revoking the role `root` from the user `root` returns InvalidAuthManagement.
         """
         if self.is_enabled and user_name == ROOT and role_name == ROOT:
             return InvalidAuthManagement()
@@ -314,7 +318,7 @@ class AuthStore:
         self._engine.put(AUTH, _REVISION, _NUMBER.pack(self.revision))
 
     def check_invariants(self) -> None:
-        stored = AuthStore(self._engine)  # I1
+        stored = AuthStore(self._engine)  # Invariant 1.
         assert (stored.is_enabled, stored.revision) == (self.is_enabled, self.revision)
         assert {name: encode_user(user) for name, user in stored.users.items()} == {
             name: encode_user(user) for name, user in self.users.items()
@@ -323,10 +327,10 @@ class AuthStore:
             name: encode_role(role) for name, role in self.roles.items()
         }
         for user in self.users.values():
-            assert list(user.roles) == sorted(user.roles, key=str.encode)  # I3
+            assert list(user.roles) == sorted(user.roles, key=str.encode)  # Invariant 3.
         for role in self.roles.values():
             keys = [permission.key for permission in role.permissions]
-            assert keys == sorted(keys)  # I3
+            assert keys == sorted(keys)  # Invariant 3.
 
 
 def _without_role(user: User, role_name: str) -> User:

@@ -17,7 +17,7 @@ TTL_S_DEFAULT: Final = 300.0
 
 
 class TokenOptionsError(ConfigError):
-    """The value of `--auth-token`, or a key that it names, is invalid. The message explains why."""
+    """The value of `--auth-token` is invalid, or refers to an invalid key file. The message explains why."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class TokenOptions:
 
 
 def parse_token_options(text: str) -> TokenOptions:
-    """Parses `--auth-token`. Raises TokenOptionsError. Unknown options are ignored, where etcd only warns."""
+    """Parses `--auth-token`. Raises TokenOptionsError. An unknown option is not an error, and neither is it in etcd."""
     kind, *parts = text.split(",")
     options: dict[str, str] = {}
     for part in parts:

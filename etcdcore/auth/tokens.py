@@ -15,20 +15,23 @@ from typing import Final, final
 PREFIX_LETTERS: Final = 16
 LETTERS: Final = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 TOKENS_MAX: Final = 100_000
-"""Limits the tokens to about 20 MB. Clients that log in for each request would otherwise fill the memory."""
+"""The most auth tokens kept, about 20 MB. Clients that log in for each request would otherwise fill the memory."""
 TTL_S_DEFAULT: Final = 300
 _INDEX_DIGITS_MAX: Final = 20
 
 
 def index_of(token: str) -> int:
-    """Returns the log index in a simple token, or 0 if the text has none."""
+    """Returns the Raft log index at the end of a simple auth token, or 0 if the token has none."""
     digits = token[token.find(".") + 1 :]
     return int(digits) if len(digits) <= _INDEX_DIGITS_MAX and digits.isdecimal() else 0
 
 
 @final
 class SimpleTokens:
-    """The simple tokens known to one member. The log assigns them, and the member's own clock expires them."""
+    """The simple auth tokens that one member knows.
+
+    A token is created by applying a log entry, so all members know it. Each member expires tokens by its own clock.
+    """
 
     __slots__ = ("_tokens", "_tokens_max", "_ttl_ms", "now_ms")
 

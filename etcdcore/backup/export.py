@@ -1,8 +1,9 @@
-"""Exports a view of the store as a bbolt file, on a background thread.
+"""Exports the store as a bbolt file, etcd's snapshot format, on a background thread.
 
 Invariants:
-1. The file shows one log index. All records and the index in the meta bucket come from one view.
-2. The thread sleeps after each page of records, so that the event loop gets the GIL.
+1. The file shows the state at one log index. All records, and the index in the meta bucket, come from one read-only
+   snapshot of the storage engine.
+2. The thread sleeps after each batch of records, so that the event loop gets the GIL.
 3. The export fails rather than leave less than `reserve_bytes` of disk space, which the WAL needs.
 """
 
@@ -25,9 +26,9 @@ from etcdcore.storage.space import RESERVE_BYTES_MAX
 
 PAGE_RECORDS: Final = 128
 PAUSE_S_MIN: Final = 0.0005
-"""The shortest pause after a page. The thread otherwise pauses for as long as the page took.
+"""The shortest pause of the export thread after a batch of records. Usually the pause lasts as long as the batch took.
 
-So the event loop waits for one page at most, and holds the GIL at least half of the time.
+So the event loop waits for one batch at most, and holds the GIL at least half of the time.
 """
 _SPACE_CHECK_PAGES: Final = 64
 
@@ -42,7 +43,7 @@ class ExportCancelled(ExportFailed):
 
 @final
 class Export:
-    """One export of a snapshot file. `run` executes on a thread, and ends within one page after `cancel`."""
+    """Writes one snapshot file. Call `run` on a thread. `cancel` stops `run` before the next batch of records."""
 
     __slots__ = ("_conf_state", "_index", "_is_cancelled", "_output", "_reserve_bytes", "_term", "_view")
 
@@ -55,7 +56,10 @@ class Export:
         output: BinaryIO,
         reserve_bytes: int = RESERVE_BYTES_MAX,
     ) -> None:
-        """`output` is a new, empty file. `reserve_bytes` must stay free on its file system."""
+        """`view` is the read-only snapshot of the storage engine to export, and `output` is a new, empty file.
+
+        The export fails rather than leave less than `reserve_bytes` free on the file system of `output`.
+        """
         self._view: Final = view
         self._index: Final = index
         self._term: Final = term
@@ -68,7 +72,10 @@ class Export:
         self._is_cancelled = True
 
     def run(self) -> int:
-        """Writes the file and returns its size. Raises ExportFailed, or EngineError if the view is closed meanwhile."""
+        """Writes the snapshot file and returns its size.
+
+        Raises ExportFailed, or EngineError if the read transaction on the store is closed during the export.
+        """
         try:
             writer = DatabaseWriter(self._output)
             for name, table in TABLES_BY_NAME:

@@ -1,13 +1,14 @@
-"""Builds a data directory from a snapshot or from an etcd's db file, like `etcdutl snapshot restore`.
+"""Builds a data directory from a snapshot or from etcd's db file, like `etcdutl snapshot restore`.
 
-Keys with all their revisions, leases, alarms, users and roles are copied unchanged. The membership is not: the
-directory belongs to an initial member of a new cluster, with new ids, and its log starts after a snapshot marker.
-Members that are restored from the same snapshot have the same state.
+Keys with all their revisions, leases, alarms, users and roles are copied unchanged. The membership is not copied. The
+directory belongs to an initial member of a new cluster, with new ids, and its Raft log starts after a snapshot. Members
+that are restored from the same snapshot have the same state.
 
     <data-dir>/restoring/member/... -> renamed to <data-dir>/member when everything is durable
 
 Invariants:
-1. An incomplete restore is never used. `member` appears atomically, and no server starts beside `restoring` alone.
+1. An incomplete restore is never used. The directory `member` appears atomically, and a server refuses a data directory
+   that has `restoring` but no `member`.
 2. No record is copied before the snapshot's digest and all its pages have been verified.
 """
 
@@ -40,11 +41,11 @@ from etcdcore.types import LogIndex, Term
 
 COMMIT_RECORDS: Final = 50_000
 COMMIT_BYTES: Final = 64 << 20
-"""A restore commits after this many bytes, because LMDB keeps the pages of an open batch in memory."""
+"""A restore commits after this many bytes, because LMDB keeps the pages of uncommitted writes in memory."""
 REVISION_MAX: Final = (1 << 63) - 1
 _FIRST_INDEX: Final = LogIndex(1)
 _FIRST_TERM: Final = Term(1)
-"""The restored log starts as if its only entry so far had added the member."""
+"""The Raft term of a restored member. The log starts as if one entry, at this term, had added the member."""
 _REBUILT_TABLES: Final = frozenset((META, MEMBERS, MEMBERS_REMOVED))
 
 
@@ -197,7 +198,10 @@ def _start_log(parts: DataDir, meta: SnapshotMeta, metadata: bytes) -> None:
 
 
 class _Copy:
-    """Copies bbolt buckets into engine tables. It commits in batches, which is safe until the directory is renamed."""
+    """Copies the buckets of a snapshot file into the tables of a new storage engine.
+
+    The copy commits in batches. That is safe because no server uses the directory before the restore has renamed it.
+    """
 
     def __init__(self, engine: Engine) -> None:
         self._engine: Final = engine
@@ -207,7 +211,10 @@ class _Copy:
         self.record_count = 0
 
     def copy_all(self, database: Database) -> None:
-        """Verifies the file and copies each known bucket. Raises BboltCorrupt, also if `key` or `meta` is missing."""
+        """Verifies the snapshot file and copies each bucket that etcdcore knows.
+
+        Raises BboltCorrupt if the file is damaged, or lacks the bucket `key` or `meta`.
+        """
         database.check()
         buckets = dict(database.root.buckets())
         if TABLE_NAMES[KEY] not in buckets or TABLE_NAMES[META] not in buckets:
@@ -237,10 +244,10 @@ class _Copy:
             self.record_count += 1
 
     def bump(self, amount: int) -> int:
-        """Raises the revision by `amount` and marks all history as compacted, as etcdutl does. Returns the new
-        revision.
+        """Adds `amount` to the revision and marks all history as compacted, like etcdutl's `--bump-revision`.
 
-        Clients then never see the revision decrease. An empty record, which no request can address, holds the revision.
+        Clients then do not see the revision decrease after a restore. The new revision is stored as an empty record,
+        which no request can read. Returns the new revision.
         """
         revision = self.revision + amount
         if revision > REVISION_MAX:

@@ -1,10 +1,10 @@
-"""The records of etcd's `meta` and `cluster` buckets that differ from those in our tables.
+"""Describes etcd's `meta` and `cluster` buckets, the only parts of a snapshot file that etcdcore stores differently.
 
     meta: consistent_index u64 BE | term u64 BE | confState JSON | storageVersion text
-    meta: scheduledCompactRev and finishedCompactRev, as record keys
+    meta: scheduledCompactRev and finishedCompactRev, as encoded revisions
     cluster: clusterVersion text
 
-All other tables have the same content on both sides. Source: etcd server/storage/schema.
+All other buckets have the same content as etcdcore's tables. Source: etcd server/storage/schema.
 """
 
 import json
@@ -22,10 +22,13 @@ STORAGE_VERSION_NAME: Final = b"storageVersion"
 CLUSTER_VERSION_NAME: Final = b"clusterVersion"
 
 STORAGE_VERSION: Final = b"3.6.0"
-"""The storage version of exported snapshots. etcd 3.6 opens them as its own."""
+"""The storage version that is written into exported snapshots, so that etcd 3.6 accepts the files."""
 
 KEPT_META: Final = (SCHEDULED, FINISHED)
-"""The meta records that export and restore copy unchanged. The others are generated for the target."""
+"""The keys of the `meta` bucket that an export or a restore copies unchanged: the compaction revisions.
+
+All other keys of that bucket are generated.
+"""
 
 TABLES_BY_NAME: Final = tuple(sorted((name, number) for number, name in enumerate(TABLE_NAMES)))
 """The (bucket name, table number) pairs, sorted by name as in a bbolt file."""
@@ -38,7 +41,7 @@ def encode_number(number: int) -> bytes:
 
 
 def encode_conf_state(state: ConfState) -> bytes:
-    """Encodes a Raft configuration like Go's JSON for raftpb.ConfState: without empty lists, always with the flag."""
+    """Encodes a Raft configuration as the JSON of etcd's raftpb.ConfState. Empty lists are omitted."""
     fields: dict[str, list[int] | bool] = {}
     for name, members in (
         ("voters", state.voters),
@@ -53,7 +56,10 @@ def encode_conf_state(state: ConfState) -> bytes:
 
 
 def meta_records(index: int, term: int, conf_state: ConfState, kept: dict[bytes, bytes]) -> list[tuple[bytes, bytes]]:
-    """Returns the sorted records of etcd's meta bucket. `kept` holds the source's KEPT_META records."""
+    """Returns the sorted key-value pairs of the `meta` bucket for a snapshot file.
+
+    `kept` holds the pairs that are copied from the store unchanged (see KEPT_META).
+    """
     records = {
         CONSISTENT_INDEX: encode_number(index),
         TERM: encode_number(term),

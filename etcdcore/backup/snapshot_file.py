@@ -21,7 +21,7 @@ class SnapshotRefused(Exception):
 
 @contextmanager
 def open_snapshot(path: Path) -> Iterator[BinaryIO]:
-    """Opens the file with a shared lock, as bbolt readers do. Raises SnapshotRefused if a running etcd holds it."""
+    """Opens the file with a shared lock, as bbolt does. Raises SnapshotRefused if a running etcd has locked it."""
     try:
         file = path.open("rb")
     except OSError as error:

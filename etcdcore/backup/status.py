@@ -27,7 +27,10 @@ _DECIMAL_BELOW: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class SnapshotStatus:
-    """The summary of a snapshot file. `total_bytes` excludes the digest, and `version` is empty before etcd 3.6."""
+    """The summary of a snapshot file.
+
+    `total_bytes` excludes the SHA-256 at the end. `version` is empty if an etcd older than 3.6 wrote the file.
+    """
 
     hash: int
     revision: int

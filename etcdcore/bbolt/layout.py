@@ -28,9 +28,9 @@ BUCKET: Final = 0x01
 """The flag of a leaf element that is a bucket."""
 
 NO_FREELIST: Final = (1 << 64) - 1
-"""The freelist page number of a file without a freelist, in which every unreachable page is free."""
+"""The value of the meta page's freelist field if the file stores no freelist. Every unreachable page is then free."""
 COUNT_OVERFLOWS: Final = 0xFFFF
-"""The count of a freelist page whose real count is stored as the first number after the header."""
+"""In the 16-bit count field of a freelist page, this value means that the real count follows the page header."""
 
 PAGE_HEADER: Final = Struct("<QHHI")
 META_BODY: Final = Struct("<IIIIQQQQQQ")

@@ -32,7 +32,7 @@ from etcdcore.bbolt.layout import (
 )
 
 PAGE_SPAN_BYTES_MAX: Final = 1 << 28
-"""The size limit of a leaf with its overflow pages. A leaf may hold several values, each up to etcd's 1.5 MiB."""
+"""The largest leaf, including overflow pages, that is read. A leaf may hold several values of up to 1.5 MiB each."""
 DEPTH_MAX: Final = 64
 """The depth limit of a tree. Each branch has at least two children, so a deeper tree would not fit on any disk."""
 BUCKET_DEPTH_MAX: Final = 64
@@ -269,7 +269,10 @@ class Database:
 
 
 def _read_meta(source: PageSource) -> Meta:
-    """Returns the newer valid meta page. If the first is damaged, tries each page size to locate the second."""
+    """Returns the newer of the two meta pages, ignoring an invalid one.
+
+    If the first meta page is damaged, the page size is unknown, so each possible size is tried to find the second.
+    """
     need = PAGE_HEADER.size + META_BODY.size
     first = decode_meta(source.read(0, need))
     if first is not None:

@@ -30,12 +30,12 @@ from etcdcore.bbolt.layout import (
 
 KEY_BYTES_MAX: Final = 32768
 VALUE_BYTES_MAX: Final = (1 << 31) - 2
-"""bbolt's own limit for a value, as KEY_BYTES_MAX is for a key."""
+"""The largest value that bbolt allows."""
 _INLINE_PARTS: Final = 4
 """As in bbolt, a bucket that fits into a quarter of a page is stored inline in its parent."""
 _FREELIST_PAGE: Final = 2
 _BUCKETS_MAX: Final = 1024
-"""Limits the list of buckets, which stays in memory until the end. etcd has about ten."""
+"""The most buckets in one file. The list of buckets stays in memory until the file is finished. etcd has about ten."""
 
 _Child = tuple[bytes, int]
 
@@ -193,9 +193,10 @@ class _Tree:
 
 @final
 class _Branch:
-    """Groups the children of one tree level into branch pages.
+    """Distributes the child pages of one B+ tree level over branch pages.
 
-    The last full page is held back, because the next page might end up with only one child.
+    The last full branch page is not written at once. If only one more child follows, that child joins this page,
+    because a branch needs at least two children.
     """
 
     __slots__ = ("_children", "_held", "_used")
@@ -206,7 +207,7 @@ class _Branch:
         self._used = PAGE_HEADER.size
 
     def add(self, first_key: bytes, number: int, limit: int) -> list[_Child] | None:
-        """Adds a child. Returns the children of a page that is now ready to be written, or None."""
+        """Adds a child page. Returns the children of a branch page that is now ready to be written, or None."""
         ended: list[_Child] | None = None
         size = ELEMENT_BYTES + len(first_key)
         if len(self._children) > 1 and self._used + size > limit:
@@ -219,7 +220,10 @@ class _Branch:
         return ended
 
     def take_rest(self) -> list[list[_Child]]:
-        """Returns the children of the level's last pages. A single leftover child joins the previous page."""
+        """Returns the list of children for each branch page that is not written yet, at the end of the tree level.
+
+        A single leftover child joins the previous page.
+        """
         if not self._held:
             return [self._children]
         if len(self._children) == 1:

@@ -1,4 +1,4 @@
-"""The `etcdcore` command. Without a subcommand it replaces `etcd`, with the same flags, variables and exit codes.
+"""The `etcdcore` command. Without a subcommand it replaces `etcd`, with the same flags, environment and exit codes.
 
 Modules are imported on demand, so `--version` and `--help` do not load the server.
 """
@@ -48,7 +48,10 @@ def main() -> None:
 
 
 def serve(arguments: Sequence[str]) -> int:
-    """Runs a server and returns the exit status. A signal that stops it is raised again, as in etcd."""
+    """Runs a server and returns the exit status.
+
+    If a signal stopped the server, the process kills itself with that signal after the shutdown, as etcd does.
+    """
     try:
         line = parse_command_line(arguments)
         if line.wants_help:
@@ -75,7 +78,10 @@ def serve(arguments: Sequence[str]) -> int:
 
 
 def load_settings(line: CommandLine, environment: Mapping[str, str]) -> "Settings":
-    """Loads the configuration file if one is named, otherwise the flags and the environment. Raises ConfigError."""
+    """Loads the settings from the configuration file if one is given, otherwise from the flags and the environment.
+
+    Raises ConfigError.
+    """
     from etcdcore.config.flags.settings import build_settings
 
     notes: list[str] = []
@@ -102,7 +108,7 @@ def version_text() -> str:
 
 
 def is_compiled() -> bool:
-    """Returns whether this is the compiled build, without importing a compiled module."""
+    """Returns True if the installed package was compiled with mypyc. The check imports no compiled module."""
     from importlib.util import find_spec
 
     spec = find_spec("etcdcore.mvcc.store")

@@ -31,9 +31,12 @@ EXIT_FAILED: Final = 1
 DEFRAG_FLAG: Final = "bootstrap-defrag-threshold-megabytes"
 NOTIFY_VARIABLE: Final = "NOTIFY_SOCKET"
 SWITCH_INTERVAL_S: Final = 0.0002
-"""The longest time that the WAL thread waits for the GIL after an fsync."""
+"""Python's thread switch interval. It bounds how long the WAL thread waits for the GIL after an fsync."""
 GARBAGE_THRESHOLDS: Final = (50_000, 20, 1000)
-"""The indexes hold many objects without cycles, which the default thresholds would make the collector scan often."""
+"""The thresholds of Python's garbage collector.
+
+The key index holds many objects without cycles, and the default thresholds would scan those objects too often.
+"""
 
 
 def run(settings: Settings) -> int:
@@ -57,7 +60,10 @@ def run(settings: Settings) -> int:
 
 
 def _causes(error: Exception) -> list[Exception]:
-    """Flattens exception groups. Re-raises bugs, which are all errors but those of startup, storage and the OS."""
+    """Returns the individual errors in an exception or a nested exception group, for logging.
+
+    Startup, storage and OS errors are expected. Any other error in a group is a bug and is raised again.
+    """
     if not isinstance(error, ExceptionGroup):
         return [error]
     expected, bugs = error.split((StartError, StorageError, EngineError, OSError))

@@ -267,9 +267,10 @@ async def _serve_proxy(proxy: "GrpcProxy", channel: "RemoteChannel", interval_s:
 
 
 def _check_proxy_certificate(cert_file: str) -> str:
-    """Returns an error message if the certificate is unreadable or has a common name, otherwise an empty string.
+    """Checks the certificate with which the gRPC proxy connects to etcd. Returns an error message, or an empty string.
 
-    etcd's proxy refuses a common name too: with authentication enabled, all clients would act as that user.
+    The certificate must be readable and must have no common name. With authentication enabled, etcd would treat all
+    clients of the proxy as the user of that name. etcd's own proxy has the same rule.
     """
     from cryptography import x509
 

@@ -141,6 +141,6 @@ def _added_member(report: "RestoreReport", peer_urls: Sequence[str]) -> dict[str
 
 
 def _print_log_line(message: str, fields: Mapping[str, object]) -> None:
-    """Prints a log line in etcdutl's console format, from which scripts read the new ids."""
+    """Prints a log line in etcdutl's console format. Scripts parse these lines for the restored member's ids."""
     stamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     print(f"{stamp}\tinfo\tsnapshot/restore\t{message}\t{json.dumps(fields)}", file=sys.stderr)

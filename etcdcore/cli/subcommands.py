@@ -1,6 +1,6 @@
 """The click group of `etcdcore`'s subcommands, and shell completion.
 
-`serve` is listed here only for help and completion. It parses its flags as Go does, without click.
+The subcommand `serve` is listed only for help and completion. Its flags are parsed by `config.flags`, not by click.
 """
 
 from typing import Final

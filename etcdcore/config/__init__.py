@@ -1,6 +1,7 @@
-"""The settings of a member and of a server. Start with `settings`; `flags` builds them from etcd's flags.
+"""The settings of an etcd server and of its Raft member.
 
-The package imports only etcdcore's small shared modules, such as `masking` and `text_files`.
+Start with `settings`. `flags` builds the settings from etcd's flags. The package imports only etcdcore's small shared
+modules, such as `masking` and `text_files`.
 """
 
 from etcdcore.config.errors import ConfigError

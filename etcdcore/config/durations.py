@@ -1,4 +1,4 @@
-"""Parses durations in Go's notation, which etcd's flags use. Pure."""
+"""Parses durations in Go's notation, which etcd's flags use."""
 
 import re
 from typing import Final

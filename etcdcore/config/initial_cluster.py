@@ -1,4 +1,4 @@
-"""Describes the cluster of a member's first start: a new cluster's initial members, or a running one that it joins."""
+"""Describes the cluster at a member's first start: either a new cluster, or a running cluster that the member joins."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -6,7 +6,10 @@ from typing import Final
 from etcdcore.config.urls import parse_url
 
 SALT_BITS: Final = 32
-"""The number of low bits of a cluster id that a salt changes. The other bits still identify the initial members."""
+"""The number of low bits of the cluster id that `InitialMember.salt` changes.
+
+The other bits depend only on the initial members.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,12 +20,15 @@ class InitialMember:
     peer_urls: tuple[str, ...]
     is_learner: bool = False
     salt: int = 0
-    """Distinguishes the cluster's id from that of an earlier cluster at the same URLs. Equal on all initial members."""
+    """A number mixed into the cluster id, so that a new cluster at an old cluster's URLs gets a different id.
+
+    All initial members must have the same salt.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class KnownMember:
-    """An entry of the member list that a running cluster reports. The name is empty until the member first starts."""
+    """One member, as a running cluster reports it in its member list. `name` is empty until the member first starts."""
 
     member_id: int
     name: str
@@ -33,7 +39,7 @@ class KnownMember:
 
 @dataclass(frozen=True, slots=True)
 class JoinedCluster:
-    """A running cluster to which this member was added. Its leader supplies the log."""
+    """A running cluster to which this member was added. The member receives its log from that cluster's leader."""
 
     cluster_id: int
     member_id: int
@@ -44,7 +50,10 @@ class JoinedCluster:
 
 @dataclass(frozen=True, slots=True)
 class Roster:
-    """The list of all members in one member's configuration. All rosters have the same names, but URLs may differ."""
+    """The list of all cluster members, as given in this member's configuration.
+
+    Every member's configuration must list the same names, but may give different URLs for them.
+    """
 
     own_name: str
     members: tuple[InitialMember, ...]
@@ -60,7 +69,10 @@ class Roster:
         return sorted(one.name for one in self.members if not one.is_learner)
 
     def urls_of(self, name: str, stored: tuple[str, ...] = ()) -> tuple[str, ...]:
-        """Returns the URLs to try for a member: first those that the cluster has stored, then the roster's."""
+        """Returns the peer URLs to try for a member.
+
+        The URLs in `stored`, from the cluster's member list, come first. The URLs from the configuration follow.
+        """
         listed = [url for one in self.members if one.name == name for url in one.peer_urls]
         return tuple(dict.fromkeys([*stored, *listed]))
 

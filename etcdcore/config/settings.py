@@ -1,4 +1,4 @@
-"""The settings of a member and of a server. They are immutable and validated on construction."""
+"""The settings of an etcd server and of its Raft member. Settings are immutable and validated on construction."""
 
 import re
 from collections import Counter
@@ -17,9 +17,9 @@ from etcdcore.config.urls import Url, parse_url
 from etcdcore.deprecation import warn_deprecated
 
 ETCD_VERSION: Final = "3.6.16"
-"""The etcd version reported to clients, some of which enable features by it."""
+"""The etcd version that is reported to clients. Some clients enable features depending on this version."""
 CLUSTER_VERSION: Final = "3.6.0"
-"""The cluster version that members of that etcd release agree on."""
+"""The cluster version that a cluster of etcd servers at ETCD_VERSION reports."""
 LOG_LEVELS: Final = ("debug", "info", "warn", "error", "panic", "fatal")
 FEATURE_GATES: Final = (
     "CompactHashCheck",
@@ -36,7 +36,7 @@ REQUEST_BYTES_MAX: Final = 1 << 31
 KEPT_ENTRIES_MAX: Final = 1 << 24
 TLS_VERSIONS: Final = ("TLS1.2", "TLS1.3")
 DISK_TIMEOUT_S: Final = 5.0
-"""The part of a request's timeout that allows for a slow disk. Two election timeouts are added to it."""
+"""The part of a request's timeout that allows for a slow disk. The whole timeout is this plus two election timeouts."""
 ELECTION_TIMEOUT_MAX_MS: Final = 50_000
 WATCH_PROGRESS_INTERVAL_S: Final = 600.0
 WATCH_PROGRESS_INTERVAL_MIN_S: Final = 0.1
@@ -46,7 +46,7 @@ PEER_URLS_DEFAULT: Final = ("http://localhost:2380",)
 
 @dataclass(frozen=True, slots=True)
 class MemberConfig:
-    """The settings of one member. Raises ConfigError if one is out of range. Names end in their unit."""
+    """The settings of one Raft member and its storage. Raises ConfigError if a setting is out of range."""
 
     data_dir: Path
     name: str = "default"
@@ -54,41 +54,59 @@ class MemberConfig:
     election_ticks: int = 10
     """A voter starts an election after one to two times this many ticks without a message from a leader."""
     commit_interval_ms: int = 100
-    """The longest time that the storage engine's open batch stays uncommitted. A commit does not sync."""
+    """The longest time that writes stay uncommitted in the storage engine. An engine commit does not sync to disk."""
     commit_operations: int = 10_000
-    """The storage engine's open batch is also committed when it holds this many commands."""
+    """The storage engine commits before `commit_interval_ms` has passed if this many commands are uncommitted."""
     checkpoint_interval_s: float = 5.0
-    """The time between checkpoints while there are writes. A checkpoint syncs the engine and truncates the WAL."""
+    """The time between checkpoints while there are writes. A checkpoint syncs the store and truncates the WAL."""
     checkpoint_bytes: int = 64 << 20
-    """A checkpoint is also made when the WAL has grown by this much. This bounds disk usage and replay time."""
+    """The store is synced and the WAL truncated whenever the WAL has grown by this much.
+
+    This bounds disk usage and the replay time at startup.
+    """
     entry_bytes_max: int = 1 << 20
     """The size up to which commands are batched into one log entry. A larger command gets an entry of its own."""
     entry_commands_max: int = 1024
-    """The most commands in one log entry. An entry is applied without yielding; 4096 deletes blocked for 115 ms."""
+    """The most commands in one log entry.
+
+    Applying an entry blocks the event loop. An entry with 4096 deletes blocked the loop for 115 ms.
+    """
     pending_commands_max: int = 262_144
-    """The most commands in flight; further ones are dropped. The caller's own limit should be lower."""
+    """The most commands that are submitted and have no result yet. Further commands are refused.
+
+    A caller that submits commands should enforce a lower limit of its own.
+    """
     kept_entries: int = 1024
-    """The entries before the last checkpoint that stay in memory for lagging followers, if there are followers."""
+    """The number of log entries that stay in memory after a snapshot, so that slow followers can catch up from the log.
+
+    A member without followers keeps none.
+    """
     compaction_retention_s: int = 3600
     """The seconds of history that automatic compaction keeps; 0 disables compaction by age."""
     compaction_revisions_max: int = 1_000_000
     """The most revisions of history that automatic compaction keeps; 0 disables this limit."""
     checkpoint_entries: int = 1 << 30
-    """A checkpoint is also made when the log has grown by this many entries."""
+    """The store is synced and the WAL truncated whenever the log has grown by this many entries."""
     compaction_step: int = 800
     """The number of records that one compaction step reads. The default takes a millisecond or two."""
     hash_compactions: bool = False
-    """If true, each compaction first hashes the store for HashKV at its revision, which reads all records."""
+    """If true, each compaction first computes the HashKV value at its revision. That computation reads all records."""
     compaction_pause_s: float = 0.002
     """The pause between two compaction steps. With the defaults, compaction takes at most half of the time."""
     slow_apply_s: float = 0.1
     """An entry that takes longer to apply is counted and logged."""
     segment_bytes: int = 64 << 20
-    """The size of a WAL segment. At startup, this and `checkpoint_bytes` are capped at 1/16 of the free space."""
+    """The size of a WAL segment file.
+
+    At startup, this size and `checkpoint_bytes` are each capped at 1/16 of the free disk space.
+    """
     in_memory: bool = False
     """For tests: keeps the store in memory, so only the entries still in the WAL survive a restart."""
     peer_urls: tuple[str, ...] = PEER_URLS_DEFAULT
-    """The URLs at which other members reach this one. A new cluster's ids derive from these and the cluster token."""
+    """The URLs at which other members reach this member.
+
+    In a new cluster, the member id and the cluster id are derived from these URLs and the cluster token.
+    """
     client_urls: tuple[str, ...] = ()
     """The client URLs that this member publishes in the member list."""
     cluster_token: str = "etcd-cluster"
@@ -108,9 +126,9 @@ class MemberConfig:
     auth_token_ttl_s: int = 300
     bcrypt_cost: int = 10
     compact_when_cramped: bool = False
-    """If true, history is compacted before its retention ends when the store would otherwise fill the volume."""
+    """If true, history is compacted before its retention ends when the store is about to fill the disk."""
     log_maintenance: bool = False
-    """Logs etcd's event for each finished compaction and each checkpoint."""
+    """If true, each finished compaction and each Raft snapshot is logged, with the same message as in etcd."""
 
     def __post_init__(self) -> None:
         self._check("name", len(self.name), 1, 1024)
@@ -140,7 +158,7 @@ class MemberConfig:
 
     @property
     def request_timeout_s(self) -> float:
-        """The time after which a request's outcome is reported as unknown: `DISK_TIMEOUT_S` plus two elections."""
+        """The time after which a request fails with an unknown outcome: `DISK_TIMEOUT_S` plus two election timeouts."""
         return DISK_TIMEOUT_S + 2 * self.tick_ms * self.election_ticks / 1000
 
     def _check(self, setting: str, value: float, lowest: float, highest: float) -> None:
@@ -198,7 +216,10 @@ class TlsConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscoveryConfig:
-    """The settings of etcd's v3 discovery, which bootstraps a cluster through another etcd. Off without endpoints."""
+    """The settings of etcd's v3 discovery, which bootstraps a cluster through another etcd.
+
+    Discovery is disabled if `endpoints` is empty.
+    """
 
     token: str = ""
     endpoints: tuple[str, ...] = ()
@@ -234,7 +255,10 @@ class ServerConfig:
     """If empty, the server is reachable only from its own process."""
     listen_client_http_urls: tuple[str, ...] = ()
     listen_peer_urls: tuple[str, ...] = ()
-    """If empty, no peer port is opened. The command line flag has etcd's default instead."""
+    """The URLs of the peer port. If empty, no peer port is opened.
+
+    On the command line, `--listen-peer-urls` has etcd's default, which is not empty.
+    """
     listen_metrics_urls: tuple[str, ...] = ()
     advertise_client_urls: tuple[str, ...] = ()
     """If empty, the listen URLs are advertised."""
@@ -270,7 +294,7 @@ class ServerConfig:
     compaction_batch_limit: int = 1000
     compaction_sleep_interval_s: float = 0.01
     watch_progress_notify_interval_s: float = WATCH_PROGRESS_INTERVAL_S
-    """The requested interval. `progress_interval_s` is the effective one."""
+    """The configured time between watch progress notifications. `progress_interval_s` is the effective value."""
     warning_apply_duration_s: float = 0.1
     warning_unary_request_duration_s: float = 0.3
     auth_token: str = "simple"
@@ -289,7 +313,10 @@ class ServerConfig:
     corrupt_check_time_s: float = 0.0
     """The interval at which the leader compares all members' hashes; 0 disables the check."""
     compact_hash_check_time_s: float = 60.0
-    """The interval at which the leader compares the last compaction's hashes, with the gate CompactHashCheck."""
+    """The interval at which the leader compares the members' hashes at the last compaction.
+
+    The check runs only if the feature gate CompactHashCheck is enabled.
+    """
     force_new_cluster: bool = False
     unsafe_no_fsync: bool = False
     feature_gates: tuple[str, ...] = ()
@@ -346,7 +373,10 @@ class ServerConfig:
 
     @property
     def progress_interval_s(self) -> float:
-        """The time between progress notifications. As in etcd, 0 or less means the default; 0.1 s is the minimum."""
+        """The effective time between watch progress notifications, at least 0.1 s.
+
+        As in etcd, a setting of 0 or less selects the default.
+        """
         wanted = self.watch_progress_notify_interval_s
         return max(wanted, WATCH_PROGRESS_INTERVAL_MIN_S) if wanted > 0 else WATCH_PROGRESS_INTERVAL_S
 
@@ -377,7 +407,7 @@ class ServerConfig:
         check_initial_members(self, parse_initial_cluster(self.initial_cluster))
 
     def member(self) -> MemberConfig:
-        """Derives the member's settings from the server's."""
+        """Derives the settings of the server's Raft member from this configuration."""
         retention_ms, revisions = self.compaction()
         return MemberConfig(
             self.data_path,

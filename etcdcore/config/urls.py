@@ -1,4 +1,4 @@
-"""Parses the URLs that a server listens on or advertises. Pure."""
+"""Parses the URLs that a server listens on or advertises."""
 
 from dataclasses import dataclass
 from typing import Final

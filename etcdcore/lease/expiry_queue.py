@@ -1,9 +1,10 @@
 """A priority queue of lease deadlines.
 
-A renewal does not touch the queue. If an entry is due before its lease's real deadline, the lessor pushes it again.
+Renewing a lease does not update the queue. When the outdated entry comes due, `Lessor` pushes a new entry with the
+lease's real deadline.
 
-Invariant: each lease with a deadline has an entry at or before that deadline. Stale entries of revoked or regranted
-leases stay until they are due, and the lessor skips them.
+Invariant: each lease with a deadline has an entry at or before that deadline. Entries of leases that were revoked, or
+revoked and granted again, stay until they are due, and `Lessor` skips them.
 """
 
 from heapq import heappop, heappush

@@ -1,13 +1,14 @@
-"""The lessor, which tracks all leases on every member, and their deadlines on the leader only.
+"""The lessor, etcd's name for the lease manager. Every member tracks all leases, but only the leader tracks deadlines.
 
-Leases are replicated and stored, but their deadlines are not: they restart when a member becomes primary. The keys of a
-lease are rebuilt from the key index at load. Source: etcd server/lease/lessor.go.
+Leases are replicated and stored, but deadlines are not. All TTLs restart when a member becomes the leader, whose lessor
+is called the primary. At startup, the keys of each lease are rebuilt from the key index. Source: etcd
+server/lease/lessor.go.
 
     LEASE table: key: lease id i64 BE, value: protobuf leasepb.Lease
 
 Invariants:
-1. The LEASE table holds exactly the leases in memory, except those granted since the last `write`. So a lease that ends
-   before the next commit costs no engine write.
+1. The LEASE table holds exactly the leases in memory, except those granted since the last call of `Lessor.write`. So a
+   lease that ends before the storage engine's next commit is never written.
 2. A key is attached to at most one lease, the one in its current KeyValue.
 """
 
@@ -36,8 +37,10 @@ _NOT_HELD_MS: Final = 1 << 61
 @final
 @mypyc_attr(acyclic=True)
 class Lease:
-    """One lease. `deadline_ms` and `queued_ms`, the time of its entry in the expiry queue, are valid only on the
-    primary.
+    """One lease and its keys.
+
+    `queued_ms` is the time at which the expiry queue next checks the lease. `queued_ms` and `deadline_ms` are valid
+    only on the leader.
     """
 
     __slots__ = ("deadline_ms", "keys", "lease_id", "queued_ms", "ttl_s")
@@ -52,7 +55,10 @@ class Lease:
 
 @final
 class Lessor:
-    """All leases of the cluster. The constructor loads them, and the applier then attaches their keys."""
+    """Manages all leases of the cluster.
+
+    The constructor loads the leases from the storage engine, without their keys. `Applier` then attaches the keys.
+    """
 
     __slots__ = ("_engine", "_held_ms", "_queue", "_unwritten", "counts", "is_primary", "leases", "now_ms")
 
@@ -60,7 +66,7 @@ class Lessor:
         self._engine: Final = engine
         self._queue: Final = ExpiryQueue()
         self._unwritten: Final[dict[int, None]] = {}
-        """The leases that were granted since the last `write` and still exist."""
+        """The ids of the leases that exist in memory but are not written to the storage engine yet."""
         self.counts = StoreCounts()
         self.is_primary = False
         self.now_ms = 0
@@ -97,7 +103,7 @@ class Lessor:
             self._engine.delete(LEASE, _LEASE_KEY.pack(lease_id))
 
     def write(self) -> None:
-        """Writes newly granted leases into the engine's batch, just before it is committed. Raises EngineFull."""
+        """Writes the newly granted leases to the storage engine. Call this before each commit. Raises EngineFull."""
         for lease_id in self._unwritten:
             self._engine.put(LEASE, _LEASE_KEY.pack(lease_id), _encode_lease(lease_id, self.leases[lease_id].ttl_s))
         self._unwritten.clear()
@@ -118,9 +124,10 @@ class Lessor:
     # Deadlines, which only the primary keeps.
 
     def promote(self, now_ms: int, extend_ms: int) -> None:
-        """Makes this lessor primary. Every lease gets its full TTL plus `extend_ms`, and mass expiries are spread out.
+        """Starts expiring leases, when this member becomes the leader.
 
-        `extend_ms` is one election timeout, and covers the time in which clients could not renew.
+        Every lease gets its full TTL plus `extend_ms`. That extension is one election timeout, and covers the time in
+        which clients could not renew. If many leases would expire in the same second, some are extended further.
         """
         self.advance(now_ms)
         self.is_primary = True
@@ -146,14 +153,15 @@ class Lessor:
         self._queue.push(due_ms, lease.lease_id)
 
     def demote(self) -> None:
-        """Ends the primary role, so that this lessor no longer expires leases."""
+        """Stops expiring leases, when this member is no longer the leader."""
         self.is_primary = False
         self._queue.clear()
 
     def hold_expiry(self, held_ms: int) -> None:
-        """Suspends the expiry of leases whose deadline is after `held_ms`, until `release_expiry`.
+        """Keeps leases whose deadline is after the time `held_ms` from expiring, until `release_expiry` is called.
 
-        `held_ms` must not precede a time at which a lease was reported as expired, or that lease could be renewed.
+        `held_ms` must not be earlier than the last time at which a lease was reported as expired. Otherwise that
+        expired lease could be renewed.
         """
         self._held_ms = held_ms
 
@@ -161,10 +169,10 @@ class Lessor:
         self._held_ms = _NOT_HELD_MS
 
     def renew(self, lease_id: int, now_ms: int) -> int:
-        """Restarts the TTL of a lease and returns it in seconds.
+        """Restarts the TTL of a lease and returns the TTL in seconds.
 
-        Returns 0 if the lease is missing or has expired, or if this lessor is not primary. An expired lease is about to
-        be revoked, so renewing it would undo an expiry that may already have been reported.
+        Returns 0 if the lease is missing or has expired, or if this member is not the leader. An expired lease is about
+        to be revoked, so a renewal would undo an expiry that may already have been reported.
         """
         lease = self.leases.get(lease_id)
         if lease is None or not self.is_primary or lease.deadline_ms <= min(now_ms, self._held_ms):
@@ -179,7 +187,7 @@ class Lessor:
         return lease is not None and self.is_primary and lease.deadline_ms <= min(now_ms, self._held_ms)
 
     def by_expiry(self) -> list[int]:
-        """Returns all lease ids, earliest deadline first. A member that was never primary sorts them by TTL."""
+        """Returns all lease ids, earliest deadline first. A member that was never the leader sorts by TTL."""
         return [lease.lease_id for lease in sorted(self.leases.values(), key=_deadline_ttl_and_id)]
 
     def expired(self, now_ms: int, limit: int) -> list[int]:
@@ -209,7 +217,7 @@ class Lessor:
     def time_to_live(self, lease_id: int, now_ms: int) -> tuple[int, int]:
         """Returns the remaining and the granted TTL in whole seconds, or (-1, 0) for a missing lease.
 
-        Only the primary knows the remaining time. Other members return the granted TTL for both.
+        Only the leader knows the remaining time. Other members return the granted TTL for both.
         """
         lease = self.leases.get(lease_id)
         if lease is None:
@@ -227,10 +235,10 @@ class Lessor:
         stored = [_decode_lease(data) for _, data in self._engine.scan(LEASE, b"", b"")]
         assert sorted(stored) == sorted(
             (lease.lease_id, lease.ttl_s) for lease in self.leases.values() if lease.lease_id not in self._unwritten
-        )  # I1
+        )  # Invariant 1.
         keys: set[bytes] = set()
         for lease in self.leases.values():
-            assert not keys & lease.keys  # I2
+            assert not keys & lease.keys  # Invariant 2.
             keys |= lease.keys
 
 

@@ -1,4 +1,4 @@
-"""Formats durations and sizes for log events as etcd does. Pure."""
+"""Formats durations and sizes for log events as etcd does."""
 
 from typing import Final
 

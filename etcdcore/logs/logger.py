@@ -20,7 +20,7 @@ SERVER_LOGGER: Final[ContextVar[BindableLogger | None]] = ContextVar("server log
 
 
 def _render(logger: object, method: str, event: EventDict) -> tuple[tuple[str], dict[str, object]]:
-    """Returns the arguments of the standard library's logging call."""
+    """Converts a structlog event to the positional and keyword arguments of a standard library `logging` call."""
     message, exc_info = event.pop("event"), event.pop("exc_info", None)
     return (" ".join([str(message), *(f"{key}={value!r}" for key, value in event.items())]),), {"exc_info": exc_info}
 

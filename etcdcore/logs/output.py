@@ -1,4 +1,7 @@
-"""Writes log lines without failing on a full disk. As in etcd, such a line is lost and the server keeps running."""
+"""Writes log lines without failing on a full disk.
+
+As in etcd, a line that cannot be written is lost, and the server keeps running.
+"""
 
 from typing import Final, Protocol, final
 

@@ -31,7 +31,8 @@ HASHES_KEPT_MAX: Final = 10
 class CompactionRun:
     """A compaction in progress.
 
-    The caller calls `step` until it is done, with other work in between, or replaces it by a run for a later revision.
+    The caller calls `step` until the compaction is done, and may do other work between the steps. A compaction at a
+    later revision may replace an unfinished one.
     """
 
     __slots__ = (
@@ -67,17 +68,23 @@ class CompactionRun:
         self.removed_count = 0
         self.done = False
         self.revisions: Final = [revision]
-        """The revisions whose compactions finish with this run, oldest first: those of the runs it replaced, and its
-        own.
+        """The revisions of the compactions that this run completes, oldest first.
+
+        The last is this run's own revision. The others belong to unfinished compactions that this run replaced.
         """
         self.unhashed: Final[dict[int, int]] = {}
-        """Maps each of `revisions` that has no hash yet to the compacted revision before it.
+        """Maps the revision of each compaction that has no HashKV value yet to the previous compaction's revision.
 
-        A member that keeps hashes computes them before the first step, which starts removing their records.
+        A member that keeps such hashes must compute them before the first `step`, which removes records that the hashes
+        cover.
         """
 
     def follow(self, compacted_before: int, replaced: "CompactionRun | None") -> None:
-        """Records the previously compacted revision, and takes over the revisions of the unfinished run `replaced`."""
+        """Links this compaction to the earlier ones, so that their hashes can still be computed.
+
+        `compacted_before` is the revision of the previous compaction. `replaced` is an unfinished compaction whose work
+        this compaction takes over, or None.
+        """
         if replaced is not None:
             self.revisions[:0] = replaced.revisions[1 - HASHES_KEPT_MAX :]
             for revision, before in replaced.unhashed.items():
@@ -99,7 +106,10 @@ class CompactionRun:
         return True
 
     def _remove_kept_tombstones(self, budget: int) -> int:
-        """Removes up to `budget` tombstones that earlier compactions had to keep, and returns their number."""
+        """Removes up to `budget` tombstones that earlier compactions left, and returns how many were removed.
+
+        A compaction keeps the tombstones that have exactly the compaction's revision.
+        """
         tombstones = self._superseded.kept_tombstones
         count = 0
         while count < budget and count < len(tombstones) and tombstones[count] < self._mark:
@@ -110,7 +120,10 @@ class CompactionRun:
         return count
 
     def _remove_superseded(self, budget: int) -> int:
-        """Removes up to `budget` records that were superseded at or before the revision, and returns their number."""
+        """Removes up to `budget` records whose key was overwritten or deleted at or before the compaction's revision.
+
+        Returns how many such records were processed.
+        """
         superseded = self._superseded
         keys = superseded.keys
         revision = self.revision
@@ -125,7 +138,7 @@ class CompactionRun:
             if main > revision:
                 break
             encode = tombstone_key if former & 1 else record_key
-            # The record is missing if it is a tombstone that an earlier compaction removed (I3).
+            # The record is missing if it is a tombstone that an earlier compaction removed (invariant 3).
             if self._engine.delete(KEY, encode(oldest, former >> 1)):
                 self.removed_count += 1
             entry.forget_oldest()

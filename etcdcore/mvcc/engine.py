@@ -1,13 +1,14 @@
 """The interface of the storage engine under the MVCC store: ordered tables of byte keys and values.
 
-An engine has one owner thread and always one open write batch.
+One thread, the owner, writes to an engine. The writes since the last commit form the open batch. Other threads read
+through views, which are read-only snapshots.
 
 Invariants:
 1. The owner's reads see its own writes, committed or not.
-2. `commit` makes the batch visible to new views atomically. Reopening finds only what was synced.
-3. Everything committed before `sync` is called is durable when it returns.
-4. A view shows the commit at which it was opened. The engine closes open views when it is closed itself, or when its
-   memory map has to grow.
+2. `commit` makes the batch visible to new views atomically. Reopening the engine finds only what was synced.
+3. Everything committed before `sync` is called is durable when `sync` returns.
+4. A view shows the last commit before the view was opened. The engine closes open views when the engine is closed, or
+   when its memory map has to grow.
 """
 
 from abc import ABC, abstractmethod
@@ -43,26 +44,28 @@ SCAN_BYTES_MAX: Final = 1 << 20
 
 
 class EngineView(ABC):
-    """A read-only snapshot of all tables at one commit, for one thread at a time. The owner may always close it."""
+    """A read-only snapshot of all tables at one commit, for use by one thread at a time.
+
+    The thread that writes to the engine may close the snapshot at any time.
+    """
 
     @abstractmethod
     def page(self, table: int, start: bytes, limit: int, bytes_max: int) -> list[tuple[bytes, bytes]]:
-        """Returns up to `limit` pairs with keys from `start` on, stopping after the pair that reaches `bytes_max`
-        bytes.
+        """Returns up to `limit` key-value pairs from the key `start` on, or fewer once they total `bytes_max` bytes.
 
-        The next page starts at the last key plus a zero byte. An empty page is the end. Raises EngineError if the view
-        is closed.
+        The next page starts at the last key plus a zero byte. An empty page is the end. Raises EngineError after
+        `close`.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """Closes the view, after any read in progress. Closing it again does nothing."""
+        """Releases this read-only snapshot, after waiting for any read in progress. Idempotent."""
 
 
 class IncomingEngine(ABC):
-    """A successor under construction: a new engine that is filled from a snapshot and will replace the one in use.
+    """A new storage engine that is being filled from a leader's snapshot, and will replace the engine in use.
 
-    Any thread may call it, one call at a time.
+    Any thread may call the methods, one call at a time.
     """
 
     @abstractmethod
@@ -71,15 +74,15 @@ class IncomingEngine(ABC):
 
     @abstractmethod
     def finish(self) -> None:
-        """Makes the successor durable. From then on `Engine.open_successor` finds it, even after a crash."""
+        """Makes the new engine durable. From then on `Engine.open_successor` returns it, even after a crash."""
 
     @abstractmethod
     def close(self) -> None:
-        """Releases the successor. Its content is lost unless `finish` was called."""
+        """Closes the new engine. Its content is lost unless `finish` was called."""
 
 
 class Engine(ABC):
-    """An ordered key-value engine. Only the owner thread calls it, unless a method allows other threads.
+    """An ordered key-value storage engine. A single thread calls the methods, unless a method allows other threads.
 
     I/O failures raise EngineError.
     """
@@ -112,7 +115,7 @@ class Engine(ABC):
 
     @abstractmethod
     def commit(self) -> None:
-        """Commits the batch without syncing and opens a new one. Raises EngineCommitFailed if the batch is lost."""
+        """Commits the pending writes without syncing. Raises EngineCommitFailed if the writes are lost."""
 
     @abstractmethod
     def rollback(self) -> None:
@@ -128,19 +131,21 @@ class Engine(ABC):
 
     @abstractmethod
     def open_view(self) -> EngineView:
-        """Opens a view of the last commit. Close it soon, because the engine's file can only grow while it is open."""
+        """Opens a read-only snapshot of the last commit.
+
+        Close the snapshot soon. While it is open, freed pages cannot be reused, so the engine's file grows.
+        """
 
     @property
     @abstractmethod
     def has_open_view(self) -> bool:
-        """True while a view is open, which rules out `swap`."""
+        """True while a read-only snapshot from `open_view` is open. `swap` must not be called then."""
 
     @abstractmethod
     def rewrite(self) -> None:
-        """Writes a defragmented, durable copy of the committed data next to the engine's file. May run in another
-        thread.
+        """Writes a defragmented, durable copy of the committed data next to the engine's file.
 
-        The owner must not write between this call and `swap`.
+        This method may run in another thread. The engine must not be written until `swap` has installed the copy.
         """
 
     @abstractmethod
@@ -149,25 +154,34 @@ class Engine(ABC):
 
     @abstractmethod
     def open_incoming(self) -> IncomingEngine:
-        """Starts building a successor that will replace this engine. May run in another thread.
+        """Creates an empty engine that the caller fills from a leader's snapshot, to replace this engine later.
 
-        Any earlier successor, finished or not, is discarded and must not be open.
+        This method may run in another thread. An engine from an earlier call must be closed, and is discarded even if
+        it is complete.
         """
 
     @abstractmethod
     def open_successor(self) -> "Engine | None":
-        """Opens the finished successor, or returns None. The caller must not commit to it before `replace_with`."""
+        """Opens the engine that was built from a leader's snapshot (see `open_incoming`).
+
+        Returns None if no such engine is complete. The caller must not commit to the returned engine before passing it
+        to `replace_with`.
+        """
 
     @abstractmethod
     def replace_with(self, successor: "Engine") -> None:
-        """Closes this engine permanently and installs the successor's file as the engine's. Raises EngineSwapFailed.
+        """Closes this engine permanently and replaces its file with the file of `successor`, from `open_successor`.
 
-        After a crash in the middle, `open_successor` still finds the successor, next to this engine or to an empty one.
+        If the process crashes midway, `open_successor` still finds the new file after the restart. The old engine may
+        be empty by then. Raises EngineSwapFailed.
         """
 
     @abstractmethod
     def remove_leftovers(self) -> None:
-        """Removes the files of replaced engines and uninstalled successors. May run in another thread."""
+        """Removes the files of replaced engines, and of received snapshots that were not installed.
+
+        This method may run in another thread.
+        """
 
     @abstractmethod
     def size(self) -> tuple[int, int]:
@@ -179,4 +193,4 @@ class Engine(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Closes the engine and discards the open batch."""
+        """Closes the engine and discards uncommitted writes."""

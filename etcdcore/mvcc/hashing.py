@@ -24,7 +24,7 @@ def crc32c(data: bytes, crc: int = 0) -> int:
 
 @final
 class KvHash:
-    """A HashKV result: the hash, the last revision that it covers, and the compacted revision that it assumes."""
+    """A HashKV result: the hash, the last hashed revision, and the store's compacted revision at the time."""
 
     __slots__ = ("compacted_revision", "hash", "revision")
 
@@ -36,7 +36,10 @@ class KvHash:
 
 @final
 class CompactionHashes:
-    """The hashes of the most recent compactions, which cannot be recomputed once the records are removed."""
+    """The HashKV values at the revisions of the most recent compactions.
+
+    They are kept because they cannot be recomputed once a compaction has removed the records.
+    """
 
     __slots__ = ("_kept",)
 
@@ -59,10 +62,10 @@ class CompactionHashes:
 
 @final
 class HashRun:
-    """A hash computation in progress. The caller calls `step` until `done`, with other work in between.
+    """A HashKV computation in progress. The caller calls `step` until `done`, and may do other work in between.
 
-    The hash for a compaction is computed before it removes anything. `compacted_before` is then the revision of the
-    previous compaction.
+    To hash at a new compaction's revision, pass the previous compaction's revision as `compacted_before`. Such a hash
+    must finish before the new compaction removes any record.
     """
 
     __slots__ = (
@@ -134,10 +137,10 @@ class HashRun:
         return position >= 0 and entry.item(position)[0] == self.revision
 
     def _stays(self, data: bytes, main: int, sub: int) -> bool:
-        """Returns True if a record at or before the compacted revision is part of the hash.
+        """Returns True if the given record, which is at or before the compacted revision, is part of the hash.
 
-        As in etcd, the record must be its key's value at the hashed revision, not at the compacted one. If no key
-        exists at the hashed revision, the records that the compaction kept are hashed instead.
+        As in etcd, the record counts if it holds the value that its key has at the revision being hashed. If the store
+        has no keys at that revision, the record counts if it holds the key's value at the compacted revision.
         """
         entry = self._store.index.get(key_of_record(data))
         at = self.revision if self._has_live_keys else self.compacted_revision

@@ -34,7 +34,10 @@ _TOMBSTONE: Final = ord("t")
 
 
 def tombstone_item(main_bytes: bytes, sub: int) -> bytes:
-    """Encodes the history item of a tombstone. The history item of a put is simply its record key."""
+    """Encodes a deletion's revision as an item of `KeyIndex.history`: main revision, `t`, sub revision.
+
+    A put needs no such function, because its item equals its key in the storage engine.
+    """
     return b"%bt%b" % (main_bytes, sub.to_bytes(8, "big"))
 
 
@@ -58,7 +61,7 @@ class KeyIndex:
         return self.mod_sub << 1 if self.version else self.mod_sub << 1 | 1
 
     def put(self, main: int, sub: int, lease: int, item: bytes) -> None:
-        """Records a put, which recreates the key if it was deleted. `item` is the history item of the same revision."""
+        """Records a put, which recreates the key if it was deleted. `item` is the encoded revision of the put."""
         version = self.version
         self.replace(self.create if version else main, main, sub, version + 1, lease, item)
 
@@ -67,7 +70,7 @@ class KeyIndex:
         self.replace(0, main, sub, 0, 0, item)
 
     def replace(self, create: int, main: int, sub: int, version: int, lease: int, item: bytes) -> None:
-        """Makes these fields the current state and appends `item` to the history."""
+        """Sets the key's current revisions, version and lease. Appends `item`, the encoded revision, to `history`."""
         history = self.history
         if history is None:
             mark = _PUT if self.version else _TOMBSTONE
@@ -81,7 +84,10 @@ class KeyIndex:
         self.lease = lease
 
     def forget_oldest(self) -> None:
-        """Drops the oldest history item after a compaction has removed its record. It must not be the current one."""
+        """Drops the key's oldest revision from `history`, after a compaction has removed that revision's record.
+
+        The key must have a newer revision.
+        """
         history = self.history
         assert history is not None
         if len(history) == 2 * ITEM_BYTES:
@@ -95,22 +101,22 @@ class KeyIndex:
         return 0 if self.history is None else len(self.history) // ITEM_BYTES - 1
 
     def items(self) -> list[tuple[int, int]]:
-        """Returns the main revision and the marked sub revision (see `marked_sub`) of each record, oldest first."""
+        """Returns (main revision, sub revision * 2 + tombstone bit) for each of the key's records, oldest first."""
         if self.history is None:
             return [(self.mod_main, self.marked_sub())]
         return [self.item(position) for position in range(self.former_count + 1)]
 
     def item(self, position: int) -> tuple[int, int]:
-        """Returns the main revision and the marked sub revision (see `marked_sub`) at a position of the history."""
+        """Returns (main revision, sub revision * 2 + tombstone bit) of one record. Position 0 is the key's oldest."""
         history = self.history
         assert history is not None
         main, mark, sub = _ITEM.unpack_from(history, position * ITEM_BYTES)
         return main, sub << 1 | (mark == _TOMBSTONE)
 
     def position_at(self, revision: int) -> int:
-        """Returns the history position of the newest record at or before `revision`.
+        """Returns the position in `history` of the key's newest record at or before `revision`.
 
-        The result is -1 if that is the current record, and -2 if there is no such record.
+        Returns -1 if that record is the key's current one, and -2 if there is no such record.
         """
         if self.mod_main <= revision:
             return -1
@@ -135,7 +141,10 @@ class KeyIndex:
         return None if marked_sub & 1 else (main, marked_sub >> 1)
 
     def find_before(self, main: int, sub: int) -> tuple[int, int] | None:
-        """Works like `find`, but for the state just before change number `sub` of the revision `main`."""
+        """Returns the main and sub revision of the value that the key had just before the revision (`main`, `sub`).
+
+        Returns None if the key did not exist then.
+        """
         position = self.position_at(main)
         if position == -2 or self.history is None:
             return self.find(main) if self.mod_main < main or self.mod_sub < sub else None
@@ -150,4 +159,4 @@ class KeyIndex:
 
 
 NO_KEY: Final = KeyIndex(0, 0, 0, 0, 0)
-"""The entry that compares use for a missing key. All its numbers are 0."""
+"""The index entry against which a transaction's compare is evaluated if the key is missing. All its numbers are 0."""

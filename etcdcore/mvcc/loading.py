@@ -24,7 +24,10 @@ def load_index(
     deleted: dict[bytes, KeyIndex],
     superseded: Superseded,
 ) -> int:
-    """Fills the four empty in-memory structures from the engine. Returns the newest main revision, or 0."""
+    """Reads all records from the storage engine and fills the other four arguments, which must be empty.
+
+    Returns the newest main revision, or 0.
+    """
     main = 0
     start = b""
     try:

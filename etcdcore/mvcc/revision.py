@@ -26,7 +26,10 @@ def record_key(main: int, sub: int) -> bytes:
 
 
 def record_key_in(main_bytes: bytes, sub: int) -> bytes:
-    """Works like `record_key`, with the main revision already encoded once for all changes of the revision."""
+    """Encodes a revision as a key of the storage engine. `main_bytes` is the main revision as 8 big-endian bytes.
+
+    The caller encodes the main revision once for all changes of a transaction.
+    """
     return main_bytes + (_SUBS[sub] if sub < _SUBS_PREPARED else b"_" + sub.to_bytes(8, "big"))
 
 
@@ -43,7 +46,7 @@ def decode_record_key(data: bytes) -> tuple[int, int, bool]:
 
 
 def encode_record(key: bytes, create: int, mod_field: bytes, version: int, value: bytes, lease: int) -> bytes:
-    """Encodes the record of a put. `mod_field` comes from `encode_mod_field`, once for all puts of a revision."""
+    """Encodes a put as a protobuf KeyValue. `mod_field` is the mod revision, already encoded by `encode_mod_field`."""
     # In the compiled build, one format operation costs less than half as much as concatenating the pieces.
     size = encode_varint(len(key))
     if value:
@@ -105,7 +108,10 @@ def decode_record(data: bytes) -> KeyValue:
 
 
 def key_of_record(data: bytes) -> bytes:
-    """Decodes only the key of a record. The empty record that `--bump-revision` leaves has the empty key."""
+    """Decodes only the key of a stored KeyValue.
+
+    Returns an empty key for the empty record that `snapshot restore --bump-revision` writes.
+    """
     if not data:
         return b""
     length, start = decode_varint(data, 1)

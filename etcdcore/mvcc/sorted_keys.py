@@ -1,11 +1,12 @@
 """A sorted set of keys for range reads, stored as a list of sorted chunks and updated lazily.
 
-An added key stays in a pending set until a range read needs the order, so a key that is removed before that is never
-sorted. Removed keys are collected too and deleted in bulk, so that neighbours share one search for their chunk.
+An added key stays in the unsorted set `_pending` until a range read needs the order. So a key that is removed before
+the next range read is never sorted. Removed keys are collected in `_dropped` and deleted in bulk, so that neighbouring
+keys share one search for their chunk.
 
 Invariants:
 1. Chunks are sorted and not empty, and each ends below the start of the next. No key occurs twice.
-2. A key is either in a chunk or pending, never both. A dropped key is still in its chunk.
+2. A key is either in a chunk or in `_pending`, never both. A key in `_dropped` is still in its chunk.
 """
 
 from bisect import bisect_left, bisect_right
@@ -13,16 +14,16 @@ from itertools import pairwise
 from typing import Final, final
 
 CHUNK_KEYS_MAX: Final = 2048
-"""A larger chunk is split, so an insertion moves at most this many references."""
+"""The most keys in one chunk of the sorted list. A larger chunk is split, which bounds the cost of an insertion."""
 
 _REBUILD_FRACTION: Final = 8
-"""If more than one key in this many is pending, sorting all keys again is cheaper than inserting them."""
+"""If the newly added keys exceed 1/8 of the sorted keys, sorting all keys again is cheaper than inserting them."""
 
 DROPPED_KEYS_MAX: Final = 1024
-"""Dropped keys are deleted in batches of this size, which take about a millisecond."""
+"""Removed keys are collected and deleted from the sorted list in batches of this size, about a millisecond each."""
 
 PENDING_KEYS_HIGH: Final = 8192
-"""With more pending keys than this, a sliced read sorts them in several steps."""
+"""If more keys than this were added and not sorted yet, `sort_some_pending` sorts them over several calls."""
 
 
 @final
@@ -35,7 +36,7 @@ class SortedKeys:
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
         self._count = 0
-        """The number of keys in the chunks."""
+        """The number of keys in the sorted chunks, excluding added keys that are not sorted yet."""
         self._dropped: Final[set[bytes]] = set()
         self._pending: Final[set[bytes]] = set()
 
@@ -64,10 +65,9 @@ class SortedKeys:
             self._remove_dropped()
 
     def between(self, start: bytes, end: bytes, limit: int = 0) -> list[bytes]:
-        """Returns the first `limit` keys with start <= key < end, in order. An empty `end` or a `limit` of 0 is no
-        bound.
+        """Returns the first `limit` keys with start <= key < end, in order, without visiting other keys.
 
-        It reads only the chunks that hold the result.
+        An empty `end` means no upper bound, and a `limit` of 0 means no limit.
         """
         self._merge_changes()
         firsts = self._firsts
@@ -104,7 +104,10 @@ class SortedKeys:
         return count
 
     def sort_some_pending(self) -> bool:
-        """Returns True if so few keys are pending that a range read is quick. Else sorts some and returns False."""
+        """Does a bounded part of the sorting of newly added keys, which the next range read would otherwise do at once.
+
+        Returns True, without sorting, if so few keys are unsorted that a range read is quick. Otherwise returns False.
+        """
         if len(self._pending) <= PENDING_KEYS_HIGH:
             return True
         some = sorted([self._pending.pop() for _ in range(PENDING_KEYS_HIGH // 4)])
@@ -193,6 +196,6 @@ class SortedKeys:
         for chunk in self._chunks:
             assert chunk and len(chunk) <= CHUNK_KEYS_MAX
             every += chunk
-        assert all(left < right for left, right in pairwise(every))  # I1
-        assert not set(every) & self._pending  # I2
-        assert self._dropped <= set(every)  # I2
+        assert all(left < right for left, right in pairwise(every))  # Invariant 1.
+        assert not set(every) & self._pending  # Invariant 2.
+        assert self._dropped <= set(every)  # Invariant 2.

@@ -74,10 +74,12 @@ class Store:
         self.deleted: Final[dict[bytes, KeyIndex]] = {}
         self.superseded: Final = Superseded()
         self.pins: Final[dict[object, int]] = {}
-        """The oldest revision that each read in progress needs. A compaction past any of them waits to remove records.
+        """Maps each read in progress to the oldest revision that the read needs.
+
+        A compaction beyond such a revision removes no records until the read has ended.
         """
         self._change_count = 0
-        """The number of changes that the current request has made, which is also the next sub revision."""
+        """The number of keys that the write request being applied has changed so far. It is the next sub revision."""
         self._main_bytes = b""
         self._mod_field = b""
         newest = load_index(engine, self.index, self.sorted_keys, self.deleted, self.superseded)
@@ -86,7 +88,10 @@ class Store:
         self.compacted_revision: int = scheduled
         self.current_revision: int = max(newest, scheduled, 1)
         self.compacted_before: int = finished
-        """The compacted revision before the latest compaction."""
+        """The value of `compacted_revision` before the last call of `compact`.
+
+        At startup, this is the revision of the last compaction that had finished.
+        """
         self.compaction: CompactionRun | None = None
         if scheduled > finished:
             self._begin_compaction(scheduled)
@@ -99,7 +104,7 @@ class Store:
 
     @property
     def visible_revision(self) -> int:
-        """The revision that reads see. Once the current request has changed a key, this is that request's revision."""
+        """The revision that reads see: `current_revision`, plus one if the request being applied has changed a key."""
         return self.current_revision + 1 if self._change_count else self.current_revision
 
     def put(self, key: bytes, value: bytes, lease: int, events: list[KeyEvent] | None = None) -> int:
@@ -154,7 +159,7 @@ class Store:
         return former_lease
 
     def end_revision(self) -> int:
-        """Ends the current request and returns the current revision, which advances if the request changed a key."""
+        """Completes the request being applied and returns the store's revision, which advances if a key was changed."""
         if self._change_count:
             self.current_revision += 1
             self._change_count = 0
@@ -163,7 +168,10 @@ class Store:
     # Reading.
 
     def keys_between(self, key: bytes, range_end: bytes, limit: int = 0) -> list[bytes]:
-        """Returns the first `limit` (0: all) indexed keys of an interval, which may include deleted keys."""
+        """Returns the first `limit` keys of an interval, or all for a `limit` of 0.
+
+        The result includes deleted keys whose history is not compacted yet.
+        """
         if not range_end:
             return [key] if key in self.index else []
         return self.sorted_keys.between(key, b"" if range_end == OPEN_END else range_end, limit)
@@ -194,7 +202,10 @@ class Store:
         return [found for found in self.keys_between(key, range_end) if index[found].version]
 
     def current_pair(self, key: bytes) -> KeyValue | None:
-        """Returns the key's current pair, including changes by the current request, or None if it does not exist."""
+        """Returns the key's latest KeyValue, or None if the key does not exist.
+
+        The changes of the request being applied are visible.
+        """
         entry = self.index.get(key)
         if entry is None or entry.version == 0:
             return None
@@ -211,7 +222,10 @@ class Store:
     def collect(
         self, key: bytes, range_end: bytes, revision: int, limit: int, keys_only: bool
     ) -> tuple[list[KeyValue], int]:
-        """Returns the first `limit` (0: all, -1: none) pairs of an interval at a revision, and the total count."""
+        """Returns the key-value pairs of an interval at a revision, and the number of keys in the interval.
+
+        At most `limit` pairs are returned. A `limit` of 0 returns all pairs, and -1 returns none.
+        """
         if not keys_only:
             records, count = self.collect_records(self.keys_between(key, range_end), revision, limit)
             return [decode_record(record) for record in records], count
@@ -244,9 +258,10 @@ class Store:
     def collect_records(
         self, keys: list[bytes], revision: int, limit: int, bytes_max: int = 1 << 60
     ) -> tuple[list[bytes], int]:
-        """Works like `collect` on the given keys of an interval, but returns the records undecoded.
+        """Returns the serialized KeyValues of `keys` at a revision, and how many of the keys exist at that revision.
 
-        It gives up and returns a count of -1 if more keys remain after `bytes_max` bytes of records.
+        `keys` comes from `keys_between`, and `limit` is as in `collect`. If keys remain after `bytes_max` bytes were
+        read, the read stops and the returned count is -1.
         """
         index = self.index
         records: list[bytes] = []
@@ -290,7 +305,7 @@ class Store:
         return count
 
     def page(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue]:
-        """Returns the first `limit` pairs of an interval at a revision, without visiting the rest to count it.
+        """Returns the first `limit` key-value pairs of an interval at a revision. The remaining keys are not counted.
 
         The next page starts at the last key plus a zero byte. A page with fewer than `limit` pairs is the last.
         """
@@ -316,7 +331,7 @@ class Store:
 
     def read_record(self, main: int, sub: int) -> bytes:
         data = self.engine.get(KEY, record_key(main, sub))
-        assert data is not None, f"the index names revision {main}.{sub}, the engine has no such record"  # I3
+        assert data is not None, f"the index names revision {main}.{sub}, the engine has no such record"  # Invariant 3.
         return data
 
     def read_history(self, first_revision: int, revisions_max: int, bytes_max: int) -> tuple[list[list[KeyEvent]], int]:
@@ -375,7 +390,7 @@ class Store:
         return None
 
     def _begin_compaction(self, revision: int) -> CompactionRun:
-        """Starts a compaction run. It replaces any run in progress, whose records it removes too."""
+        """Starts removing the records that are obsolete at `revision`. Replaces any unfinished compaction."""
         run = self.compaction = CompactionRun(
             self.engine, self.index, self.sorted_keys, self.deleted, self.superseded, revision
         )
@@ -400,7 +415,7 @@ class Store:
     def check_invariants(self) -> None:
         self.sorted_keys.check_invariants()
         assert len(self.sorted_keys) == len(self.index)
-        assert {key: entry for key, entry in self.index.items() if not entry.version} == self.deleted  # I4
+        assert {key: entry for key, entry in self.index.items() if not entry.version} == self.deleted  # Invariant 4.
         records: set[bytes] = set()
         removable: set[bytes] = set()
         due: list[tuple[int, int, KeyIndex]] = []
@@ -416,9 +431,9 @@ class Store:
                     removable.add(tombstone_key(main, marked_sub >> 1))
             due += [(main, marked_sub >> 1, entry) for main, marked_sub in pairs[1:]]
         stored = {stored_key for stored_key, _ in self.engine.scan(KEY, b"", b"")}
-        assert stored <= records and records - stored <= removable, "index and engine disagree"  # I3
+        assert stored <= records and records - stored <= removable, "index and engine disagree"  # Invariant 3.
         due.sort(key=lambda replaced: replaced[:2])
         superseded = self.superseded
         assert superseded.keys[superseded.taken_count :] == [entry for _, _, entry in due]
         assert superseded.kept_tombstones == sorted(superseded.kept_tombstones)
-        assert self.compacted_revision <= self.current_revision  # I1
+        assert self.compacted_revision <= self.current_revision  # Invariant 1.

@@ -16,7 +16,10 @@ from etcdcore.mvcc.key_index import KeyIndex
 
 @final
 class Superseded:
-    """The queue of superseded records. The store appends to it, and compactions take from the front."""
+    """A queue of the records whose key was later overwritten or deleted, in the order of those changes.
+
+    The store appends to the queue, and compactions take records from the front to remove them.
+    """
 
     __slots__ = ("kept_tombstones", "keys", "taken_count")
 
@@ -26,7 +29,10 @@ class Superseded:
         self.kept_tombstones: Final[list[bytes]] = []
 
     def take(self, count: int) -> None:
-        """Marks the next `count` keys as done. To amortize copying, they stay until they are half the list."""
+        """Removes `count` items from the front of the queue.
+
+        To amortize copying, the list is shortened only once half of its items have been removed.
+        """
         taken_count = self.taken_count + count
         if taken_count << 1 >= len(self.keys):
             del self.keys[:taken_count]

@@ -18,13 +18,19 @@ from etcdcore.mvcc.watch_stream import Watcher
 from etcdcore.types import KeyEvent
 
 FRESH_MAX: Final = 32
-"""New intervals are searched linearly until there are more than this, and more than 1/FRESH_PARTS of the array."""
+"""Newly watched intervals are kept in a list and searched linearly until the interval tree is rebuilt.
+
+The tree is rebuilt when the list is longer than this, and longer than 1/FRESH_PARTS of the tree.
+"""
 FRESH_PARTS: Final = 32
 
 
 @final
 class WatchGroup:
-    """The watchers of one key (`end` is empty) or one interval. `events` collects their events of one revision."""
+    """All watchers of the same key or interval. `end` is empty for a single key.
+
+    `events` collects the matching events of the revision that is being delivered.
+    """
 
     __slots__ = ("end", "events", "key", "watchers")
 
@@ -85,7 +91,10 @@ class WatchGroups:
         return [watcher for group in groups for watcher in group.watchers]
 
     def collect(self, event: KeyEvent, touched: list[WatchGroup]) -> None:
-        """Appends the event to every group that watches its key, and adds a group to `touched` at its first event."""
+        """Appends the event to each `WatchGroup` whose key or interval matches the event's key.
+
+        A `WatchGroup` that had no events yet is also appended to `touched`.
+        """
         key = event.kv.key
         group = self._by_key.get(key)
         if group is not None:
@@ -102,7 +111,7 @@ class WatchGroups:
             self._search(0, len(self._sorted), event, touched)
 
     def _search(self, low: int, high: int, event: KeyEvent, touched: list[WatchGroup]) -> None:
-        """Appends the event to the matching groups in the subtree that spans `low` to `high` of the array."""
+        """Appends the event to each matching `WatchGroup` in `_sorted[low:high]`, a subtree of the interval tree."""
         key = event.kv.key
         while low < high:
             middle = (low + high) >> 1
@@ -125,7 +134,10 @@ class WatchGroups:
         self._find_end_max(0, len(self._sorted))
 
     def _find_end_max(self, low: int, high: int) -> bytes | None:
-        """Fills `_end_max` for a nonempty subtree and returns its greatest end."""
+        """Returns the greatest interval end in `_sorted[low:high]`, a nonempty subtree of the interval tree.
+
+        The same value is stored in `_end_max` for each node of the subtree. None means no upper bound.
+        """
         middle = (low + high) >> 1
         end_max = self._sorted[middle].end
         if low < middle:
@@ -137,7 +149,7 @@ class WatchGroups:
 
     def check_invariants(self) -> None:
         for (key, end), group in self._intervals.items():
-            assert group.watchers and (group.key, group.end) == (key, end)  # I1
+            assert group.watchers and (group.key, group.end) == (key, end)  # Invariant 1.
             assert group in self._sorted or group in self._fresh
         assert all(group.watchers and not group.events for group in self._by_key.values())
         assert [group.key for group in self._sorted] == sorted(group.key for group in self._sorted)

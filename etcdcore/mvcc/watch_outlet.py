@@ -1,4 +1,4 @@
-"""The interface through which the watch hub notifies the code that sends responses to a client."""
+"""The interface through which `WatchHub`, which delivers events, notifies the code that sends them to a client."""
 
 from abc import ABC, abstractmethod
 
@@ -13,8 +13,11 @@ class WatchOutlet(ABC):
 
     @abstractmethod
     def responses_ready(self) -> None:
-        """Called when the stream's outbox becomes nonempty. It must not call back into the hub."""
+        """Called when a response is added to the watch stream's empty queue. The method must not call `WatchHub`."""
 
     def has_capacity(self) -> bool:
-        """Returns True if a large response can be sent now. Otherwise the hub reads it from history later."""
+        """Returns True if a large response can be sent to the client now.
+
+        After False, the events are not queued. They are read from the store's history later.
+        """
         return True

@@ -1,10 +1,10 @@
-"""A client's watch stream: its watchers, and the bounded outbox between the hub and the sender.
+"""A client's watch stream: its watchers, and the outbox, a bounded queue of the responses that wait to be sent.
 
 Invariants:
-1. The outbox keeps order. A watcher's created response comes first, then its events by revision. A progress response
+1. The outbox keeps order. A watcher's `created` response comes first, then its events by revision. A progress response
    never overtakes events.
-2. At most RESPONSES_MAX event responses wait, or EVENT_BYTES_MAX of events plus one response. Beyond that a watcher
-   becomes unsynced and later reads its events from history, so none are lost.
+2. The outbox holds at most RESPONSES_MAX event responses, and at most EVENT_BYTES_MAX of events plus one response.
+   Beyond that a watcher becomes unsynced and later reads its events from the store's history, so no event is lost.
 """
 
 from collections import deque
@@ -15,9 +15,9 @@ from etcdcore.types import KeyEvent
 
 INVALID_WATCH_ID: Final = -1
 RESPONSES_MAX: Final = 128
-"""The capacity of an outbox, as in etcd. It bounds the memory used for a client that does not read."""
+"""The most responses queued on one watch stream, as in etcd. This bounds the memory for a client that does not read."""
 EVENT_BYTES_MAX: Final = 4 << 20
-"""The capacity of an outbox in bytes, since values may be large. One response may exceed it."""
+"""The most bytes of events queued on one watch stream, since values may be large. The last response may exceed this."""
 
 FORM_NO_PUT: Final = 1
 FORM_NO_DELETE: Final = 2
@@ -69,9 +69,10 @@ class WatchResponse:
 
 @final
 class Watcher:
-    """A watch on one key (`end` is empty) or an interval (`end` None: no upper bound). The hub owns it.
+    """A watch on one key or on an interval of keys.
 
-    `next_revision` is the first revision not yet delivered. For a synced watcher it is only the first revision wanted.
+    `end` is empty for one key, and None for an interval without an upper bound. `next_revision` is the first revision
+    that the watcher has not received. That field is not advanced while the watcher is synced, that is, up to date.
     `form` holds the FORM_* bits, which filter events or add previous values.
     """
 
@@ -119,7 +120,10 @@ class Watcher:
 
 @final
 class WatchStream:
-    """One client's watchers and their outbox. `WatchHub.open_stream` creates it, and the sender drains it."""
+    """The watchers of one client's watch stream, and the queue of responses that wait to be sent to that client.
+
+    `WatchHub.open_stream` creates the stream.
+    """
 
     __slots__ = (
         "_event_bytes",
@@ -143,9 +147,9 @@ class WatchStream:
         self.next_revision_max = 0
         """An upper bound on the `next_revision` of the stream's synced watchers."""
         self.is_next_revision_max_stale = False
-        """True if the watcher that set `next_revision_max` may have been removed."""
+        """True if `next_revision_max` may be too high, because the watcher with that revision may have been removed."""
         self.is_closed = False
-        """True once the stream has ended. The hub may still be removing its watchers."""
+        """True once the stream has ended. `WatchHub` may still be removing the stream's watchers."""
 
     @property
     def is_full(self) -> bool:
@@ -153,7 +157,10 @@ class WatchStream:
 
     @property
     def has_capacity(self) -> bool:
-        """True if the stream can take a large response, or a response read from history."""
+        """True if neither the response queue nor the client's connection is too full for a large response.
+
+        Watchers that are behind also receive past events only while this is True.
+        """
         return not self.is_full and self._outlet.has_capacity()
 
     def pending_event_count(self) -> int:
@@ -161,11 +168,11 @@ class WatchStream:
 
     @property
     def waiting_count(self) -> int:
-        """The number of responses in the outbox, of any kind."""
+        """The number of responses of any kind that wait to be sent to the client."""
         return len(self._outbox)
 
     def send(self, response: WatchResponse) -> None:
-        """Queues a response, even if the outbox is full. Callers check `is_full` before they queue events."""
+        """Queues a response for the client, even if the queue is full. Check `is_full` before queuing events."""
         self._outbox.append(response)
         self._event_bytes += response.event_bytes
         if len(self._outbox) == 1:

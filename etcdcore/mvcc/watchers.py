@@ -1,14 +1,16 @@
-"""The watch hub, which delivers each change to its watchers exactly once and in revision order.
+"""Delivers each change of the store to the matching watchers, exactly once and in revision order.
 
-A synced watcher is up to date and receives events while their revision is applied. An unsynced watcher reads them from
-the store's history, in rounds of `catch_up`. A full outbox makes a watcher unsynced, so a slow client neither delays
-others nor fills the memory. etcd's third state, "victim", does not exist here.
+A synced watcher is up to date and receives events while their revision is applied. An unsynced watcher reads events
+from the store's history, through repeated calls of `WatchHub.catch_up`. A watcher becomes unsynced when its stream's
+response queue is full, so a slow client neither delays other clients nor fills the memory. etcd's third watcher state,
+"victim", does not exist here.
 
 Invariants:
 1. All events that a watcher wants from one revision are in one response.
 2. A watcher receives each revision at most once, and in ascending order.
 3. A watcher whose next revision is compacted is canceled with the compacted revision. It never skips events.
-4. A watcher is canceled if the previous values of one revision exceed `prev_kv_bytes_max`, since I1 forbids a split.
+4. A watcher is canceled if the previous values of one revision exceed `prev_kv_bytes_max`, since invariant 1 forbids
+   splitting the response.
 
 Source: etcd server/storage/mvcc/watchable_store.go, docs/etcd-api.md#watches.
 """
@@ -35,12 +37,12 @@ from etcdcore.types import KeyEvent
 WATCHERS_PER_ROUND_MAX: Final = 512
 REVISIONS_PER_ROUND_MAX: Final = 1000
 BYTES_PER_ROUND_MAX: Final = 8 << 20
-"""The bytes of history that one catch-up round reads, rounded up to a whole revision, and the bytes that it sends.
+"""The most bytes that one call of `WatchHub.catch_up` reads from history, and sends. A revision is never split.
 
-It also limits the large responses that are sent while one revision is applied.
+The same limit applies to the total size of the large responses that are sent while one revision is applied.
 """
 EVENTS_PER_ROUND_MAX: Final = 20_000
-"""A catch-up round ends once it has tested this many events against its watchers."""
+"""One call of `WatchHub.catch_up` ends after this many comparisons of a past event with a watcher's key range."""
 LARGE_RESPONSE_BYTES: Final = 64 * 1024
 PREV_KV_BYTES_MAX: Final = 64 << 20
 
@@ -51,9 +53,10 @@ DUPLICATE_ID: Final = "mvcc: duplicate watch ID provided on the WatchStream"
 
 @final
 class WatchHub:
-    """All watchers of one store.
+    """Holds all watchers of one store, and delivers the store's events to them.
 
-    The store's owner calls `notify` after each revision, and `catch_up` while `unsynced_count` is not 0.
+    The code that applies writes calls `notify` after each revision, and calls `catch_up` while `unsynced_count` is not
+    0.
     """
 
     __slots__ = (
@@ -87,7 +90,7 @@ class WatchHub:
         return len(self._streams)
 
     def count_pending(self) -> int:
-        """Returns the number of events that wait in outboxes."""
+        """Returns the number of events that are queued on all watch streams and not sent yet."""
         return sum(stream.pending_event_count() for stream in self._streams)
 
     def open_stream(self, outlet: WatchOutlet) -> WatchStream:
@@ -108,7 +111,10 @@ class WatchHub:
         progress_notify: bool = False,
         can_fragment: bool = False,
     ) -> Watcher | None:
-        """Creates a watcher and queues its created response. If it is invalid, queues the reason and returns None."""
+        """Creates a watcher and queues the `created` response for the client.
+
+        If the request is invalid, queues a cancellation with the reason and returns None.
+        """
         current = self._store.current_revision
         key = key or b"\0"
         reason = ""
@@ -205,7 +211,10 @@ class WatchHub:
             self._notify_group(group, revision, matched)
 
     def _notify_group(self, group: WatchGroup, revision: int, events: list[KeyEvent]) -> None:
-        """Delivers one revision's events to a group. Watchers with the same options share one list."""
+        """Delivers one revision's events to all watchers of one key or interval.
+
+        Watchers with the same filters and prev_kv option share one list of events.
+        """
         by_form: list[list[KeyEvent] | None] = [None] * 8
         bytes_by_form = [0] * 8
         behind: list[Watcher] = []
@@ -240,7 +249,10 @@ class WatchHub:
             self._add_unsynced(watcher)
 
     def _admit(self, watcher: Watcher, event_bytes: int) -> bool:
-        """Returns True, and counts the bytes, if a large response may be sent while its revision is applied."""
+        """Returns True if a large watch response may be queued now, and adds its size to the current revision's total.
+
+        Returns False if that total has reached its limit, or if the client's stream is too full.
+        """
         if self._large_bytes >= BYTES_PER_ROUND_MAX or not watcher.stream.has_capacity:
             return False
         self._large_bytes += event_bytes
@@ -294,7 +306,7 @@ class WatchHub:
                 readers.append(watcher)
         if not readers:
             return bool(round_watchers)
-        # The first reader is always served, so the history begins where it needs it.
+        # Read the history from the first watcher's next revision, so that at least this watcher makes progress.
         first = readers[0].next_revision
         revisions, following = store.read_history(first, REVISIONS_PER_ROUND_MAX, BYTES_PER_ROUND_MAX)
         event_count = sum([len(events) for events in revisions])
@@ -317,9 +329,10 @@ class WatchHub:
         return chosen
 
     def _catch_up_watcher(self, watcher: Watcher, revisions: list[list[KeyEvent]], following: int) -> int:
-        """Sends the watcher its events from `revisions`, up to the byte limit, and returns their size.
+        """Sends past events to a watcher that is behind, and returns their size in bytes.
 
-        `following` is the first revision after `revisions`.
+        `revisions` holds one list of events for each revision, and `following` is the revision after the last list. No
+        further revision is added once the response has BYTES_PER_ROUND_MAX bytes.
         """
         wanted: list[KeyEvent] = []
         size = 0
@@ -335,7 +348,7 @@ class WatchHub:
             )
             if formed is None:
                 if not wanted:
-                    self._cancel_too_large(watcher)  # I4
+                    self._cancel_too_large(watcher)  # Invariant 4.
                     return self.prev_kv_bytes_max
                 following = revision
                 break
@@ -350,7 +363,10 @@ class WatchHub:
         return size
 
     def _requeue(self, watcher: Watcher, is_synced: bool) -> None:
-        """Moves the watcher and its stream to the ends of their queues, so that the next round serves others."""
+        """Moves a watcher that was just served, and its stream, to the back, so that `catch_up` serves others next.
+
+        If `is_synced` is True, the watcher joins the synced watchers instead.
+        """
         self._remove_unsynced(watcher)
         if is_synced:
             self._add_synced(watcher)
@@ -373,8 +389,10 @@ class WatchHub:
         watcher.stream.send(WatchResponse(watcher.watch_id, 0, [], canceled=True, compact_revision=compacted))
 
     def request_progress(self, stream: WatchStream) -> bool:
-        """Queues a progress response and returns True if all of the stream's watchers are synced. Otherwise does
-        nothing.
+        """Answers a client's progress request: queues a response with the current revision and returns True.
+
+        Returns False and queues nothing if the stream is full, has no watchers, or has a watcher that is unsynced or
+        starts in the future.
         """
         current = self._store.current_revision
         if not stream.watchers or stream.is_full or stream.unsynced:
@@ -389,8 +407,9 @@ class WatchHub:
         return True
 
     def notify_progress(self, stream: WatchStream) -> None:
-        """Sends the periodic progress response to each synced watcher that wants it and got no events since the last
-        call.
+        """Sends a periodic progress notification to the stream's idle watchers that have `progress_notify` set.
+
+        A watcher is idle if it is synced and has received no events since the previous call.
         """
         current = self._store.current_revision
         for watcher in stream.watchers.values():

@@ -7,7 +7,7 @@ from importlib import import_module
 
 
 def __getattr__(name: str) -> object:
-    """Provides `etcdcore.server.EtcdServer` on first use, so that the peer port alone does not load the services."""
+    """Imports `EtcdServer` on first use, so that importing only `peer_port` does not load the gRPC services."""
     if name == "EtcdServer":
         return getattr(import_module(f"{__name__}.server"), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -28,7 +28,10 @@ HASH_TIMEOUT_S: Final = 60.0
 
 
 def mismatched_members(hashes: Mapping[int, int]) -> list[int]:
-    """Finds the members whose hashes the majority contradicts; [0] if there is no majority, [] if all agree."""
+    """Returns the ids of the members whose hash differs from the majority's hash. `hashes` maps member ids to hashes.
+
+    Returns [] if all hashes agree, and [0] if no hash has a majority.
+    """
     counts = Counter(hashes.values())
     if len(counts) < 2:
         return []
@@ -56,9 +59,10 @@ class CorruptionCheck:
                 group.create_task(self._repeat(config.compact_hash_check_time_s, True), name="compaction hash check")
 
     async def find_difference(self, timeout_s: float) -> str:
-        """Runs the startup check. Returns an error message if a peer's hash differs, otherwise an empty string.
+        """Compares this member's hash of the store with each peer's hash, at startup.
 
-        A peer has `timeout_s` to answer, plus twice the time that this member took for the same hash.
+        Returns an error message if a peer's hash differs, otherwise an empty string. A peer has `timeout_s` to answer,
+        plus twice the time that this member took to compute its own hash.
         """
         _log.info("starting initial corruption check", **{"local-member-id": f"{self._member.member_id:x}"})
         loop = asyncio.get_running_loop()

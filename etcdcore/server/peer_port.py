@@ -1,7 +1,8 @@
 """The peer port, on which members connect to each other. It is open from before the first election until shutdown.
 
-Members use the protocol of `transport` on it. The port also answers HTTP requests for the version, the member list and
-the store's hash. On a member with a roster it also admits joining members.
+Members exchange Raft messages on the port, in the protocol of the package `transport`. The port also answers HTTP
+requests for the version, the member list and the store's hash. If the configuration lists all members (a `Roster`), the
+port also assigns member ids to joining members.
 """
 
 import asyncio
@@ -45,8 +46,8 @@ PUBLISH_PAUSE_S: Final = 0.2
 async def publish(member: Member, peer_urls: Sequence[str] = ()) -> None:
     """Publishes this member's name and client URLs to the cluster, retrying until a leader commits them.
 
-    In a cluster of one, `peer_urls` also replaces the stored peer URLs. A larger cluster needs `etcdctl member update`
-    before a member moves.
+    In a cluster of one, `peer_urls` also replaces the stored peer URLs. In a larger cluster, the operator must run
+    `etcdctl member update` before a member's peer URLs change.
     """
     while True:
         try:
@@ -96,7 +97,7 @@ class PeerPort:
 
     @property
     def transport(self) -> PeerTransport:
-        """The transport that `connect` created, whose counters the metrics read."""
+        """The connections to the other members, which `connect` created. The metrics page reads their counters."""
         assert self._transport is not None, "a member was connected"
         return self._transport
 

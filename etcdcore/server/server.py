@@ -41,7 +41,7 @@ STOP_GRACE_S: Final = 7.0
 
 @final
 class EtcdServer:
-    """Serves etcd's client API for one member. The caller opens, runs and stops the member itself."""
+    """Serves etcd's client API for one Raft member. Opening, running and stopping the member is left to the caller."""
 
     def __init__(self, config: ServerConfig, member: Member, peers: PeerPort | None = None) -> None:
         """`peers` is used only for the peer metrics."""
@@ -79,7 +79,11 @@ class EtcdServer:
             timing_out.cancel()
 
     async def _time_out_stranded_calls(self) -> None:
-        """Fails the calls that wait for a quorum as soon as the quorum is lost, as when all members stop at once."""
+        """During shutdown, fails the calls that wait for a quorum as soon as this member has lost the quorum.
+
+        That happens when all members are stopped at once. The calls would otherwise delay the shutdown until they time
+        out.
+        """
         member = self.member
         while True:
             if member.is_stranded():
@@ -102,7 +106,7 @@ class EtcdServer:
 
 
 def api_settings(config: ServerConfig) -> ApiSettings:
-    """Derives the settings of the gRPC services from the server's."""
+    """Derives the settings of the gRPC services from the server's configuration."""
     election_s = config.election_timeout_ms / 1000
     return ApiSettings(
         request_bytes_max=config.max_request_bytes,
@@ -123,13 +127,16 @@ class ServerRunner:
     def __init__(
         self, config: ServerConfig, startup_fields: Mapping[str, object] | None = None, defrag_threshold_bytes: int = 0
     ) -> None:
-        """`startup_fields` are logged as "starting an etcd server". The threshold only affects a log line."""
+        """`startup_fields` are the fields of the log event "starting an etcd server".
+
+        `defrag_threshold_bytes` is etcd's threshold for defragmenting at startup. etcdcore only logs the value.
+        """
         self.config: Final = config
         self._startup_fields: Final = startup_fields
         self._defrag_threshold_bytes: Final = defrag_threshold_bytes
         self.ready: Final = asyncio.Event()
         self.server: EtcdServer | None = None
-        """Set once the server is ready."""
+        """The running server, or None until the server is ready for clients."""
         self._stop: Final = asyncio.Event()
 
     def stop(self) -> None:
@@ -199,7 +206,10 @@ class ServerRunner:
         return None if joining.cancelled() else joining.result()
 
     def _skip_defragmentation(self, member: Member) -> None:
-        """Logs etcd's "Skipping defragmentation" if its threshold is set. etcdcore never defragments at startup."""
+        """Logs "Skipping defragmentation", as etcd does, if `--bootstrap-defrag-threshold-megabytes` is set.
+
+        etcdcore never defragments at startup.
+        """
         threshold = self._defrag_threshold_bytes
         if threshold:
             file_bytes, used_bytes = member.store_bytes()
@@ -237,7 +247,10 @@ class ServerRunner:
         return True
 
     async def _prepare(self, member: Member, check: CorruptionCheck) -> str:
-        """Publishes the member to its cluster. Returns why it must not serve, or an empty string."""
+        """Publishes the member's name and client URLs, then runs the initial corruption check if it is enabled.
+
+        Returns an error message if the check finds a difference, otherwise an empty string.
+        """
         await publish(member)
         if "InitialCorruptCheck" not in self.config.feature_gates:
             return ""

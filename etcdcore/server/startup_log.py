@@ -1,6 +1,7 @@
-"""Builds the log event "starting an etcd server", which lists the settings under etcd's field names. Pure.
+"""Builds the log event "starting an etcd server", which lists the settings under etcd's field names.
 
-Source: etcd server/embed/etcd.go, print. The fields `go-version` and `git-sha` identify Python and etcdcore instead.
+The field `go-version` holds the Python version, and `git-sha` only names etcdcore. Source: etcd server/embed/etcd.go,
+print.
 """
 
 from collections.abc import Mapping

@@ -21,8 +21,9 @@ from etcdcore.storage.space import SpacePlan
 
 FORMAT: Final = b"etcdcore data directory, format 1\n"
 RESTORING_NAME: Final = "restoring"
-"""A restore builds the new `member` directory in here. A server refuses to start beside an unfinished restore, because
-it would start with an empty store.
+"""The subdirectory of the data directory in which a snapshot restore builds the new `member` directory.
+
+A server refuses to start if it finds an unfinished restore, because the server's store would be empty.
 """
 _LOCK_NAME: Final = "lock"
 _NAMES_SHOWN_MAX: Final = 5
@@ -53,7 +54,9 @@ class DataDir:
         Raises DataDirLocked, DataDirUnusable or OSError.
         """
         ops = OsFileOps() if file_ops is None else file_ops
-        _has_format(path / "member", ops)  # Checked before locking, since creating the lock file is a write too (I2).
+        _has_format(
+            path / "member", ops
+        )  # Checked before locking, since creating the lock file is a write too (invariant 2).
         make_private_directory(path, ops)
         data_dir = cls(path, _lock(path), ops)
         try:
@@ -69,15 +72,15 @@ class DataDir:
         return self.file_ops.free_bytes(self.path)
 
     def plan_space(self) -> SpacePlan:
-        """Measures the volume and returns the size limits of the WAL on it. Raises OSError."""
+        """Measures the free disk space and returns the WAL size limits that fit into that space. Raises OSError."""
         ops = self.file_ops
         log_bytes = sum(ops.size(self.wal_path / name) for name in ops.list_names(self.wal_path))
         return SpacePlan(self.free_bytes() + log_bytes)
 
     def close(self) -> None:
         if self._lock is not None:
-            # Erase our process id first. Otherwise it could be reported as the owner's until the next owner writes its
-            # own.
+            # Erase our process id first. Otherwise an error message could name this process as the holder of the lock
+            # until the next holder has written its id.
             os.ftruncate(self._lock, 0)
             os.close(self._lock)
             self._lock = None
@@ -93,12 +96,12 @@ class DataDir:
             return
         ops.sync_directory(self.path)
         ops.sync_directory(self.path.parent)
-        # The format file comes first, because a directory without one is treated as another program's (I2).
+        # The format file comes first, because a directory without one is treated as another program's (invariant 2).
         replace_file(ops, format_path, FORMAT)
         self._make_directories()
 
     def _make_directories(self) -> None:
-        """Creates the WAL and snapshot directories. The engine creates its own."""
+        """Creates the WAL and snapshot directories. The storage engine creates the `db` directory itself."""
         self.file_ops.make_directory(self.wal_path)
         self.file_ops.make_directory(self.snapshot_path)
         # Sync at every start: the previous process, or a restore, may have died before it synced these entries.
@@ -107,10 +110,9 @@ class DataDir:
 
 
 def check_data_dir(path: Path) -> None:
-    """Raises DataDirUnusable unless the path is a writable etcdcore data directory that holds a WAL.
+    """Raises DataDirUnusable unless the path is a writable etcdcore data directory that holds a WAL. Writes nothing.
 
-    It writes nothing. Commands that only read the data call it first, because `DataDir.open` would create an empty
-    store.
+    Commands that only read the data call this function first, because `DataDir.open` would create an empty store.
     """
     ops = OsFileOps()
     try:

@@ -12,7 +12,7 @@ class StorageError(Exception):
 
 
 class DataDirLocked(StorageError):
-    """Another process holds the data directory."""
+    """Another process holds the lock on the data directory."""
 
     def __init__(self, path: Path, owner_pid: int | None) -> None:
         owner = f"process {owner_pid}" if owner_pid is not None else "another process"
@@ -48,10 +48,11 @@ class WalClosed(StorageError):
 
 
 class DiskFull(StorageError):
-    """The disk has no space for the WAL. Appended records stay queued in order, and the writer retries them.
+    """The disk has no space for the WAL. Appended records stay queued in order, and the WAL writer retries them.
 
-    If `blocked` is True, queued records are waiting for space. If it is False, only the next segment could not be
-    preallocated: the current one still holds the writes in flight, but the member should refuse new ones.
+    If `blocked` is True, queued records are waiting for space. If `blocked` is False, only the preallocation of the
+    next segment failed. The current segment still has space for the writes in flight, but the member should refuse new
+    writes.
     """
 
     def __init__(self, path: Path, needed_bytes: int, blocked: bool) -> None:
@@ -63,7 +64,10 @@ class DiskFull(StorageError):
 
 
 class SnapshotUnreadable(StorageError):
-    """A snapshot marker file is damaged. An older marker may still be usable."""
+    """A snapshot marker (the file with a snapshot's index, term and membership) is damaged.
+
+    An older marker may still be usable.
+    """
 
     def __init__(self, path: Path, reason: str) -> None:
         super().__init__(f"snapshot marker {path} is unreadable: {reason}")

@@ -57,16 +57,16 @@ class FileOps(ABC):
 
     @abstractmethod
     def write(self, descriptor: int, data: bytes, offset: int) -> None:
-        """Writes all of `data`. After an error, an unknown part of it has been written."""
+        """Writes all of `data`. After an error, an unknown part of the data has been written."""
 
     @abstractmethod
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
         """Writes all of `data` and returns once it is durable."""
 
     def unlocked_writes(self) -> UnlockedWrites | None:
-        """Returns a helper that does synced writes without holding the GIL, or None if this build has none.
+        """Returns an object that writes and syncs from C code, without the GIL. The caller must close the object.
 
-        The caller must close it.
+        Returns None if this build lacks the C library.
         """
         return None
 
@@ -253,10 +253,10 @@ class UnsyncedFileOps(OsFileOps):
         return None
 
     def _flush(self, path: Path, descriptor: int) -> None:
-        """Does nothing."""
+        """Skips the sync."""
 
     def sync(self, descriptor: int) -> None:
-        """Does nothing."""
+        """Skips the sync."""
 
     def sync_directory(self, path: Path) -> None:
-        """Does nothing."""
+        """Skips the sync."""

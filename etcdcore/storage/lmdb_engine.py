@@ -1,22 +1,24 @@
-"""The production `Engine`, built on LMDB. The open batch is LMDB's single write transaction.
+"""The production storage `Engine`, built on LMDB. Uncommitted writes are held in LMDB's single write transaction.
 
 LMDB runs without its own syncs, so a machine or disk failure can leave any mixture of old and new pages. Opening the
-engine therefore always reverts it to the last synced commit, and the member replays the rest from the WAL. Two
+engine therefore always reverts the file to the last synced commit, and the member replays the rest from the WAL. Two
 mechanisms preserve that commit:
 
-- A read transaction (the pin) stays open on it, so LMDB never reuses its pages.
-- Its meta page is saved in a separate file after the sync (see `synced_state`).
+- A read transaction (the pin) stays open on the commit, so LMDB never reuses the commit's pages.
+- The commit's meta page is saved in a separate file after the sync (see `synced_state`).
 
 Invariants:
-1. All writes and the owner's reads use the write transaction. A failed write rolls back to the last commit.
+1. All writes, and the reads of the thread that writes, use the write transaction. A failed write rolls back to the last
+   commit.
 2. The data file always contains every page of the last synced commit.
 3. The saved meta page refers only to pages that are on the disk.
-4. Buffered appends are flushed into the transaction before any other operation on it.
+4. Buffered appends are flushed into the transaction before any other operation on the transaction.
 5. After a failed sync of the data file, every later sync fails too, since the kernel reports lost pages only once.
 
-A memory map below its maximum size (see `lmdb_map`) grows during a commit, which requires closing all transactions.
-Once half of the headroom is used, it grows if no view is open and no thread is syncing or copying. At three quarters,
-the commit closes the views and waits for the thread.
+If address space is limited, the memory map covers only the file plus some headroom (see `lmdb_map`). A commit then
+enlarges the map, which requires closing all transactions. Once half of the headroom is used, the map grows if no
+read-only snapshot is open and no thread is syncing or copying. At three quarters, the commit closes the snapshots and
+waits for such a thread.
 """
 
 import os
@@ -51,7 +53,10 @@ _APPENDED_BYTES_MAX: Final = 1 << 16
 """Appends are buffered up to this many bytes. One bulk call costs half as much as a call for each record."""
 
 _PIN_ATTEMPTS_MAX: Final = 1000
-"""Commits happen every 100 ms and an attempt takes microseconds, so needing more than two attempts would be a bug."""
+"""The most attempts to read a commit's meta page before later commits overwrite that page.
+
+Commits happen every 100 ms and an attempt takes microseconds, so needing more than two attempts would be a bug.
+"""
 
 _Pairs = Iterator[tuple[bytes, bytes]]
 
@@ -60,8 +65,9 @@ _Pairs = Iterator[tuple[bytes, bytes]]
 class LmdbEngine(Engine):
     """An LMDB database in the directory `path`, created if missing and opened at its last synced commit.
 
-    `restored` is True if opening discarded later commits. `map_bytes` limits the size. Installing a successor goes
-    through `file_ops`, so that tests can interrupt each step. The constructor raises EngineError or EngineCorrupt.
+    `restored` is True if opening discarded later commits. `map_bytes` limits the size of the database. `file_ops` does
+    the file operations that replace the database with a leader's snapshot, so that tests can interrupt each step. The
+    constructor raises EngineError or EngineCorrupt.
     """
 
     def __init__(self, path: str, map_bytes: int = MAP_BYTES_DEFAULT, file_ops: FileOps | None = None) -> None:
@@ -69,7 +75,7 @@ class LmdbEngine(Engine):
         self._ops: Final[FileOps] = OsFileOps() if file_ops is None else file_ops
         self._map_bytes: Final = map_bytes
         self._in_use: Final = RLock()
-        """Held by a thread that syncs or copies the environment, and by the owner while the map grows."""
+        """Keeps the LMDB environment from being reopened with a larger memory map while a thread syncs or copies it."""
         self._sync_failure = ""
         try:
             make_private_directory(self._path)
@@ -104,9 +110,9 @@ class LmdbEngine(Engine):
         self._install_new_file()
 
     def _install_new_file(self) -> None:
-        """Renames the file in `rewritten` to the data file. A crash leaves either the old file or the new one.
+        """Replaces the data file with the new file in the directory `rewritten`. A crash leaves one of the two files.
 
-        The saved meta page is removed first, because it describes the old file.
+        The saved copy of LMDB's meta page is removed first, because that page describes the old file.
         """
         target = self._path / REWRITTEN_NAME
         remove_synced_state(self._path)
@@ -155,9 +161,10 @@ class LmdbEngine(Engine):
         self._clear_appended()
 
     def _flush_for_read(self) -> None:
-        """Flushes the buffered appends before a read.
+        """Writes the buffered appends into the transaction, so that a read sees them.
 
-        A reader may continue after an error without redoing the lost writes, so a failure also fails the next commit.
+        If that fails, all uncommitted writes are rolled back. The reading code may ignore the error, so the next commit
+        fails too and reports the loss.
         """
         try:
             self._flush_appended()
@@ -265,7 +272,7 @@ class LmdbEngine(Engine):
                 former.abort()
 
     def _sync_pages(self) -> None:
-        if not self._sync_failure:  # I5
+        if not self._sync_failure:  # Invariant 5.
             try:
                 write_back(self._path / DATA_FILE_NAME)
                 self._environment.sync(True)
@@ -366,7 +373,7 @@ class LmdbEngine(Engine):
         successor.move(self._path)
 
     def move(self, path: Path) -> None:
-        """Switches to the directory into which the data file was renamed, and saves the synced meta page there."""
+        """Updates the engine's directory to `path` after the data file was moved there, and syncs the engine."""
         self._path = path
         try:
             self.sync()
@@ -377,7 +384,7 @@ class LmdbEngine(Engine):
         discard(self._path, self._ops)
 
     def size(self) -> tuple[int, int]:
-        """Returns the size of the file and the bytes of the pages in use, including the open batch."""
+        """Returns the size of the file and the bytes of the pages in use, including uncommitted writes."""
         allocated = (self._path / DATA_FILE_NAME).stat().st_size
         self._flush_for_read()
         pages = 2
@@ -402,9 +409,9 @@ class LmdbEngine(Engine):
 
 @final
 class LmdbView(EngineView):
-    """A view backed by an LMDB read transaction.
+    """A read-only snapshot of all tables, backed by an LMDB read transaction.
 
-    Any thread may use it, one at a time, because the binding opens environments with MDB_NOTLS.
+    Any thread may use the snapshot, one thread at a time, because py-lmdb opens environments with MDB_NOTLS.
     """
 
     def __init__(self, txn: lmdb.Transaction, tables: "list[lmdb._Database]") -> None:

@@ -23,10 +23,16 @@ from etcdcore.storage.synced_state import DATA_FILE_NAME
 MAP_BYTES_DEFAULT: Final = 1 << 40
 HEADROOM_BYTES_MIN: Final = 16 << 20
 _HEADROOM_BYTES_LIMITED: Final = 1 << 30
-"""Under `ulimit -v`, the headroom is at most the larger of this and the file size, to leave addresses for the heap."""
+"""Limits the headroom (the part of the memory map beyond the file) under `ulimit -v`, to leave addresses for the heap.
+
+The limit is this value or the size of the file, whichever is larger.
+"""
 _HEADROOM_SHARE: Final = 4
 _RETRY_SHARE: Final = 8
-"""If the kernel refuses a map, the headroom is divided by this. Halving would use up most of the largest free range."""
+"""If the kernel refuses a memory map, the part of the map beyond the file is divided by this for the next attempt.
+
+With a divisor of 2, the map would take most of the largest free address range.
+"""
 _ALIGNMENT_BYTES: Final = 1 << 20
 _STATM: Final = Path("/proc/self/statm")
 

@@ -28,12 +28,18 @@ SUCCESSOR_NAME: Final = "successor"
 FORMER_FILE_NAME: Final = "former.mdb"
 _LOCK_FILE_NAME: Final = "lock.mdb"
 _UNWRITTEN_BYTES_MAX: Final = 256 * 1024
-"""Write-back starts after this many bytes. Flushing the whole file at the end would delay other writes."""
+"""While a received snapshot is written, the kernel is asked to flush the file each time this many bytes were added.
+
+Flushing the whole file at the end would delay other disk writes.
+"""
 
 
 @final
 class LmdbIncoming(IncomingEngine):
-    """A successor that is being filled in the `incoming` directory. Its methods raise EngineError."""
+    """A new LMDB database that is being filled from a leader's snapshot, in the directory `incoming`.
+
+    The methods raise EngineError.
+    """
 
     def __init__(self, directory: Path, map_bytes: int, file_ops: FileOps) -> None:
         self._directory: Final = directory
@@ -97,7 +103,7 @@ class LmdbIncoming(IncomingEngine):
 
 
 def install_successor(directory: Path, ops: FileOps) -> None:
-    """Replaces the data file of the closed engine with the successor's. Raises OSError."""
+    """Replaces the data file of the closed engine with the file built from a leader's snapshot. Raises OSError."""
     data = directory / DATA_FILE_NAME
     if ops.exists(data):
         ops.rename(data, directory / FORMER_FILE_NAME)
@@ -114,7 +120,10 @@ def install_successor(directory: Path, ops: FileOps) -> None:
 
 
 def discard(directory: Path, ops: FileOps) -> None:
-    """Removes the replaced data file and any successor, finished or not. Raises EngineError."""
+    """Removes what receiving a snapshot leaves behind: the replaced data file, and any new one that was not installed.
+
+    Raises EngineError.
+    """
     try:
         for name in (INCOMING_NAME, SUCCESSOR_NAME):
             if ops.exists(directory / name):

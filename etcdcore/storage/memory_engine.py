@@ -55,7 +55,7 @@ class _Table:
 
 @final
 class _MemoryView(EngineView):
-    """A view that holds its own copy of all tables."""
+    """A read-only snapshot of a `MemoryEngine`, which holds its own copy of all tables."""
 
     def __init__(self, tables: list[_Table]) -> None:
         self._tables: list[_Table] | None = tables
@@ -72,7 +72,10 @@ class _MemoryView(EngineView):
 
 @final
 class _Incoming(IncomingEngine):
-    """A successor that is being filled. `finish` registers it with the engine in use."""
+    """A new in-memory engine that is being filled from a leader's snapshot.
+
+    After `finish`, the `open_successor` method of the current engine returns the new engine.
+    """
 
     def __init__(self, beside: "MemoryEngine") -> None:
         self._beside: Final = beside
@@ -88,7 +91,7 @@ class _Incoming(IncomingEngine):
         self._beside.successor = self._engine
 
     def close(self) -> None:
-        """Does nothing, since an unfinished successor is not registered anywhere."""
+        """Does nothing, since there are no files to release."""
 
 
 @final

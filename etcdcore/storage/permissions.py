@@ -1,7 +1,7 @@
-"""Keeps the data directory and its content private to the owner.
+"""Sets file modes so that only the owning user can access the stored data.
 
-An existing data directory keeps its mode, because it may be a mount point or shared with other programs. The store's
-data is below `member`, which no other program uses.
+An existing data directory keeps its mode, because the directory may be a mount point or shared with other programs. The
+store's data is in the subdirectory `member`, which no other program uses.
 """
 
 import errno

@@ -54,7 +54,10 @@ class SegmentName:
 
     @property
     def seed(self) -> int:
-        """The seed of this segment's checksums (see wal_records I2)."""
+        """The initial CRC value for this segment's records. It depends on the random salt in the file name.
+
+        Clients do not know the salt, so a client's value cannot imitate a record (`wal_records`, invariant 2).
+        """
         return crc32(self.text.encode())
 
 
@@ -80,10 +83,11 @@ def list_segments(file_ops: FileOps, directory: Path) -> list[SegmentName]:
 
 
 def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
-    """Returns the position of the first segment needed to read all entries from `first_wanted` on, or -1 if it is gone.
+    """Returns the position in `segments` at which to start reading to get all entries from `first_wanted` on.
 
-    The search runs backwards, because a later segment starts at a lower index if Raft overwrote the tail of the log.
-    All entries before the last segment that starts low enough are either older or overwritten.
+    Returns -1 if the needed segment was removed. The search runs backwards, because a later segment may start at a
+    lower index if Raft overwrote the tail of the log. The result is the last segment that starts at or before
+    `first_wanted`. Entries in earlier segments are either older or overwritten.
     """
     for position in range(len(segments) - 1, -1, -1):
         if segments[position].first_index <= first_wanted:
@@ -93,7 +97,7 @@ def position_of(segments: Sequence[SegmentName], first_wanted: LogIndex) -> int:
 
 @final
 class SegmentWrite:
-    """The bytes of one write to one segment. If that segment is not the current one, the write starts it."""
+    """The bytes of one write to one WAL segment. A write to a segment that is not open yet starts that segment."""
 
     __slots__ = ("name", "offset", "parts")
 
@@ -105,9 +109,9 @@ class SegmentWrite:
 
 @final
 class SegmentFiles:
-    """The open segment file and the preallocated next one (the spare).
+    """Writes the current WAL segment file, preallocates the next one (the spare), and removes obsolete ones.
 
-    Only the WAL writer's thread uses it, except that `drop` may run concurrently in another thread.
+    Only the WAL writer's thread calls the methods, except that `drop` may run concurrently in another thread.
     """
 
     __slots__ = (
@@ -138,7 +142,10 @@ class SegmentFiles:
         self._allocated = allocated
         self._has_spare = False
         self._has_recycled = False
-        """A zeroed segment is ready for reuse. Only `drop` sets this, and only the writer's thread clears it."""
+        """True if an obsolete segment file has been filled with zeros and is ready for reuse.
+
+        Only `drop` sets the flag, and only the WAL writer's thread clears it.
+        """
 
     @property
     def has_spare(self) -> bool:
@@ -159,7 +166,7 @@ class SegmentFiles:
         return self._descriptor
 
     def write(self, write: SegmentWrite, data: bytes) -> None:
-        """Writes and syncs the data. Raises DiskFull, after which the call may be retried, or WalWriteFailed."""
+        """Writes and syncs the data. Raises WalWriteFailed, or DiskFull. After DiskFull the call may be retried."""
         if write.name.text != self._name.text:
             self._start(write.name)
         end = write.offset + len(data)
@@ -176,7 +183,10 @@ class SegmentFiles:
             raise DiskFull(self.path, len(data), blocked=True) from error
 
     def reserve_spare(self) -> None:
-        """Preallocates the next segment, or reuses a recycled one. Raises DiskFull or WalWriteFailed."""
+        """Prepares the file for the next segment: reuses a zeroed obsolete segment, or preallocates a new file.
+
+        Raises DiskFull or WalWriteFailed.
+        """
         path = self._directory / _SPARE_NAME
         try:
             if self._has_recycled:
@@ -198,9 +208,10 @@ class SegmentFiles:
         self._has_spare = True
 
     def drop(self, names: Sequence[SegmentName]) -> None:
-        """Removes segments, oldest first so that a crash leaves no gap, and keeps one of them for recycling.
+        """Removes segment files, oldest first so that a crash leaves no gap. Raises WalWriteFailed.
 
-        None is kept if disk space is scarce, since other writes may be waiting for it. Raises WalWriteFailed.
+        One file is filled with zeros and kept for reuse, unless disk space is scarce. Other writes may then be waiting
+        for the space.
         """
         recycled = self._directory / _RECYCLED_NAME
         is_recycling = False
@@ -254,7 +265,7 @@ class SegmentFiles:
         path = self._directory / name.text
         try:
             self._file_ops.rename(self._directory / _SPARE_NAME, path)
-            self._file_ops.sync_directory(self._directory)  # I1
+            self._file_ops.sync_directory(self._directory)  # Invariant 1.
             descriptor = self._file_ops.open(path)
             self._file_ops.close(self._descriptor)
         except OSError as error:
@@ -265,10 +276,10 @@ class SegmentFiles:
         self._allocated = self._segment_bytes
 
     def discard_failed_write(self, offset: int) -> None:
-        """Truncates the current segment at the start of a write that ran out of space. Raises WalWriteFailed.
+        """Truncates the current segment at `offset`, where a write began that ran out of disk space.
 
-        A restart then finds no torn tail, and the retry gets new pages and blocks instead of those whose write-back
-        failed.
+        A restart then finds no half-written record. The retry also gets new pages and blocks, not the ones that the
+        kernel failed to write. Raises WalWriteFailed.
         """
         try:
             self._file_ops.truncate(self._descriptor, offset)

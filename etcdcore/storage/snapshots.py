@@ -1,10 +1,10 @@
-"""Reads and writes snapshot markers: small files with the log index, term and membership of a checkpoint.
+"""Reads and writes snapshot markers: small files with the log index, term and membership of a Raft snapshot.
 
     name: term (16 hex digits) `-` log index (16) `.snap`
     file: magic 8 bytes | crc u32 | length u32 | encoded SnapshotMeta
 
-Integers are little-endian, and the CRC covers the SnapshotMeta. The state itself is in the engine's file, which records
-its own applied index.
+Integers are little-endian, and the CRC covers the SnapshotMeta. A marker holds no keys. The snapshot's data is the
+storage engine's synced file, which records its own applied index.
 
 Invariants:
 1. A marker gets its name only when it is complete and synced.
@@ -32,7 +32,10 @@ _TEMPORARY: Final = "marker.tmp"
 
 @final
 class SnapshotStore:
-    """The snapshot marker files of one member. Its methods may raise OSError."""
+    """The snapshot markers of one member: small files, each with the index, term and membership of a Raft snapshot.
+
+    The methods may raise OSError.
+    """
 
     __slots__ = ("_directory", "_file_ops")
 
@@ -44,7 +47,10 @@ class SnapshotStore:
         self._file_ops.sync_directory(directory)
 
     def save(self, meta: SnapshotMeta) -> Path:
-        """Writes the marker durably, removes all but the newest RETAINED_MAX markers, and returns the new path."""
+        """Writes a durable marker file with the snapshot's metadata, and returns the file's path.
+
+        Only the newest RETAINED_MAX files are kept.
+        """
         ops = self._file_ops
         path = self._directory / f"{meta.term:016x}-{meta.index:016x}.snap"
         body = encode_snapshot_meta(meta)
@@ -54,7 +60,10 @@ class SnapshotStore:
         return path
 
     def load_newest(self) -> tuple[SnapshotMeta | None, list[SnapshotUnreadable]]:
-        """Returns the newest readable marker, or None, and an error for each newer marker that is unreadable."""
+        """Returns the snapshot metadata from the newest readable file, or None if no file is readable.
+
+        The second result has one error for each newer file that was skipped as unreadable.
+        """
         unreadable: list[SnapshotUnreadable] = []
         for text in self._names():
             try:

@@ -22,7 +22,10 @@ DATA_FILE_NAME: Final = "data.mdb"
 SYNCED_FILE_NAME: Final = "synced.meta"
 
 PREFIX: Final = b"0" * 36
-"""Earlier releases compare these bytes with the current boot id. Zeros make them restore the meta page too."""
+"""The first bytes of the file synced.meta, where earlier releases store a boot id.
+
+Those releases restore the saved LMDB meta page only if the boot id differs from the current one. Zeros always differ.
+"""
 
 # The layout of LMDB 0.9 on 64-bit systems.
 # Page header: number u64 | pad u16 | flags u16 | lower u16 | upper u16. The meta page follows:
@@ -50,7 +53,10 @@ def save_synced_state(directory: Path, page: bytes) -> None:
 
 
 def remove_synced_state(directory: Path) -> None:
-    """Deletes synced.meta, which must happen before the data file is replaced. Raises OSError."""
+    """Deletes synced.meta, the saved copy of LMDB's meta page. Call this before the data file is replaced.
+
+    Raises OSError.
+    """
     (directory / SYNCED_FILE_NAME).unlink(missing_ok=True)
     _OPS.sync_directory(directory)
 
@@ -62,7 +68,7 @@ def restore_synced_state(directory: Path) -> bool:
     """
     synced = directory / SYNCED_FILE_NAME
     if not synced.exists():
-        return False  # I2
+        return False  # Invariant 2.
     page = synced.read_bytes()[len(PREFIX) :]
     transaction = _transaction_of(page)
     if transaction < 0:

@@ -1,8 +1,8 @@
-"""Writes WAL groups without holding the GIL, through a small C library in the compiled wheel for Linux.
+"""Writes and syncs WAL records without holding the GIL, through a small C library in the compiled wheel for Linux.
 
-A Python thread takes the GIL from a busy event loop twice for each group, to start the write and to report it, and each
-switch stalls both threads. Here the thread waits and writes in C. It returns to Python only if a write fails or it is
-interrupted for other work.
+A Python thread takes the GIL from a busy event loop twice for each write: to start the write and to report the result.
+Each switch delays both threads. With this library, the WAL thread waits for requests and writes in C. The thread
+returns to Python only if a write fails or if the thread is interrupted for other work.
 
     loop     begin -> request pipe                       take_result <- result pipe
     thread   serve ........ write and sync, no GIL ................... ^ serve continues
@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, final
 
 LIBRARY_PATH: Final = Path(__file__).with_suffix(".lib")
-"""The library that the wheel's build hook compiles. Its suffix keeps it from being taken for a Python module."""
+"""The path of the compiled C library. The suffix `.lib` keeps Python from importing the file as a module."""
 _TOOK_S: Final = struct.Struct("d")
 
 SendRequest = Callable[[int, int, bytes, int, int], int]
@@ -53,7 +53,10 @@ def load_library(path: Path = LIBRARY_PATH) -> WriteLibrary | None:
 
 @final
 class UnlockedWrites:
-    """The pipes between the event loop and the C writer on the WAL thread. At most one write is in flight."""
+    """Sends writes from the event loop, through a pipe, to C code that runs on the WAL thread without the GIL.
+
+    A second pipe carries the results back. At most one write is in flight.
+    """
 
     __slots__ = ("_data", "_is_closed", "_library", "_requests", "_requests_in", "_results_in", "results")
 
@@ -67,7 +70,7 @@ class UnlockedWrites:
         self._is_closed = False
 
     def begin(self, descriptor: int, data: bytes, offset: int) -> None:
-        """Asks the thread to write and sync the data. Called on the event loop."""
+        """Sends the WAL thread a request to write and sync the data, and returns at once. Runs on the event loop."""
         self._data = data
         self._send(descriptor, data, offset)
 
@@ -81,7 +84,10 @@ class UnlockedWrites:
         assert error == 0, os.strerror(error)
 
     def take_result(self) -> float:
-        """Returns how many seconds the finished write took. The event loop calls it when `results` is readable."""
+        """Reads the result of the finished write from the pipe `results`, and returns the write's duration in seconds.
+
+        The event loop calls this method when the pipe is readable.
+        """
         (took_s,) = _TOOK_S.unpack(os.read(self.results, _TOOK_S.size))
         return float(took_s)
 
@@ -93,7 +99,7 @@ class UnlockedWrites:
         return self._library.serve(self._requests, self._results_in, -1 if timeout_s is None else int(timeout_s * 1000))
 
     def close(self) -> None:
-        """Closes the pipes. The thread must have ended, and the event loop must no longer watch `results`."""
+        """Closes the pipes. The WAL thread must have ended, and the event loop must no longer poll `results`."""
         if not self._is_closed:
             self._is_closed = True
             for descriptor in (self._requests, self._requests_in, self.results, self._results_in):

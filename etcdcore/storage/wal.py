@@ -64,7 +64,7 @@ _VERSION: Final = struct.Struct("<I")
 
 @final
 class TornTail:
-    """Describes an unfinished write that was truncated from the end of the WAL. It had never been acknowledged."""
+    """Describes an unfinished write that was truncated from the end of the WAL. The write was never acknowledged."""
 
     __slots__ = ("dropped_bytes", "offset", "path")
 
@@ -79,10 +79,10 @@ class TornTail:
 
 @final
 class WalContents:
-    """The result of reading a WAL: the entries after `after_index`, the last hard state and all snapshot markers.
+    """The result of `Wal.open`: the entries after the requested index, the last hard state and all snapshot records.
 
-    `installed` is the last snapshot from a leader that replaced the log. If its index exceeds `after_index`, `entries`
-    starts after that snapshot instead.
+    `installed` is the last snapshot that came from a leader and replaced the log. If that snapshot is beyond the
+    requested index, `entries` starts after the snapshot instead.
     """
 
     __slots__ = ("entries", "hard_state", "installed", "metadata", "snapshot_markers", "torn_tail")
@@ -98,7 +98,11 @@ class WalContents:
 
 @final
 class WalGroup:
-    """The records and segment removals of one group commit. Once the writer thread takes a group, it owns it."""
+    """A batch of WAL records that are written and synced together (group commit).
+
+    `drops` lists the segment files to remove once the records are durable. `token` is the number to report to the
+    caller then (see `WalWriter.append`). After the writer thread has taken a batch, no other thread changes the batch.
+    """
 
     __slots__ = ("byte_count", "drops", "must_sync", "token", "writes")
 
@@ -112,7 +116,7 @@ class WalGroup:
 
 @final
 class Wal:
-    """An open WAL. It tracks the append position and encodes records into groups, which `SegmentFiles` then writes."""
+    """An open write-ahead log. It tracks the append position and encodes records. `SegmentFiles` writes the bytes."""
 
     __slots__ = (
         "_chain",
@@ -155,7 +159,8 @@ class Wal:
     ) -> "Wal":
         """Creates a new WAL in `directory`, which is created if missing and must hold no segment.
 
-        Raises WalWriteFailed, also on a full disk, because no writer exists yet that could retry.
+        Raises WalWriteFailed. Unlike later writes, the creation is not retried on a full disk, and raises that error
+        too.
         """
         ops = OsFileOps() if file_ops is None else file_ops
         name = SegmentName(0, LogIndex(1), new_salt())
@@ -172,7 +177,7 @@ class Wal:
             descriptor = ops.create(temporary)
             ops.allocate(descriptor, 0, segment_bytes)
             ops.write_synced(descriptor, b"".join(parts), 0)
-            # The first segment gets its name only when its head is synced, so the metadata is never torn (I2).
+            # The first segment gets its name only when its head is synced, so the metadata is never torn (invariant 2).
             ops.rename(temporary, path)
             ops.sync_directory(directory)
         except OSError as error:
@@ -208,7 +213,7 @@ class Wal:
 
     def encode_entries(self, group: WalGroup, entries: Sequence[Entry]) -> None:
         for entry in entries:
-            assert entry.index <= self._last_index + 1, (entry.index, self._last_index)  # I1
+            assert entry.index <= self._last_index + 1, (entry.index, self._last_index)  # Invariant 1.
             self._encode(group, ENTRY, encode_entry(entry))
             self._last_index = entry.index
 
@@ -218,17 +223,20 @@ class Wal:
         self._hard_state = body
 
     def encode_snapshot_marker(self, group: WalGroup, meta: SnapshotMeta, is_installed: bool) -> None:
-        """Adds a snapshot marker to the group.
+        """Adds a record with a snapshot's index, term and membership to `group`, the batch for the next WAL write.
 
-        `is_installed` means that the snapshot came from the leader and replaces the whole log. Otherwise it is a local
-        checkpoint.
+        `is_installed` means that the snapshot came from the leader and replaces the whole log. Otherwise the snapshot
+        is this member's own, made by syncing its store.
         """
         self._encode(group, SNAPSHOT_INSTALLED if is_installed else SNAPSHOT, encode_snapshot_meta(meta))
         if is_installed:
             self._last_index = meta.index
 
     def release_before(self, group: WalGroup, index: LogIndex) -> None:
-        """Schedules the segments that hold only entries before `index` for removal once the group is durable."""
+        """Schedules the removal of the segment files that hold only entries before `index`.
+
+        The files are removed once `group`, the batch for the next WAL write, is durable.
+        """
         position = position_of(self._segments, index)
         if position > 0:
             group.drops.extend(self._segments[:position])
@@ -309,10 +317,10 @@ class _WalReader:
         return wal, contents
 
     def _read_tail(self, segments: list[SegmentName]) -> tuple[SegmentScan, bytes]:
-        """Returns the scan and the bytes of the last segment.
+        """Returns the parsed records and the raw bytes of the last segment.
 
-        If that segment's head was never written, it is deleted and removed from `segments`, and the previous one is
-        used.
+        If a crash left the last segment without its header records, that file is deleted and removed from `segments`.
+        The previous segment is then returned.
         """
         name = segments[-1]
         path = self._directory / name.text
@@ -329,9 +337,9 @@ class _WalReader:
             self._torn_tail = TornTail(path, scan.end, scan.used_end - scan.end)
         if len(scan.records) >= 2:
             return scan, data
-        # The process crashed while starting this segment. The previous one was durable by then (segments I1) and
-        # becomes the tail again. The first segment cannot be in this state, since it is named only when its head is
-        # complete.
+        # The process crashed while starting this segment. The previous segment was durable by then (`segments`,
+        # invariant 1) and becomes the last one again. The first segment cannot be in this state, since that file gets
+        # its name only when its header records are synced.
         if len(segments) == 1:
             raise WalCorrupted(path, scan.end, "the start of the only segment is damaged")
         self._ops.unlink(path)
@@ -340,7 +348,10 @@ class _WalReader:
         return self._read_full(segments[-1])
 
     def _read_full(self, name: SegmentName) -> tuple[SegmentScan, bytes]:
-        """Returns the scan and the bytes of a segment that has a later one. Raises WalCorrupted for any damage."""
+        """Returns the parsed records and the raw bytes of a segment other than the last.
+
+        Such a segment cannot be torn, so any damage raises WalCorrupted.
+        """
         data = self._ops.read(self._directory / name.text)
         scan = scan_segment(data, name.seed)
         if not scan.is_clean or len(scan.records) < 2:
@@ -364,7 +375,7 @@ class _WalReader:
             try:
                 if record.kind == ENTRY:
                     entry = decode_entry(record.body)
-                    if entry.index > last_index + 1:  # I1
+                    if entry.index > last_index + 1:  # Invariant 1.
                         raise WalCorrupted(path, record.offset, f"entry {entry.index} follows entry {last_index}")
                     last_index = entry.index
                     if contents.installed is not None and contents.installed.index > after_index:
@@ -427,10 +438,10 @@ class _WalReader:
         return SegmentFiles(self._directory, self._ops, self._segment_bytes, name, descriptor, length)
 
     def _rewrite_last_group(self, descriptor: int, scan: SegmentScan, data: bytes, length: int) -> None:
-        """Writes and syncs the last group again, since only the earlier ones are known to be durable (I3).
+        """Repeats and syncs the WAL's last write at startup, since only the earlier writes are known to be durable.
 
-        It writes whole pages, since a lost page may be unreadable. It evicts the cached pages first, since the file
-        system may consider their blocks written although its on-disk metadata does not.
+        Whole pages are written, since a page whose write-back failed may be unreadable. The cached pages are evicted
+        first, since the file system may consider their blocks written although its on-disk metadata does not.
         """
         start = max(record.offset for record in scan.records if record.starts_group) // PAGESIZE * PAGESIZE
         end = min(scan.end + -scan.end % PAGESIZE, length)

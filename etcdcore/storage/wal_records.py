@@ -33,9 +33,12 @@ ENTRY: Final = 2
 HARD_STATE: Final = 3
 CRC: Final = 4
 SNAPSHOT: Final = 5
-"""The record kind of a local checkpoint."""
+"""The kind of the record for a snapshot that this member made itself, by syncing its store."""
 SNAPSHOT_INSTALLED: Final = 6
-"""The record kind of a snapshot from the leader. It voids the log before it, and the next entry follows its index."""
+"""The kind of the record for a snapshot that came from the leader.
+
+All earlier entries in the WAL become invalid. The next entry has the snapshot's index plus one.
+"""
 
 STARTS_GROUP: Final = 0x80  # A bit of the flags byte.
 
@@ -149,12 +152,15 @@ def scan_segment(data: bytes, seed: int) -> SegmentScan:
 
 
 def find_corruption(data: bytes, seed: int, scan: SegmentScan) -> str | None:
-    """Returns why the damage after the last segment's valid records is corruption, or None if it may be a torn write.
+    """Decides whether the invalid bytes in the last WAL segment are corruption or an unfinished (torn) write.
 
-    The answer depends on the valid records after the damage:
+    Returns a description of the corruption, or None for a torn write. The decision depends on the valid records after
+    the damage:
     1. There are none. The write was torn, or the very last record is damaged, which is indistinguishable.
-    2. One of them starts a group. The damaged part was durable (I1), so it is corrupted.
-    3. All belong to the damaged group. The write was torn if a sector in between is all zeros, otherwise corrupted.
+    2. A valid record starts a later write. The damaged part was durable before that write (invariant 1), so this is
+       corruption.
+    3. All valid records belong to the damaged write. That write was torn if a sector in between is all zeros. Otherwise
+       this is corruption.
     """
     if scan.broken_chain:
         return "the record is valid but does not follow the one before it"

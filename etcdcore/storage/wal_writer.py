@@ -1,25 +1,29 @@
 """Writes the WAL on a dedicated thread, with group commit.
 
-All records that the event loop appends while one write is in flight form the next group. The loop encodes the records.
-The thread makes a single write-and-sync call for each group, since every system call makes it wait for the GIL, and
-reports once for each group.
+A group is the records that are written and synced together. All records that the event loop appends while one write is
+in flight form the next group. The event loop encodes the records. The writer thread makes a single write-and-sync call
+for each group, since every system call makes the thread wait for the GIL.
+
+Each append carries a token, an increasing number that the caller chooses. When a group is durable, the callback
+`on_durable` receives the group's highest token. In this example the tokens are 1 to 4:
 
     loop    append 1 | append 2, append 3 ......... | on_durable(1) | append 4 ... | on_durable(3)
     thread           | write 1 --------------------> write 2+3 --------------------> write 4 ...
 
-If `unlocked_writes` is available, the loop hands a group that fits into the current segment directly to the thread's C
-code. The thread's Python code handles everything else: new segments, full disks and shutdown.
+The compiled build has a C library that writes without the GIL (`unlocked_writes`). If a group fits into the current
+segment file, the event loop hands the group directly to that library, which runs on the writer thread. The thread's
+Python code handles everything else: new segments, full disks and shutdown.
 
 Invariants:
-1. Tokens are reported in order, each only after everything appended up to it is durable. Records appended without
-   `must_sync` are exempt.
-2. A group is written only when the previous one is durable, which its first record asserts (wal_records I1).
+1. Tokens are reported in order, each only after everything appended up to that token is durable. Records appended
+   without `must_sync` are exempt.
+2. A group is written only when the previous group is durable. Recovery relies on this (`wal_records`, invariant 1).
 3. A full disk loses and reorders nothing. The current group is retried until there is space.
 4. After any other write failure nothing is reported as durable again, since the content of the disk is unknown. A
    failed removal of a segment stops the member too.
-5. Segments are removed in order, after their group is durable. A separate thread does it, because freeing a segment's
-   pages takes tens of milliseconds and would delay the next group.
-6. The thread takes no group while one that the loop handed over is in flight.
+5. Obsolete segments are removed in order, after all records appended before the removal request are durable. A separate
+   thread removes them, because freeing a segment's pages takes tens of milliseconds and would delay the next group.
+6. The thread's Python code starts no write while the C library is writing a group.
 """
 
 import asyncio
@@ -39,7 +43,8 @@ from etcdcore.storage.wal import Wal, WalGroup
 from etcdcore.types import LogIndex
 
 RETRY_S: Final = 1.0
-# Records that need no sync (commit indexes) are buffered until one does, or until they exceed this many bytes.
+# Records that need no sync (commit indexes) stay buffered until another record needs a sync, or until the buffer
+# exceeds this many bytes.
 UNSYNCED_BYTES_MAX: Final = 1 << 16
 
 
@@ -54,16 +59,18 @@ WalEvent = DiskFull | DiskRecovered | WalWriteFailed
 
 
 class _Stopped(Exception):
-    """Raised in the thread if the writer is closed while a group waits for disk space."""
+    """Raised in the writer thread if `WalWriter.close` is called while records are waiting for disk space."""
 
 
 @final
 class WalWriter:
-    """Accepts WAL records on the event loop, writes them on a thread, and calls back on the loop.
+    """Accepts WAL records on the event loop, writes them on a thread, and calls back on the event loop.
 
-    `on_durable` receives the caller's token once its records are durable. `on_failure` receives:
-    - `DiskFull` when space runs out, and once more if a group later blocks after only preallocation had failed;
-    - `DiskRecovered` when there is space again;
+    The caller tags each append with a token, an increasing number. `on_durable` receives a token once the records of
+    that append and of all earlier appends are durable. `on_failure` receives:
+    - `DiskFull` when disk space runs out. If at first only the preallocation of the next segment failed, a second
+      `DiskFull`, with `blocked` set, follows when records cannot be written either.
+    - `DiskRecovered` when there is space again.
     - `WalWriteFailed` at most once, after which the member must stop.
     """
 
@@ -98,7 +105,7 @@ class WalWriter:
         self.group_count = 0
         self.byte_count = 0
         self.write_bytes = (-1, -1, -1)
-        """The sizes of the last, the smallest and the largest write, or -1 before the first."""
+        """The sizes of the last, the smallest and the largest WAL write. Each is -1 until the first write."""
         self.write_s_last = 0.0
         self.write_s: Final = Histogram(DISK_BOUNDS_S)
         """The duration of each write, including its sync."""
@@ -110,7 +117,7 @@ class WalWriter:
 
     @property
     def pending_bytes(self) -> int:
-        """The size of the appended records that no write has picked up yet."""
+        """The size of the records that are queued and are not being written yet."""
         return self._pending.byte_count
 
     @property
@@ -118,10 +125,13 @@ class WalWriter:
         return self._full is not None
 
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
-        """Queues entries and a hard state. `on_durable` later receives `token`, or a newer token that covers it.
+        """Queues Raft entries and a hard state for writing to the WAL.
 
-        Without `must_sync`, the records are written with the next group that needs a sync, and the token is reported as
-        soon as the earlier tokens are. Raises WalWriteFailed after a failure, and WalClosed after `close`.
+        `token` is an increasing number that identifies this call. Once the records are durable, the `on_durable`
+        callback receives this token or a higher one.
+
+        If `must_sync` is False, the records stay buffered until the next synced write, and the token is reported
+        without waiting for that write. Raises WalWriteFailed after a failure, and WalClosed after `close`.
         """
         with self._lock:
             self._check_open()
@@ -133,9 +143,10 @@ class WalWriter:
             self._submit(group, must_sync or group.byte_count > UNSYNCED_BYTES_MAX, token)
 
     def append_snapshot(self, meta: SnapshotMeta, is_installed: bool, token: int) -> None:
-        """Queues a snapshot marker. The snapshot itself must already be durable.
+        """Queues a WAL record with a snapshot's index, term and membership. The snapshot must already be durable.
 
-        `is_installed` means that it came from the leader and replaces the log. Raises the same errors as `append`.
+        `is_installed` means that the snapshot came from the leader and replaces the log. `token` and the errors are as
+        in `append`.
         """
         with self._lock:
             self._check_open()
@@ -151,7 +162,7 @@ class WalWriter:
                 self._submit(self._pending, True, None)
 
     def flush_if_idle(self) -> None:
-        """Writes the buffered records that need no sync, unless a group was written since the previous call."""
+        """Writes the buffered records that did not need a sync, if the WAL was not written since the previous call."""
         with self._lock:
             is_idle = self._is_idle and self.group_count == self._flush_group_count
             self._flush_group_count = self.group_count
@@ -159,11 +170,14 @@ class WalWriter:
                 self._submit(self._pending, True, None)
 
     def retry(self) -> None:
-        """Retries at once after a full disk, instead of at the next retry interval."""
+        """Retries the writes that failed on a full disk now, without waiting for the retry interval."""
         self._wake()
 
     async def close(self) -> None:
-        """Writes the pending records and stops the thread. Records that a full disk blocks are dropped unreported."""
+        """Writes the queued records and stops the writer thread.
+
+        If the disk is full, the remaining records are discarded and are never reported as durable.
+        """
         with self._lock:
             self._is_closing = True
         self._wake()
@@ -196,10 +210,11 @@ class WalWriter:
             group.token = None
 
     def _hand_over(self) -> bool:
-        """Hands the pending group to the C writer. Returns False if there is none, or the group needs more than a
-        write.
+        """Passes the queued records to the C library that writes without the GIL, and returns True.
 
-        The caller holds the lock, and no other group is in flight.
+        Returns False if Python code has to write the records: the library is missing, the disk is full, the writer is
+        closing, or a segment must be started, extended or removed. The caller holds the lock, and no other write is in
+        flight.
         """
         unlocked, group = self._unlocked, self._pending
         if unlocked is None or len(group.writes) != 1 or group.drops or self._full is not None or self._is_closing:
@@ -215,7 +230,7 @@ class WalWriter:
         return True
 
     def _handed_over_durable(self) -> None:
-        """Runs on the event loop when the C writer reports that its group is durable."""
+        """Completes a write that the C library has made durable, and starts the next write. Runs on the event loop."""
         unlocked = self._unlocked
         assert unlocked is not None
         took_s = unlocked.take_result()
@@ -231,10 +246,10 @@ class WalWriter:
         self._record_write(took_s, group.byte_count)
         self.group_count += 1
         if token is not None:
-            self._loop.call_soon(self._on_durable, token)  # Queued after the thread's earlier reports (I1).
+            self._loop.call_soon(self._on_durable, token)  # Queued after the thread's earlier reports (invariant 1).
 
     def _wake(self) -> None:
-        """Wakes the thread so that it checks for work."""
+        """Wakes the writer thread, which then checks for queued records."""
         if self._unlocked is None:
             self._wake_up.put(None)
         else:
@@ -289,12 +304,12 @@ class WalWriter:
             self.retry()  # The removal has freed space.
 
     def _take(self) -> WalGroup | None:
-        """Waits for the next group that must be written and returns it, or None once the writer is closing."""
+        """Waits for the next batch of records to write and returns it. Returns None once the writer is closing."""
         while True:
             with self._lock:
                 group = self._pending
                 if self._handed_over is not None or (group.must_sync and self._hand_over()):
-                    pass  # I6
+                    pass  # Invariant 6.
                 elif group.must_sync or (self._is_closing and group.writes):
                     self._pending = WalGroup()
                     return group
@@ -302,7 +317,8 @@ class WalWriter:
                     return None
                 else:
                     if group.token is not None:
-                        # The token arrived while the thread was busy with other work than a group.
+                        # This token belongs to an append that needs no sync, and arrived while the thread was busy but
+                        # not writing.
                         self._loop.call_soon_threadsafe(self._on_durable, group.token)
                         group.token = None
                     self._is_idle = True
@@ -313,10 +329,10 @@ class WalWriter:
                 self._reserve()
 
     def _wait(self) -> int:
-        """Blocks until the thread is woken or, on a full disk, until the next retry is due.
+        """Blocks the writer thread until `_wake` is called or, on a full disk, until the next retry is due.
 
-        Meanwhile the C writer writes the groups that the loop hands over. Returns the errno if such a write fails, else
-        0.
+        If the build has the C library, the thread waits inside that library and executes the writes that the event loop
+        sends there. Returns the errno if such a write fails, otherwise 0.
         """
         timeout_s = None if self._full is None else self._retry_s
         if self._unlocked is not None:
@@ -328,7 +344,7 @@ class WalWriter:
         return 0
 
     def _recover_failed_handover(self, error_number: int) -> WalGroup:
-        """Returns the group that the C writer could not write for lack of space, so that the thread can retry it.
+        """Returns the records that the C library could not write for lack of disk space, so that they can be retried.
 
         Raises WalWriteFailed for any other errno.
         """
@@ -367,7 +383,7 @@ class WalWriter:
         self.write_bytes = (size, size if lowest < 0 or size < lowest else lowest, max(size, highest))
 
     def _reserve(self) -> None:
-        """Preallocates the spare segment if there is none. Having one ends the disk-full state."""
+        """Preallocates the next segment file if necessary. On success, the disk no longer counts as full."""
         if not self._wal.files.has_spare:
             try:
                 self._wal.files.reserve_spare()
@@ -386,9 +402,10 @@ class WalWriter:
             self._loop.call_soon_threadsafe(self._on_failure, full)
 
     def _token_with_unsynced(self, token: int | None) -> int | None:
-        """Returns the token to report for a finished group. The caller holds the lock.
+        """Returns the token (the caller's number for an append) to pass to `on_durable` after a finished write.
 
-        If the pending records need no sync, their newer token is reported instead.
+        That is `token`, unless the appends that were queued meanwhile need no sync. Those appends count as complete
+        too, so their higher token is returned. The caller holds the lock.
         """
         pending = self._pending
         if pending.token is not None and not pending.must_sync:

@@ -17,7 +17,7 @@ _WAIT_BEFORE: Final = 1
 _WRITE: Final = 2
 _WAIT_BEFORE_WRITE_AND_WAIT_AFTER: Final = 7
 _CLEAN_S: Final = 0.0001
-"""A piece that took less time than this had no dirty pages."""
+"""If flushing one range of the file took less time than this, the range had no dirty pages."""
 _PAUSE_S_MAX: Final = 0.02
 
 WriteRange = Callable[[int, int, int, int], int]
@@ -25,7 +25,7 @@ WriteRange = Callable[[int, int, int, int], int]
 
 
 def find_write_range() -> WriteRange | None:
-    """Returns the C library's sync_file_range, or None if there is none. The final sync then does all the work."""
+    """Returns libc's sync_file_range, or None if the platform lacks it. Files are then flushed only by fsync."""
     function = getattr(ctypes.CDLL(None, use_errno=True), "sync_file_range", None)
     if function is not None:
         function.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)

@@ -34,9 +34,15 @@ _log = get_logger()
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 _SNI_NAMES: Final[ContextVar[list[str] | None]] = ContextVar("SNI names", default=None)
-"""Collects the SNI name of the current task's handshake. A failed handshake leaves no SSLObject to read it from."""
+"""Receives the server name (SNI) that the client sends in the current task's TLS handshake.
+
+After a failed handshake there is no SSLObject from which the name could be read.
+"""
 _NOT_ALLOWED: Final = "client certificate authentication failed"
-"""etcd's message for a name that is not allowed. etcd also uses it for a server's certificate when it dials."""
+"""etcd's error text for a certificate without an allowed name.
+
+Despite the word "client", etcd also uses the text for the server certificate of an outgoing peer connection.
+"""
 CRL_BYTES_MAX: Final = 256 << 20
 _DAYS_PER_YEAR: Final = 365
 
@@ -47,7 +53,10 @@ class TlsRefused(Exception):
 
 @final
 class ServerTls:
-    """The TLS state of one port. The listener keeps using the same `context` when certificates are reloaded."""
+    """The TLS context and the client certificate checks of one listening port.
+
+    `context` stays the same object when the certificate files are reloaded.
+    """
 
     def __init__(self, tls: TlsConfig) -> None:
         """Loads the certificate files. Raises ConfigError if one is missing or invalid."""
@@ -77,7 +86,10 @@ class ServerTls:
         return name
 
     def handshake_began(self) -> list[str]:
-        """Returns a list that receives the SNI name of the handshake that the current task is about to await."""
+        """Returns a list to which the current task's next TLS handshake appends the requested server name (SNI).
+
+        The name is thus available even if the handshake fails.
+        """
         names: list[str] = []
         _SNI_NAMES.set(names)
         return names
@@ -87,7 +99,7 @@ class ServerTls:
         return self._names.get(ssl_object, "")
 
     def _choose_certificate(self, ssl_object: ssl.SSLObject, name: str | None, context: ssl.SSLContext) -> None:
-        """The SNI callback of each handshake: records the name and selects the current certificate."""
+        """The SNI callback of each TLS handshake: records the server name and selects the latest certificate."""
         if name:
             self._names[ssl_object] = name
             asked = _SNI_NAMES.get()
@@ -233,9 +245,9 @@ def _matches(pattern: str, hostname: str) -> bool:
 
 
 def self_signed(directory: Path, hosts: Sequence[str], tls: TlsConfig) -> TlsConfig:
-    """Returns settings that use a self-signed certificate in `directory`, which is created for `hosts` if missing.
+    """Returns a copy of `tls` that uses the self-signed certificate in `directory`.
 
-    Raises ConfigError.
+    If the directory has no certificate, one is generated for `hosts`. Raises ConfigError.
     """
     cert_path, key_path = directory / "cert.pem", directory / "key.pem"
     if not (cert_path.exists() and key_path.exists()):

@@ -1,4 +1,4 @@
-"""Builds every TLS context of both packages, so that all ports and clients accept the same certificates.
+"""Builds every TLS context of zkbridge and etcdcore, so that all ports and clients accept the same certificates.
 
 A server's context also captures the TLS alert ("certificate required", "unknown CA") of a failed handshake. OpenSSL
 writes the alert to its output buffer, but asyncio and uvloop close the socket without sending that buffer, so the
@@ -74,11 +74,11 @@ class TellingContext(ssl.SSLContext):
 def make_context(
     credentials: Credentials, *, is_server: bool, verify_mode: ssl.VerifyMode = ssl.CERT_REQUIRED
 ) -> ssl.SSLContext:
-    """Builds a context that verifies its peer as Go and Java do. Raises ssl.SSLError, which names the file.
+    """Builds a TLS context that verifies certificates as Go and Java do. Raises ssl.SSLError, with the file's name.
 
-    Every certificate among the authorities is a trust anchor, also an intermediate or a leaf. The strict checks of
-    RFC 5280, which `ssl.create_default_context` makes since Python 3.13, are off: they refuse the root that
-    `openssl req -x509` writes. Without authorities, a context that verifies uses those of the system.
+    Every trusted certificate in `credentials` is a trust anchor, even an intermediate or a leaf certificate. If there
+    is none, verification uses the system's CAs. The strict RFC 5280 checks, which `ssl.create_default_context` enables
+    since Python 3.13, are off, because they reject a root certificate made by `openssl req -x509`.
     """
     context = TellingContext(ssl.PROTOCOL_TLS_SERVER) if is_server else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if verify_mode == ssl.CERT_NONE:
@@ -98,7 +98,10 @@ def make_context(
 
 def _load_chain(context: ssl.SSLContext, credentials: Credentials) -> None:
     def refuse_password() -> bytes:
-        """Raises an error, because without a callback OpenSSL would prompt for a password on the terminal."""
+        """Raises OSError when OpenSSL asks for the password of an encrypted key.
+
+        Without this callback, OpenSSL would prompt on the terminal.
+        """
         raise OSError("the key is encrypted; decrypt it with `openssl pkey`")
 
     with _naming(credentials.chain_origin), _as_file(credentials.chain) as chain, _as_file(credentials.key) as key:

@@ -1,7 +1,7 @@
-"""Reads PEM files into the one form that OpenSSL, grpcio and `cryptography` all parse. Both packages use this module.
+"""Reads PEM files for zkbridge and etcdcore, and normalizes them so that OpenSSL, grpcio and `cryptography` parse them.
 
 The result is ASCII with LF line ends, whatever the encoding of the file. Indentation of the whole file, blanks at line
-ends and empty lines are dropped, and blocks that were concatenated without a line end are separated.
+ends and empty lines are dropped. Blocks that were concatenated without a line end are separated.
 """
 
 import base64
@@ -31,17 +31,18 @@ class Credentials:
     chain: bytes = b""
     key: bytes = field(default=b"", repr=False)
     authorities_origin: str = "the trusted certificates"
-    """The description of the source of `authorities` in error messages."""
+    """How error messages refer to the source of the CA certificates, such as a file name."""
     chain_origin: str = "the certificate"
-    """The description of the source of `chain` and `key` in error messages."""
+    """How error messages refer to the source of the certificate chain and the private key, such as a file name."""
 
 
 def read_credentials(
     *, ca_file: str = "", cert_file: str = "", key_file: str = "", ca_data: bytes = b""
 ) -> Credentials:
-    """Reads the files that are named. Without `key_file` the key is in `cert_file`. Raises OSError.
+    """Reads the CA certificates, the certificate chain and the private key from the given files. Raises OSError.
 
-    The trust settings of a `TRUSTED CERTIFICATE` block in the authorities are kept, and the TLS library obeys them.
+    Without `key_file`, the key is expected in `cert_file`. If a CA is an OpenSSL `TRUSTED CERTIFICATE` block, its trust
+    settings are kept, and the TLS library obeys them.
     """
     authorities = read_pem(ca_file) if ca_file else b""
     if ca_data:
@@ -62,7 +63,10 @@ def read_pem(path: str | os.PathLike[str]) -> bytes:
 
 
 def decode_pem(data: bytes) -> bytes | None:
-    """Normalizes the content of a file; None if it is not PEM. Raises OSError for damaged UTF-16 or UTF-32."""
+    """Returns the content of a PEM file as normalized ASCII, or None if the content is not PEM.
+
+    Raises OSError for damaged UTF-16 or UTF-32.
+    """
     text = decode_text(data).replace("\ufeff", "")
     if _BEGIN not in text:
         return None

@@ -22,7 +22,7 @@ from etcdcore.apply.commands import DeleteRange, Op, Put, Range, Txn
 from etcdcore.apply.demands import has_changed
 from etcdcore.apply.results import OpResult
 from etcdcore.apply.scans import KEY_COST, CompareScan
-from etcdcore.apply.txn import Path, check
+from etcdcore.apply.txn import ChosenBranch, check
 from etcdcore.errors import AppliedResponseLost, AppliedResponseTooLarge, CoreError, ResponseTooLarge, RevisionInFuture
 from etcdcore.member.member import Member
 from etcdcore.mvcc.store import Store
@@ -230,7 +230,7 @@ class ReadTxnJob(_TxnJob):
 
     def describe(self, store: Store) -> None:
         branch = self.txn.success if self.succeeded else self.txn.failure
-        error: CoreError | None = check(store, self.context.member.lessor, Path(self.succeeded, branch, []))
+        error: CoreError | None = check(store, self.context.member.lessor, ChosenBranch(self.succeeded, branch, []))
         if error is None and any(wanted.revision > self.revision for wanted in self.reads):
             error = RevisionInFuture()
         if error is None:

@@ -1,4 +1,4 @@
-"""Parses the command line and the `ETCD_*` variables as Go's flag package and etcd do. Pure."""
+"""Parses the command line and the `ETCD_*` environment variables as Go's flag package and etcd do."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ CONFIG_FILE: Final = Flag("config-file", "string", "", "A YAML or JSON file; oth
 VERSION: Final = Flag("version", SWITCH, "false", "Print the version.")
 _VERSION_VARIABLE: Final = "ETCDVERSION"
 COMPLETION_VARIABLE: Final = "_ETCDCORE_COMPLETE"
-"""The variable that the shell completion script sets to request completions from click."""
+"""The environment variable with which the shell completion script requests completions from click."""
 
 
 class UsageError(ConfigError):
@@ -73,7 +73,10 @@ def parse_command_line(arguments: Sequence[str]) -> CommandLine:
 
 
 def merge_environment(line: CommandLine, environment: Mapping[str, str], notes: list[str]) -> dict[str, Value]:
-    """Merges the values of the flags and the `ETCD_*` variables. Raises ConfigError if both set the same flag."""
+    """Merges the values of the flags and of the `ETCD_*` environment variables, and appends warnings to `notes`.
+
+    Raises ConfigError if a flag and its variable are both set.
+    """
     values = dict(line.values)
     by_variable = {flag.variable: flag for flag in FLAGS.values()}
     for variable, text in environment.items():
@@ -98,5 +101,5 @@ def merge_environment(line: CommandLine, environment: Mapping[str, str], notes: 
 
 
 def config_file_of(line: CommandLine, environment: Mapping[str, str]) -> str:
-    """Returns the path of the configuration file, or an empty string if none is named."""
+    """Returns the path of the configuration file, or an empty string if no flag or environment variable gives one."""
     return line.config_file or environment.get(CONFIG_FILE.variable, "")

@@ -83,7 +83,7 @@ _FLAGS_ONLY: Final = {
     "raft-write-timeout",
     "experimental-snapshot-catchup-entries",
 }
-"""The flags that are not top-level keys of the file."""
+"""The flags whose names are not valid as top-level keys of the configuration file."""
 _KEYS: Final = {name: name for name in FLAGS if name not in _FLAGS_ONLY} | {
     "experimental-snapshot-catch-up-entries": "experimental-snapshot-catchup-entries"
 }
@@ -193,7 +193,7 @@ def _value(flag: Flag, content: object, where: str) -> Value:
 
 
 def _described(content: object) -> str:
-    """Formats a malformed section for an error message, and masks it if it may contain a password."""
+    """Formats a malformed section of the configuration file for an error message, masking possible passwords."""
     return MASK if resembles_secret(repr(content)) or ":" in str(content) else repr(content)
 
 

@@ -1,6 +1,6 @@
-"""The warning for each flag that etcd 3.6 deprecates. Pure.
+"""The warning for each flag that etcd 3.6 deprecates.
 
-Each warning begins `--<flag> is deprecated`, as etcd's does, so one search of the log finds them on either server.
+Each warning begins with `--<flag> is deprecated`, as in etcd, so the same log search works for etcd and etcdcore.
 """
 
 from typing import Final

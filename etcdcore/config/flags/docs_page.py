@@ -38,7 +38,7 @@ def _default(flag: Flag) -> str:
 
 
 def _markdown(text: str) -> str:
-    """Formats flags and paths with placeholders as code, which Markdown would otherwise take for HTML."""
+    """Wraps flags, and paths such as `<name>.etcd`, in backticks. Markdown would otherwise read `<name>` as HTML."""
     return re.sub(r"(?<!\w)--[a-z][a-z-]*|[<$][\w<>{}/.-]+", r"`\g<0>`", text)
 
 

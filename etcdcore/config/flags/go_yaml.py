@@ -34,7 +34,7 @@ class _Loader(yaml.SafeLoader):
         super().__init__(text)
         self._depth = self._node_count = self._character_count = 0
         self._sizes: dict[str, tuple[int, int]] = {}
-        """The nodes and characters that each complete anchor expands to."""
+        """Maps each fully parsed YAML anchor to its expanded size, in nodes and in characters."""
 
     def compose_node(self, parent: yaml.Node | None, index: yaml.Node | int | None) -> yaml.Node:
         event = self.peek_event()  # type: ignore[no-untyped-call]  # PyYAML's stubs leave it untyped.

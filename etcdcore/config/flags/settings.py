@@ -1,4 +1,4 @@
-"""Builds a `ServerConfig` and the startup warnings from flag values. Pure.
+"""Builds a `ServerConfig` and the startup warnings from flag values.
 
 A ConfigError lists all the problems that were found, one per line.
 """
@@ -32,15 +32,18 @@ _DEFAULT_OUTSIDE: Final = {
     "backend_batch_interval_s": (1e-9, float("inf")),
     "warning_apply_duration_s": (0, float("inf")),
 }
-"""The valid range of each setting for which etcd replaces an invalid value by the default."""
+"""Maps settings to their valid (lowest, highest) values. As in etcd, the default replaces a value outside the range."""
 _CLAMPED_TO: Final = {
     "compaction_sleep_interval_s": (0.0, float("inf")),
     "max_request_bytes": (0, REQUEST_BYTES_MAX),
     "quota_backend_bytes": (-float("inf"), QUOTA_BYTES_MAX),
 }
-"""The range of each setting for which etcd accepts any value, but where values beyond a bound act like the bound."""
+"""Maps settings to (lowest, highest) bounds. A value outside is not an error, and is replaced by the nearest bound."""
 _KNOWN_TEXTS: Final = {"metrics": ("basic", "extensive"), "log_level": ("info",), "log_format": ("json",)}
-"""Choices of the settings that fall back to the first choice when empty. `metrics` does so for any unknown value."""
+"""Maps text settings to known values, of which the first is the default.
+
+An empty value is replaced by the default. For `metrics`, any unknown value is replaced too.
+"""
 _GATE_PREFIX: Final = "feature-gates:"
 
 
@@ -51,7 +54,7 @@ class Settings:
     config: ServerConfig
     notes: tuple[str, ...]
     values: Mapping[str, Value]
-    """The values that were set, by flag name. Deprecated names are replaced by their successors."""
+    """The values that were set, by flag name. A deprecated flag is listed under its replacement's name."""
     gates: Mapping[str, bool]
     """Feature gates that were set."""
 
@@ -189,7 +192,7 @@ def _texts(value: Value) -> tuple[str, ...]:
 
 
 def parse_flag(flag: Flag, text: str, where: str) -> Value:
-    """Parses the value of one flag. `where` names its source in the ConfigError."""
+    """Parses the value of one flag. Raises ConfigError, whose message uses `where` to say where the value came from."""
     try:
         found = parse_value(flag.kind, text)
         pieces = found if isinstance(found, tuple) else (found,)

@@ -1,9 +1,10 @@
 """The table of every etcd 3.6 flag, with its type, default, help text and effect in etcdcore.
 
 A flag has one of three effects:
-- `WORKS`: it sets the `ServerConfig` field that `field` names.
-- `NO_EFFECT`: its behaviour is always on, or it tunes a part of etcd that etcdcore lacks. Setting it logs `reason`.
-- `REFUSED`: any value but the default is an error. `reason` explains why, and what to do instead.
+- `WORKS`: the flag sets the `ServerConfig` field given in `Flag.field`.
+- `NO_EFFECT`: the behaviour is always on, or the flag tunes a part of etcd that etcdcore lacks. Setting the flag logs
+  `Flag.reason`.
+- `REFUSED`: any value but the default is an error. `Flag.reason` explains why, and what to do instead.
 """
 
 from dataclasses import dataclass, replace
@@ -27,12 +28,12 @@ class Flag:
     meaning: str
     effect: str = WORKS
     field: str = ""
-    """A field of ServerConfig, or of its `client_tls` or `peer_tls` as in `client_tls.cert_file`."""
+    """The ServerConfig field that the flag sets. A nested field is written with a dot, as in `client_tls.cert_file`."""
     reason: str = ""
     choices: tuple[str, ...] = ()
-    """The allowed values, if any other value is a usage error."""
+    """The allowed values. Any other value is a usage error. Empty if the values are not restricted to a list."""
     renamed: str = ""
-    """For a deprecated flag, the name of its successor or `feature-gates:<name>`."""
+    """For a deprecated flag, the flag that replaces it, or `feature-gates:<name>` if a feature gate replaces it."""
     is_secret: bool = False
     """Whether the value is masked wherever it would be shown."""
 
@@ -504,4 +505,4 @@ KNOWN: Final = FLAGS | FILE_ONLY
 MASKER: Final = Masker({name: flag.is_secret for name, flag in KNOWN.items()})
 
 GATES_REFUSED: Final = {"LeaseCheckpoint": _NO_CHECKPOINTS, "LeaseCheckpointPersist": _NO_CHECKPOINTS}
-"""The feature gates that cannot be enabled, each with the reason."""
+"""Maps each etcd feature gate that etcdcore refuses to enable to the reason."""

@@ -1,4 +1,4 @@
-"""Parses flag values as Go's flag package does. Pure."""
+"""Parses flag values as Go's flag package does."""
 
 from typing import Final
 
@@ -13,12 +13,12 @@ UNSIGNED: Final = "uint"
 SIGNED: Final = "int"
 DURATION: Final = "duration"
 LIST: Final = "list"
-"""A comma-separated list. Elements are stripped of spaces, and empty ones are dropped."""
+"""The flag type for a comma-separated list. Elements are stripped of spaces, and empty elements are dropped."""
 URLS: Final = "urls"
 ORIGINS: Final = "origins"
-"""CORS origins: `*`, or comma-separated URLs."""
+"""The flag type for CORS origins: `*`, or comma-separated URLs."""
 GATES: Final = "gates"
-"""Feature gates, written as `A=true,B=false`."""
+"""The flag type for etcd's feature gates, written as `A=true,B=false`."""
 
 GATE_GROUPS: Final = ("AllAlpha", "AllBeta")
 
