@@ -1,9 +1,9 @@
-"""Builds the method table with all services of one member, and runs their background tasks.
+"""Builds the table of all gRPC methods of one member, and runs the services' background tasks.
 
-Add a new service in `build_services`. Hot services (`kv`, `watch`, `lease`) define their own method classes. The others
-register async functions with `unary` or `server_stream`.
+Add a new service in `build_services`. The services on the hot path (`kv`, `watch`, `lease`) define their own method
+classes. The other services register async functions with `unary` or `server_stream`.
 
-The owner calls `build_services`, passes `table` to the transports, and runs `serve` in a task beside the member's own.
+A server calls `build_services`, passes `Services.table` to its transports, and runs `Services.serve` as a task.
 """
 
 import asyncio
@@ -47,7 +47,7 @@ from etcdcore.rpc.local import LocalChannel
 _log = get_logger()
 
 POLL_INTERVAL_S: Final = 0.05
-"""How often to check for timed-out writes, a missing leader and blocked keepalive streams."""
+"""How often to check for timed-out writes, a missing leader, and keepalives that wait for a lease's revocation."""
 
 
 VERSION_INTERVAL_S: Final = 4.0
@@ -58,7 +58,7 @@ PUBLISH_RETRY_S: Final = 0.5
 
 @final
 class Services:
-    """The method table of one member, and the objects that its services share."""
+    """The table of one member's gRPC methods, and the objects that the services share."""
 
     def __init__(self, member: Member, settings: ApiSettings) -> None:
         self.member: Final = member
@@ -67,7 +67,10 @@ class Services:
         self.table.memory.bytes_max = settings.response_bytes_max // 2
         self.responses: Final = ResponseQueue(self.table.memory)
         self.etcd_methods: Final = MethodTable()
-        """The methods that authenticate their caller. They are added to `table` wrapped by `TokenWait`."""
+        """The gRPC methods that check the caller's auth token.
+
+        They are added to `table` inside a `TokenWait`, which delays a call whose token this member does not know yet.
+        """
         self.gate: Final = Gate(member, settings)
         self.headers: Final = Headers(member)
         self.tasks: Final = CallTasks()
@@ -87,7 +90,7 @@ class Services:
         self.etcd_methods.add(TaskServerStreamMethod(path, self.tasks, handler))
 
     async def serve(self) -> None:
-        """Runs the background tasks. Cancelling it ends all calls in progress."""
+        """Runs the services' background tasks. Cancelling this coroutine ends all calls in progress."""
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self.tasks.serve(), name="api_tasks")
@@ -128,7 +131,7 @@ class Services:
 
 
 def build_services(member: Member, settings: ApiSettings | None = None) -> Services:
-    """Builds all services for an opened member, which need not be serving yet."""
+    """Builds all gRPC services for a member. The member must be open, but need not be running yet."""
     services = Services(member, ApiSettings() if settings is None else settings)
     add_kv(services.etcd_methods, services.kv)
     add_lease(services.etcd_methods, services.leases)

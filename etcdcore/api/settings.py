@@ -7,23 +7,30 @@ from etcdcore.config.errors import ConfigError
 from etcdcore.rpc.response_memory import RESPONSE_BYTES_MAX
 
 OVERHEAD_BYTES: Final = 512 * 1024
-"""How far a gRPC message may exceed the request size limit. Watch responses are fragmented at the sum of the two."""
+"""The number of bytes by which a gRPC message may exceed the request size limit.
+
+Watch responses are fragmented at the request size limit plus this overhead.
+"""
 PROGRESS_INTERVAL_MIN_S: Final = 0.1
 LEASE_TTL_MIN_S: Final = 1
 
 
 @dataclass(frozen=True, slots=True)
 class ApiSettings:
-    """Immutable API settings with etcd's defaults; `etcdcore.config.flags` has the flags. Raises ConfigError if
-    invalid.
+    """The immutable settings of the etcd API, with etcd's defaults. The constructor raises ConfigError for a bad value.
+
+    `etcdcore.config.flags` defines the corresponding command-line flags.
     """
 
     request_bytes_max: int = 1_572_864
     transaction_operations_max: int = 128
     progress_interval_s: float = 600.0
-    """The interval of watch progress notifications. Up to a tenth of it is added as jitter."""
+    """The interval of watch progress notifications. A random jitter of up to 10% is added."""
     lease_ttl_min_s: int = 2
-    """One and a half election timeouts, rounded up to seconds. A shorter lease could not outlive an election."""
+    """The minimum TTL of a lease: one and a half election timeouts, rounded up to seconds.
+
+    A shorter lease could expire during a leader election.
+    """
     election_timeout_s: float = 1.0
     request_timeout_s: float = 7.0
     """The time after which a write fails as timed out. As in etcd: five seconds for the disk plus two election

@@ -1,13 +1,16 @@
-"""The Watch service, which connects gRPC streams to the member's watch hub (`etcdcore.mvcc.watchers`).
+"""The Watch service. It connects gRPC streams to the hub (`etcdcore.mvcc.watchers`), which matches events to watchers.
 
-When a revision is applied, the hub puts responses into the outbox of each affected stream, and the stream sends them
-while its call is writable. If an outbox fills up, the stream's watchers become unsynced. `serve_catch_up` serves them
-from the history once the client reads again.
+When a revision is applied, the hub queues responses for each affected stream, and the stream sends them as fast as the
+client reads. If a stream's queue fills up, the stream's watchers become unsynced, as etcd calls watchers that lag
+behind the store. `serve_catch_up` sends them the missed events from the history once the client reads again.
 
 Invariants:
-1. The service subscribes to the member only while a stream is open, so writes pay nothing for watches otherwise.
-2. There are at most WATCHERS_MAX watchers, and the unsent data of each stream is bounded (mvcc.watch_stream, I2).
-3. A stream stays open after the client has finished sending, because gateway clients send all their requests at once.
+1. The service subscribes to the member's revisions only while a stream is open, so that watches cost writes nothing
+   otherwise.
+2. There are at most WATCHERS_MAX watchers, and the unsent data of each stream is bounded (`mvcc.watch_stream`,
+   invariant 2).
+3. A stream stays open after the client has finished sending, because clients of the JSON gateway send all their
+   requests at once.
 """
 
 import asyncio
@@ -38,19 +41,27 @@ WATCH: Final = "/etcdserverpb.Watch/Watch"
 WATCHERS_MAX: Final = 4 << 20
 """The limit on watchers per member. A watcher takes about 400 bytes."""
 RESPONSES_WAITING_MAX: Final = 65_536
-"""A stream is refused if its client sends another request while this many responses are unread."""
+"""A watch stream fails if the client sends another request while this many responses wait to be sent."""
 CATCH_UP_INTERVAL_S: Final = 0.1
-"""How often to check for unsynced watchers, in addition to explicit wake-ups. Rebuilding the store makes all watchers
-unsynced.
+"""How often to check for watchers that lag behind the store (unsynced watchers), in addition to explicit wake-ups.
+
+Rebuilding the store makes all watchers unsynced.
 """
 PROGRESS_STEPS: Final = 20
-"""The number of checks per progress interval. A notification is late by at most the time between two checks."""
+"""How many times per progress interval the service checks which streams are due a progress notification.
+
+A notification is late by at most the time between two checks.
+"""
 PROGRESS_CHECK_INTERVAL_MAX_S: Final = 1.0
 REMOVED_WATCHERS_PER_STEP: Final = 64
-"""The number of watchers of a closed stream that one step removes. The first step runs at once."""
+"""When a stream closes, its watchers are removed in batches of this size, so that the event loop is not blocked.
+
+The first batch is removed at once.
+"""
 PREV_KV_SHARE: Final = 4
-"""The previous values in a watch response are limited to `response_bytes_max` divided by this, because the response is
-copied several times.
+"""The previous values (`prev_kv`) in one watch response may take `response_bytes_max / PREV_KV_SHARE` bytes.
+
+The limit is a fraction because a response is copied several times before it is sent.
 """
 
 _NOPUT: Final = 0
@@ -59,7 +70,7 @@ _NODELETE: Final = 1
 
 @final
 class _Outlet(WatchOutlet):
-    """Forwards the hub's callbacks for one stream to its `WatchSession`."""
+    """An adapter through which the store's watch code (`mvcc.watchers`) calls the `WatchSession` of one gRPC stream."""
 
     __slots__ = ("_session",)
 
@@ -75,7 +86,7 @@ class _Outlet(WatchOutlet):
 
 @final
 class WatchSession(CallListener):
-    """One Watch call: handles its create, cancel and progress requests, and sends its responses."""
+    """One Watch call: handles the client's create, cancel and progress requests, and sends the responses."""
 
     __slots__ = ("_call", "_service", "next_progress_s", "stream")
 
@@ -139,14 +150,14 @@ class WatchSession(CallListener):
             service.wake()
 
     def responses_ready(self) -> None:
-        """Schedules this stream for the service's next `flush`."""
+        """Marks this watch stream as having queued responses, which the next `WatchService.flush` sends."""
         self._service.ready.append(self)
 
     def has_capacity(self) -> bool:
         return self._call.is_writable and self._service.has_memory_for(self._call)
 
     def send_waiting(self) -> None:
-        """Sends responses from the outbox while the call is writable."""
+        """Sends the stream's queued watch responses, until the queue is empty or the client reads too slowly."""
         call = self._call
         stream = self.stream
         encoder = self._service.encoder
@@ -161,7 +172,7 @@ class WatchSession(CallListener):
                 call.send(encoder.encode(response))
 
     def input_ended(self) -> None:
-        return  # I3
+        return  # Invariant 3.
 
     def call_cancelled(self) -> None:
         self.close()
@@ -174,7 +185,7 @@ class WatchSession(CallListener):
             service.wake()
 
     def close(self) -> None:
-        """Removes the stream's watchers. The caller must end the call."""
+        """Removes the stream's watchers. Does not end the gRPC call, which the caller of this method must do."""
         self._service.close(self)
 
     def refuse(self, error: CoreError) -> None:
@@ -188,7 +199,9 @@ class WatchSession(CallListener):
 
 @final
 class WatchService(RevisionListener):
-    """Feeds applied revisions to the watch hub, and flushes the responses of all streams."""
+    """Passes the events of each applied revision to the matching watchers, and sends the responses of all watch
+    streams.
+    """
 
     __slots__ = (
         "_is_awake",
@@ -226,7 +239,7 @@ class WatchService(RevisionListener):
         self.encoder: Final = WatchEncoder(headers, settings.request_bytes_max + OVERHEAD_BYTES)
         self.sessions: Final[dict[WatchSession, None]] = {}
         self.ready: list[WatchSession] = []
-        """The sessions that have received responses since the last `flush`."""
+        """The watch streams for which responses have been queued since the last `flush`."""
         self._progress_s: Final = settings.progress_interval_s
         self._rng: Final = rng
         self._is_awake: Final = asyncio.Event()
@@ -235,10 +248,10 @@ class WatchService(RevisionListener):
         self._is_notifying = False
 
     def has_memory_for(self, call: Call) -> bool:
-        """Returns whether there is memory for another large response on a writable stream.
+        """Returns whether the server has memory for another large watch response to this call.
 
-        The limit per connection is far above the backlog limit for unary calls, so that a few streams that the client
-        does not read do not block its others.
+        One connection may have far more unsent watch responses than unary responses. Otherwise a few streams that the
+        client does not read would block the client's other streams.
         """
         if self.memory.has_reserve and call.unsent_bytes() < self.memory.bytes_max // 2:
             return True
@@ -254,7 +267,7 @@ class WatchService(RevisionListener):
         session = WatchSession(self, call, now_s + self._next_interval_s())
         if not self._is_subscribed:
             self._is_subscribed = True
-            self.member.subscribe(self)  # I1
+            self.member.subscribe(self)  # Invariant 1.
             self.wake()
         self.sessions[session] = None
         self.leader_watch.add(call)
@@ -281,7 +294,7 @@ class WatchService(RevisionListener):
             self.member.unsubscribe(self)
 
     def flush(self) -> None:
-        """Sends the responses of the ready sessions and clears the encoder's cache."""
+        """Sends the queued responses of the watch streams in `ready`, and clears the cache of encoded events."""
         if not self.ready:
             return
         ready, self.ready = self.ready, []
@@ -290,7 +303,7 @@ class WatchService(RevisionListener):
         self.encoder.forget()
 
     def wake(self) -> None:
-        """Wakes `serve_catch_up`, because an unsynced watcher can be served."""
+        """Wakes the task `serve_catch_up`, which sends past events to the watchers that lag behind the store."""
         self._is_awake.set()
 
     def _next_interval_s(self) -> float:
@@ -302,7 +315,7 @@ class WatchService(RevisionListener):
     def revision_applied(
         self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
     ) -> None:
-        """Sends a revision's events at once, so that watchers receive a change before its author gets the response."""
+        """Sends a revision's events to the watchers at once, before the writing client gets its response."""
         unsynced_count = self.hub.unsynced_count
         self.hub.notify(revision, events)
         if self.hub.unsynced_count > unsynced_count:
@@ -313,7 +326,9 @@ class WatchService(RevisionListener):
             self._is_notifying = False
 
     def state_replaced(self, revision: int) -> None:
-        """Wakes the catch-up task, because replacing the store leaves all watchers unsynced."""
+        """Wakes `serve_catch_up`, because after the store has been replaced all watchers must catch up from its
+        history.
+        """
         self.wake()
 
     def batch_applied(self) -> None:
@@ -336,7 +351,10 @@ class WatchService(RevisionListener):
     # Background tasks
 
     async def serve_catch_up(self) -> None:
-        """Serves unsynced watchers from the history, in slices, until it is cancelled."""
+        """Sends past events to the watchers that lag behind the store (unsynced watchers), until it is cancelled.
+
+        The work is done in small steps, so that the event loop is not blocked.
+        """
         while True:
             self._is_awake.clear()
             try:

@@ -128,7 +128,7 @@ class Maintenance:
         return await self._caller.read(_MAINTENANCE + "Status", request, rpc_pb2.StatusResponse)
 
     async def defragment(self) -> rpc_pb2.DefragmentResponse:
-        """Returns the store's unused space to the file system."""
+        """Defragments the member's database, which gives unused disk space back to the file system."""
         request = rpc_pb2.DefragmentRequest()
         return await self._caller.write(_MAINTENANCE + "Defragment", request, rpc_pb2.DefragmentResponse)
 
@@ -138,7 +138,10 @@ class Maintenance:
         return await self._caller.read(_MAINTENANCE + "Hash", request, rpc_pb2.HashResponse)
 
     async def hash_kv(self, revision: int = 0) -> rpc_pb2.HashKVResponse:
-        """Returns a hash of the keys' history up to a revision. Members that compacted alike return the same hash."""
+        """Returns a hash of the keys' history up to a revision.
+
+        Members with the same compaction revision return the same hash.
+        """
         request = rpc_pb2.HashKVRequest(revision=revision)
         return await self._caller.read(_MAINTENANCE + "HashKV", request, rpc_pb2.HashKVResponse)
 
@@ -158,7 +161,7 @@ class Maintenance:
         return await self._caller.write(_MAINTENANCE + "Alarm", request, rpc_pb2.AlarmResponse)
 
     async def snapshot(self) -> AsyncGenerator[bytes, None]:
-        """Yields a snapshot file in chunks. The last 32 bytes are the SHA-256 digest of the preceding ones."""
+        """Yields a snapshot file in chunks. The last 32 bytes are the SHA-256 digest of all preceding bytes."""
         stream = await self._caller.open_stream(_MAINTENANCE + "Snapshot")
         try:
             await stream.send(rpc_pb2.SnapshotRequest().SerializeToString())

@@ -1,8 +1,10 @@
-"""Makes a client's calls, with the retries and token renewal of etcd's Go client (clientv3).
+"""Makes a client's gRPC calls, with the retries and auth token renewal of etcd's Go client (clientv3).
 
-A read is retried while no server is available. A write is retried only if no server can have received it. A call that a
-learner refuses is retried on other endpoints. After a timeout the client switches endpoints, because a server can
-answer pings while its disk hangs. Streams are not retried here, since only their owners know where to resume.
+A read is retried while no server is available. A write is retried only if no server can have received the write. A call
+that a learner refuses is retried on other endpoints. After a timeout the client switches endpoints, because a server
+can answer pings while its disk hangs. This module does not retry streams, because only a stream's user knows where to
+resume.
+
 Source: etcd client/v3/retry.go, retry_interceptor.go.
 """
 
@@ -27,7 +29,10 @@ from etcdcore.rpc.status import EtcdError
 
 ATTEMPTS_MAX: Final = 100
 LEARNER_ATTEMPTS_MAX: Final = 8
-"""About the size of the largest sensible cluster, so that a call fails soon if every endpoint is a learner."""
+"""The limit on attempts for a call that learners keep refusing.
+
+It is about the size of the largest sensible cluster, so that a call fails soon if every endpoint is a learner.
+"""
 RETRY_PAUSE_S: Final = 0.025
 _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
 _TOKEN_ERRORS: Final = (InvalidAuthToken, UserNameEmpty, AuthRevisionOld)
@@ -37,7 +42,7 @@ Response = TypeVar("Response", bound=Message)
 
 @final
 class Caller:
-    """Sends calls through a channel, logs in as the user if there is one, and retries where that is safe."""
+    """Sends gRPC calls through a channel and retries them where that is safe. Logs in first if `user` is given."""
 
     def __init__(self, channel: Channel, user: str = "", password: str = "", timeout_s: float | None = None) -> None:
         self._channel: Final = channel
@@ -46,7 +51,7 @@ class Caller:
         self._timeout_s: Final = timeout_s
         self._token = ""
         self.switch_count = 0
-        """Counts the switches to another endpoint."""
+        """How many times the client has switched to another endpoint."""
 
     async def read(self, path: str, request: Message, kind: type[Response], timeout_s: float | None = None) -> Response:
         """Makes a read-only call, which is retried while the server is unavailable."""
@@ -76,10 +81,10 @@ class Caller:
         self._channel.try_another()
 
     def switch_once(self, switch_count: int) -> None:
-        """Switches to another endpoint, unless that has happened since the caller read `switch_count`.
+        """Switches to another endpoint after a failed call, unless the client has switched since that call began.
 
-        Otherwise two calls that fail together would switch twice, which with two endpoints leads back to the failed
-        one.
+        `switch_count` is the value that `self.switch_count` had when the call began. Without this check, two calls that
+        fail together would switch twice, which with two endpoints leads back to the failed endpoint.
         """
         if self.switch_count == switch_count:
             self.try_another()
@@ -151,7 +156,7 @@ class Caller:
         return bool(self._user) and any(error.is_(kind) for kind in _TOKEN_ERRORS)
 
     async def _log_in(self) -> None:
-        """Obtains an auth token. It is not an error if the server has authentication disabled."""
+        """Obtains an auth token. If the server has authentication disabled, the client continues without a token."""
         try:
             await self.renew_token()
         except EtcdError as error:

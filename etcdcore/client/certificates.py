@@ -11,7 +11,7 @@ from etcdcore.tls.pem import Credentials, read_credentials
 Loaded = TypeVar("Loaded")
 
 FILE_CHECK_INTERVAL_S: Final = 5.0
-"""The minimum time between two checks of the certificate files."""
+"""The minimum time between two checks of whether the certificate files have changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,13 +29,16 @@ class ClientTls:
 
 
 def credentials_of(tls: ClientTls) -> Credentials:
-    """Reads the PEM files that `tls` names. Raises OSError."""
+    """Reads the CA, certificate and key files that are configured in `tls`. Raises OSError."""
     return read_credentials(ca_file=tls.ca_file, cert_file=tls.cert_file, key_file=tls.key_file, ca_data=tls.ca_data)
 
 
 @final
 class Certificates(Generic[Loaded]):
-    """Caches the TLS object that `load` builds from the certificate files, and rebuilds it when they change."""
+    """Caches a client's TLS context or grpcio credentials, and rebuilds them when the certificate files change.
+
+    `load` builds the cached object from the TLS settings.
+    """
 
     def __init__(self, tls: ClientTls | None, load: Callable[[ClientTls], Loaded]) -> None:
         """Loads the certificate files. Raises OSError if they cannot be read."""
@@ -47,13 +50,16 @@ class Certificates(Generic[Loaded]):
         self.server_name: Final = "" if tls is None else tls.server_name
 
     def loaded(self) -> Loaded:
-        """Returns the TLS object to use for a new connection."""
+        """Returns the TLS context or grpcio credentials for a new connection."""
         if self._loaded is None:
             self._loaded = self._load(ClientTls())
         return self._loaded
 
     def have_changed(self) -> bool:
-        """Reloads the files and returns True if they have changed. Checks at most once per `FILE_CHECK_INTERVAL_S`."""
+        """Returns whether the certificate files have changed, and reloads the files if so.
+
+        The files are checked at most once per `FILE_CHECK_INTERVAL_S`.
+        """
         now_s = time.monotonic()
         if self._tls is None or now_s - self._checked_s < FILE_CHECK_INTERVAL_S:
             return False

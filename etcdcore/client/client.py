@@ -104,7 +104,7 @@ class Client:
     async def lease_grant(
         self, ttl_s: int, *, lease_id: int = 0, timeout_s: float | None = None
     ) -> rpc_pb2.LeaseGrantResponse:
-        """Grants a lease. The server picks the id if `lease_id` is 0, and raises a TTL that is below its minimum."""
+        """Grants a lease. The server picks the id if `lease_id` is 0, and increases a TTL that is below the minimum."""
         return await grant(self._caller, ttl_s, lease_id, timeout_s)
 
     async def lease_revoke(self, lease_id: int, *, timeout_s: float | None = None) -> rpc_pb2.LeaseRevokeResponse:
@@ -151,8 +151,8 @@ class Client:
     async def lock(self, name: Text, *, ttl_s: int = 60) -> AsyncIterator[bytes]:
         """Holds a distributed lock during the `async with` block.
 
-        Yields a key that exists while the lock is held, so transactions can compare it. If the lock is lost, the block
-        is cancelled and LeaseLost is raised.
+        Yields a key that exists while the lock is held, so a transaction can check in a compare that the lock is still
+        held. If the lock is lost, the block is cancelled and LeaseLost is raised.
         """
         async with self.lease(ttl_s) as lease, held_lock(self._caller, name, lease.lease_id) as key:
             yield key

@@ -9,7 +9,10 @@ NOT_FOUND: Final = 5
 
 
 class WatchCompacted(EtcdError):
-    """A watch cannot continue because its next revision was compacted. Read the keys again and watch from there."""
+    """A watch cannot continue, because the next revision that it needs has been compacted.
+
+    To recover, read the keys again and start a new watch after the revision of that read.
+    """
 
     def __init__(self, compact_revision: int) -> None:
         super().__init__(OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted")

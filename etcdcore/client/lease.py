@@ -19,7 +19,10 @@ REOPEN_PAUSE_S: Final = 0.5
 """The pause before reopening a broken keepalive stream, as in clientv3."""
 REVOKE_TIMEOUT_S: Final = 5.0
 RENEWAL_BATCH_MAX: Final = 500
-"""The most renewals sent before their responses are read. A batch fits the stream's windows in both directions."""
+"""The maximum number of lease renewals that are sent before their responses are read.
+
+This many requests, and their responses, fit into the stream's HTTP/2 flow-control windows.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +64,7 @@ async def keep_alive_once(caller: Caller, lease_id: int) -> int:
 
 @final
 class Renewals:
-    """Renews many leases over one keepalive stream, which it opens on first use."""
+    """Renews many leases over one keepalive stream. The first `renew` opens the stream."""
 
     def __init__(self, caller: Caller) -> None:
         self._caller: Final = caller
@@ -148,7 +151,7 @@ async def kept_lease(caller: Caller, ttl_s: int) -> AsyncIterator[KeptLease]:
 
 
 async def _revoke_now(caller: Caller, lease_id: int) -> None:
-    """Revokes the lease so that its keys are deleted at once. If that fails, they are deleted when it expires."""
+    """Revokes the lease, so that its keys are deleted at once. Errors are ignored, because the lease will expire."""
     try:
         await revoke(caller, lease_id, REVOKE_TIMEOUT_S)
     except EtcdError:

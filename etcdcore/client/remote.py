@@ -102,9 +102,10 @@ class _RemoteStream(Stream):
 
 
 def _check_cancelled() -> None:
-    """Raises EtcdError if a CancelledError means that the gRPC call was cancelled, and not the current task.
+    """Raises EtcdError unless the current task is being cancelled. Called after grpcio has raised CancelledError.
 
-    grpcio raises CancelledError in both cases, and the call's own state lags while a message is in flight.
+    grpcio raises CancelledError both when the task is cancelled and when only the gRPC call is. The call's own state
+    cannot distinguish the two cases, because that state is updated late while a message is in flight.
     """
     task = asyncio.current_task()
     if task is None or not task.cancelling():
@@ -144,13 +145,16 @@ class RemoteChannel(Channel):
         return _RemoteStream(self._channel().stream_stream(path)(metadata=tuple(metadata.items())))
 
     def try_another(self) -> None:
-        """Switches to the next endpoint if the current one was used, so calls that fail together switch only once."""
+        """Switches to the next endpoint, unless no call has used the current endpoint yet.
+
+        Several calls that fail together therefore cause only one switch.
+        """
         if self._is_current_tried:
             self._is_current_tried = False
             self._current = (self._current + 1) % len(self._endpoints)
 
     def set_endpoints(self, endpoints: Sequence[str]) -> list[Any]:
-        """Replaces the endpoints. Returns the connections of removed ones, which the caller passes to `retire`."""
+        """Replaces the endpoints. Returns the connections to removed endpoints, to be closed with `retire`."""
         current = self._endpoints[self._current]
         self._endpoints = tuple(endpoints)
         self._current = self._endpoints.index(current) if current in self._endpoints else 0

@@ -1,4 +1,4 @@
-"""Builds request messages for single calls, and the operations and compares of a transaction. Pure.
+"""Builds etcd's request messages, and the operations and compares of a transaction. Does no I/O.
 
     txn([version("lock", "==", 0)], [put("lock", "me")], [get("lock")])
 
@@ -102,7 +102,10 @@ def encode(text: Text) -> bytes:
 
 
 def interval_of(key: Text, options: Interval) -> tuple[bytes, bytes]:
-    """Returns etcd's `(key, range_end)` for the key range, and removes the option that it used from `options`."""
+    """Converts a key and the option `prefix`, `from_key` or `range_end` to etcd's `(key, range_end)`.
+
+    The option is removed from `options`.
+    """
     first = encode(key)
     if options.pop("prefix", False):
         return (first, prefix_end(first)) if first else (_NO_END, _NO_END)

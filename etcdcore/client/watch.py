@@ -79,7 +79,7 @@ class Watch:
         await stream.send(rpc_pb2.WatchRequest(progress_request=rpc_pb2.WatchProgressRequest()).SerializeToString())
 
     def go_elsewhere(self) -> None:
-        """Drops the stream, so that the watch resumes on another endpoint. Use it when the server lags."""
+        """Cancels the watch's gRPC stream, so that the watch resumes on another endpoint. Use it if a server lags."""
         if self._stream is not None:
             self._stream.cancel()
 
@@ -91,7 +91,7 @@ class Watch:
             self._stream = None
 
     async def _connected(self) -> Stream:
-        """Returns the watch's stream, and creates the watch on a new stream first if there is none."""
+        """Returns the watch's gRPC stream. If there is none, opens a stream and creates the watch on the server."""
         while self._stream is None:
             async with self._connecting:
                 if self._is_closed:

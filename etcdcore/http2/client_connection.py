@@ -1,12 +1,13 @@
 """The client side of one HTTP/2 connection. Requests are sent through `output`; responses go to a `ResponseListener`.
 
-It reuses the server's classes, whose names take the server's point of view. The "request" of a `Stream` is whatever the
-peer sends, which here is the response.
+The module reuses the server's classes, whose names take the server's point of view. In a `Stream`, "request" means
+whatever the peer sends, which for a client is the response.
 
 Invariants:
 1. `receive_bytes` never raises. A protocol violation ends the stream, or ends the connection and sets `is_broken`.
-2. The listener is notified of a stream's end once, by `response_ended` or `stream_reset`, unless the client reset it.
-3. No stream is opened beyond the server's limit or after its GOAWAY.
+2. The listener is notified of a stream's end once, by `response_ended` or `stream_reset`, unless the client reset the
+   stream.
+3. No stream is opened beyond the server's limit or after the server's GOAWAY.
 """
 
 from abc import ABC, abstractmethod
@@ -67,7 +68,7 @@ from etcdcore.http2.stream import STREAM_WINDOW, Stream
 from etcdcore.http2.stream_table import StreamTable
 
 CONNECTION_WINDOW: Final = 64 << 20
-"""The receive window of the connection. It is large enough that the server never has to wait for it."""
+"""The flow-control window for receiving on the whole connection. It is so large that it never blocks the server."""
 HEADER_BLOCK_BYTES_MAX: Final = 65_536
 STREAM_ID_MAX: Final = 0x7FFFFFFF
 
@@ -82,7 +83,10 @@ class ResponseListener(ABC):
 
     @abstractmethod
     def body_received(self, stream: Stream, data: bytes) -> None:
-        """Handles part of a response body. The listener must call `consume` later to reopen the window."""
+        """Handles part of a response body.
+
+        The listener must later call `ClientConnection.consume`, which reopens the stream's flow-control window.
+        """
 
     @abstractmethod
     def response_ended(self, stream: Stream) -> None:
@@ -90,11 +94,14 @@ class ResponseListener(ABC):
 
     @abstractmethod
     def stream_reset(self, stream: Stream, code: int) -> None:
-        """Called when the server or a violation ends the stream. REFUSED_STREAM means the request was not processed."""
+        """Called when the server resets the stream, or a protocol violation ends the stream.
+
+        The code REFUSED_STREAM means that the server did not process the request.
+        """
 
     @abstractmethod
     def stream_writable(self, stream: Stream) -> None:
-        """Called when a throttled stream has sent most of its pending data."""
+        """Called when a stream that had too much unsent data has sent most of that data, so that sending may resume."""
 
 
 @final
@@ -143,7 +150,10 @@ class ClientConnection:
         """True once the server's first SETTINGS frame has arrived."""
         self.is_going_away = False
         self.is_broken = False
-        """True after a connection error. Input is ignored; the owner sends the remaining output and closes."""
+        """True after an HTTP/2 connection error.
+
+        Further input is ignored. The caller must write the remaining output and close the socket.
+        """
         self.broken_text = ""
         settings = [
             (SETTINGS_ENABLE_PUSH, 0),
@@ -162,7 +172,7 @@ class ClientConnection:
             and not self.is_broken
             and len(self.streams) < self._streams_max
             and self._next_id <= STREAM_ID_MAX
-        )  # I3
+        )  # Invariant 3.
 
     def open(self, head: ResponseFields) -> Stream:
         """Opens a stream and sends the request headers. The caller sends the body through `output`."""
@@ -181,7 +191,7 @@ class ClientConnection:
         self.output.reset(stream, CANCEL)
 
     def consume(self, stream: Stream, count: int) -> None:
-        """Returns `count` processed body bytes to the stream's receive window."""
+        """Records that `count` body bytes have been processed, which reopens the stream's flow-control window."""
         if stream.is_request_ended:
             return
         stream.unacknowledged_bytes += count
@@ -299,7 +309,10 @@ class ClientConnection:
             self._end(stream)
 
     def _decode(self, block: bytes) -> dict[str, str]:
-        """Decodes a header block. Blocks that leave the dynamic table unchanged are cached until it changes."""
+        """Decodes an HPACK header block.
+
+        The result is cached if the block does not modify the dynamic table. A change of the table clears the cache.
+        """
         head = self._heads.get(block)
         if head is None:
             before = self._decoder.change_count
@@ -333,7 +346,7 @@ class ClientConnection:
             self._end(stream)
 
     def _end(self, stream: Stream) -> None:
-        """Handles the end of a response, and cancels the rest of the request if it is still being sent."""
+        """Handles the end of a response. If the request body is still being sent, cancels the rest of the request."""
         if stream.is_closed:
             return
         stream.end_request()
@@ -376,7 +389,10 @@ class ClientConnection:
         self.output.pump()
 
     def _receive_goaway(self, payload: bytes) -> None:
-        """Refuses the streams that the server did not process (ids above its last one). The others continue."""
+        """Handles a GOAWAY frame: ends the streams that the server did not process with REFUSED_STREAM.
+
+        Those are the streams above the frame's last stream id. The other streams continue.
+        """
         if len(payload) < 8:
             raise ConnectionViolation(FRAME_SIZE_ERROR, "GOAWAY is too short")
         self.is_going_away = True

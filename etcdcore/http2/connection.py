@@ -71,7 +71,10 @@ STREAMS_MAX: Final = 65_536
 """The cap on concurrent streams, even if the configured limit is higher. A stream costs about a kilobyte."""
 
 CONNECTION_WINDOW: Final = 16 << 20
-"""The receive window of the connection. It reopens as frames arrive, so the listener must bound what it buffers."""
+"""The flow-control window for receiving on the whole connection.
+
+The window reopens as soon as frames arrive, so it bounds no memory. The listener must limit what it buffers.
+"""
 
 HEADER_BLOCK_BYTES_MAX: Final = 65_536
 """The largest compressed header block, including all its CONTINUATION frames."""
@@ -136,11 +139,15 @@ class Connection:
         self._receive_window = WINDOW_DEFAULT
         self.is_going_away = False
         self.is_broken = False
-        """True after a connection error. Input is ignored; the owner sends the remaining output and closes."""
+        """True after an HTTP/2 connection error.
+
+        Further input is ignored. The caller must write the remaining output and close the socket.
+        """
         self.broken_text = ""
         self.pong_count = 0
         self.unfinished_since_ms = -1
-        """When the currently incomplete preface, frame or header block began, or -1 if there is none."""
+        """The time at which a still incomplete preface, frame or header block began to arrive, or -1 if there is none.
+        """
         self._send_preface()
 
     def _send_preface(self) -> None:
@@ -172,7 +179,7 @@ class Connection:
 
     @property
     def missing_bytes(self) -> int:
-        """The number of bytes that the partly received frame lacks, or 0 if its header is incomplete too."""
+        """The bytes still missing from the partly received frame, or 0 while the frame's header is incomplete."""
         rest = self._rest
         if len(rest) < FRAME_HEAD_BYTES:
             return 0
@@ -286,7 +293,7 @@ class Connection:
         self._listener.request_received(stream, head)
 
     def _receive_late_block(self, stream_id: int, block: bytes, is_end: bool) -> None:
-        """Handles a header block on a stream id that is already used: trailers, or a violation.
+        """Handles a header block for a stream id that is not new. The block is either trailers or a protocol violation.
 
         The block is always decoded, to keep the HPACK table in sync.
         """
@@ -427,7 +434,7 @@ class Connection:
     # Resets, shutdown and flow control
 
     def _reset_after_violation(self, stream_id: int, code: int, has_ended: bool) -> None:
-        """Resets a stream after a stream error, even one that was never opened.
+        """Sends RST_STREAM after a stream error, even if the stream was never opened.
 
         `has_ended` is true if the offending frame ended the request, so that no further frames can be in flight.
         """
@@ -448,7 +455,7 @@ class Connection:
             self.output.put(encode_goaway(self._table.last_id, NO_ERROR, text.encode()))
 
     def abort(self, code: int, text: str) -> None:
-        """Sends GOAWAY with an error and stops reading. The owner must end the open streams."""
+        """Sends GOAWAY with an error code and ignores further input. The caller must end the open streams."""
         if not self.is_broken:
             self.is_broken = True
             self.broken_text = text
@@ -460,7 +467,7 @@ class Connection:
         self.output.put(encode_ping(opaque, False))
 
     def consume(self, stream: Stream, count: int) -> None:
-        """Returns `count` processed body bytes to the stream's receive window."""
+        """Records that `count` body bytes have been processed, which reopens the stream's flow-control window."""
         if stream.is_request_ended:
             return
         stream.unacknowledged_bytes += count
@@ -476,7 +483,7 @@ class Connection:
         return self.output.take_bytes()
 
     def hold_output(self) -> None:
-        """Keeps data queued in its streams until `resume_output`, because the socket is full."""
+        """Pauses the sending of DATA frames until `resume_output`. Called when the socket's write buffer is full."""
         self.output.hold()
 
     def resume_output(self) -> None:
@@ -493,5 +500,5 @@ class Connection:
     def check_invariants(self) -> None:
         self._table.check_invariants()
         self.output.check_invariants()
-        assert len(self.streams) <= self._streams_max  # I3
-        assert 0 <= self._receive_window <= CONNECTION_WINDOW  # I2
+        assert len(self.streams) <= self._streams_max  # Invariant 3.
+        assert 0 <= self._receive_window <= CONNECTION_WINDOW  # Invariant 2.

@@ -7,21 +7,24 @@ from etcdcore.http2.codes import ENHANCE_YOUR_CALM, ConnectionViolation
 CREDIT_MAX: Final = 10_000
 CREDIT_PER_MS: Final = 1
 CREDIT_PER_RESPONSE: Final = 10
-"""Pings, settings, resets, and empty or refused frames each cost at least one credit. Elapsed time and sent responses
-refill the bucket. One ping per round trip, as Go's client sends, therefore never empties it, while a flood is
+"""The credit that a sent response adds to the connection's token bucket, which protects against frame floods.
+
+Pings, settings, resets, and empty or refused frames each cost at least one credit. Elapsed time refills the bucket too.
+A client that pings once per round trip, as Go's client does, therefore never empties the bucket. A flooding client is
 disconnected within a few tenths of a second.
 """
 
 RESET_COST: Final = 2
 CREDIT_DATA_BYTES: Final = 1024
-"""Sending a DATA frame of at least this size earns credit. Smaller frames do not, because a client can provoke them by
-opening its window byte by byte.
+"""Sending a DATA frame of at least this size adds credit to the token bucket that protects against frame floods.
+
+Smaller frames add none, because a client can provoke them by opening its flow-control window byte by byte.
 """
 
 
 @final
 class Credit:
-    """The token bucket of one connection."""
+    """The token bucket that limits how many control frames and empty frames one client connection may send."""
 
     __slots__ = ("_left", "_now_ms")
 
@@ -43,6 +46,6 @@ class Credit:
             raise ConnectionViolation(ENHANCE_YOUR_CALM, "too many control or empty frames")
 
     def earn(self) -> None:
-        """Adds credit for a response, or a large DATA frame, sent to the client."""
+        """Adds credit to the token bucket, because a response or a large DATA frame was sent to the client."""
         if self._left < CREDIT_MAX:
             self._left += CREDIT_PER_RESPONSE

@@ -1,12 +1,13 @@
-"""Decodes HPACK header blocks (RFC 7541) and caches the decoded request heads.
+"""Decodes HPACK header blocks (RFC 7541) and caches the decoded request headers.
 
-A client sends the same block for every call of a method. The meaning of a block depends on the dynamic table, so the
-cache must know whether a block changed the table. The decoder of the `hpack` package does not report that, which is why
-this module has its own. A client that sets deadlines inserts each new `grpc-timeout` value and so misses the cache.
+A gRPC client sends the same block for every call of a method. The meaning of a block depends on the dynamic table, so
+the cache must know whether a block changed the table. The decoder of the `hpack` package does not report that, which is
+why this module implements a decoder. A client that sets deadlines inserts each new `grpc-timeout` value into the table
+and so misses the cache.
 
 Invariants:
 1. Any change of the dynamic table empties the cache.
-2. A block that changes the table is never cached, because decoding it again must change the table again.
+2. A block that changes the table is never cached, because decoding the block again must change the table again.
 3. The table is updated even if the block's request is refused. An undecodable block ends the connection.
 
 Example: `[insert a: 1]` is decoded but not cached (table: a). `[index 62]` means a: 1 and is cached. `[insert b: 2]`
@@ -37,7 +38,9 @@ CACHED_HEADS_MAX: Final = 256
 CACHED_BLOCK_BYTES_MAX: Final = 1024
 
 _INTEGER_MAX: Final = 1 << 24
-"""The largest HPACK integer accepted. No valid length or index is this large; larger values aim at integer overflows.
+"""The largest HPACK integer that is accepted.
+
+No valid length or index is this large. A larger value is an attempt to cause an integer overflow.
 """
 
 _STATIC: Final[list[HeaderField]] = [HeaderField(name, value) for name, value in HeaderTable.STATIC_TABLE]
@@ -46,7 +49,9 @@ _STATIC_COUNT: Final = 61
 
 @final
 class HeaderDecoder:
-    """The HPACK dynamic table of one connection, and its cache of request heads."""
+    """Decodes the HPACK header blocks of one connection. Holds the dynamic table and a cache of decoded request
+    headers.
+    """
 
     __slots__ = ("_at", "_dynamic", "_dynamic_bytes", "_dynamic_bytes_max", "_heads", "change_count")
 
@@ -66,16 +71,17 @@ class HeaderDecoder:
             return head
         before = self.change_count
         head = build_request_head(self.decode(block))
-        if self.change_count == before and len(block) <= CACHED_BLOCK_BYTES_MAX:  # I2
+        if self.change_count == before and len(block) <= CACHED_BLOCK_BYTES_MAX:  # Invariant 2.
             if len(self._heads) >= CACHED_HEADS_MAX:
                 self._heads.clear()
             self._heads[block] = head
         return head
 
     def decode(self, block: bytes) -> list[HeaderField]:
-        """Decodes a block into fields. Raises like `decode_head`.
+        """Decodes a header block into its fields. Raises the same errors as `decode_head`.
 
-        An oversized list is decoded to its end before it is refused (I3).
+        A header list that is too large is decoded completely before it is refused, to keep the dynamic table in sync
+        (invariant 3).
         """
         fields: list[HeaderField] = []
         size = 0
@@ -167,7 +173,7 @@ class HeaderDecoder:
     def _changed(self) -> None:
         self.change_count += 1
         if self._heads:
-            self._heads.clear()  # I1
+            self._heads.clear()  # Invariant 1.
 
     def _evict(self) -> None:
         while self._dynamic_bytes > self._dynamic_bytes_max:

@@ -22,7 +22,10 @@ _STATIC_NAMES: Final[dict[bytes, int]] = {
 }
 
 TABLE_CLOSED: Final = b"\x20"
-"""A dynamic table size update to 0. It starts the next block after the peer has reduced its table size."""
+"""The HPACK instruction that sets the size of the dynamic table to 0.
+
+It is sent at the start of the next header block after the peer has reduced its table size.
+"""
 
 
 def encode_integer(value: int, mask: int, first: int) -> bytes:
@@ -49,7 +52,10 @@ def encode_literal(name: bytes, value: bytes, mask: int, first: int) -> bytes:
 @final
 @mypyc_attr(native_class=True)
 class ResponseFields:
-    """Headers or trailers to send. `is_common` marks a constant that is worth entering in the dynamic table."""
+    """HTTP/2 headers or trailers to send.
+
+    `is_common` marks fields that are sent repeatedly, and that are therefore added to the HPACK dynamic table.
+    """
 
     __slots__ = ("fields", "is_common", "plain")
 
@@ -73,11 +79,13 @@ class HeaderEncoder:
 
     def __init__(self) -> None:
         self._inserted: Final[dict[tuple[bytes, bytes], int]] = {}
-        """Maps each inserted field to its insertion number. Insertion stops when the table is full, so none is evicted.
+        """Maps each header field in the peer's dynamic table to its position in insertion order.
+
+        Insertion stops when the table is full, so no field is ever evicted.
         """
         self._inserted_bytes = 0
         self._encoded: Final[dict[ResponseFields, bytes]] = {}
-        """Cached blocks, valid until the next insertion."""
+        """A cache of encoded header blocks, cleared whenever a field is added to the dynamic table."""
         self._has_table = True
         self._is_closing_table = False
 

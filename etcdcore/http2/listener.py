@@ -18,7 +18,10 @@ class ConnectionListener(ABC):
 
     @abstractmethod
     def body_received(self, stream: Stream, data: bytes) -> None:
-        """Handles part of a request body. The listener calls `Connection.consume` once it has released the data."""
+        """Handles part of a request body.
+
+        When the listener no longer buffers the data, it calls `Connection.consume` to reopen the flow-control window.
+        """
 
     @abstractmethod
     def request_ended(self, stream: Stream) -> None:
@@ -30,7 +33,7 @@ class ConnectionListener(ABC):
 
     @abstractmethod
     def stream_writable(self, stream: Stream) -> None:
-        """Called when a throttled stream has sent most of its pending data."""
+        """Called when a stream that had too much unsent data has sent most of that data, so that sending may resume."""
 
     @abstractmethod
     def ping_received(self) -> None:

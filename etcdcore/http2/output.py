@@ -1,7 +1,8 @@
 """The sending half of an HTTP/2 connection: queues frames and applies flow control.
 
-Control frames are queued at once. Data waits until the windows and the socket allow it. A stream with much waiting data
-is marked `is_throttled`, and `take_drained` returns it when it may send again.
+Control frames are queued at once. Data waits until the flow-control windows and the socket allow sending. A stream with
+much waiting data is marked `is_throttled`, which asks its producer to pause. `take_drained` returns the streams whose
+producers may resume.
 
 Invariants:
 1. No frame exceeds a flow-control window.
@@ -31,13 +32,14 @@ from etcdcore.http2.stream import Stream
 from etcdcore.http2.stream_table import StreamTable
 
 STREAM_PENDING_BYTES_HIGH: Final = 64 * 1024
-"""A stream is throttled when this much of its data is unsent."""
+"""When this much of a stream's data is unsent, the stream's producer is asked to pause (`Stream.is_throttled`)."""
 
 CONNECTION_PENDING_BYTES_HIGH: Final = 32 << 20
-"""When all streams together have this much unsent data, every stream that queues more is throttled."""
+"""When a connection's streams together have this much unsent data, any producer that queues more is asked to pause."""
 
 OUTPUT_STEP_BYTES: Final = 256 * 1024
-"""The most data produced for one socket write. More is produced only after the socket has accepted it."""
+"""The limit on the output that is prepared for one socket write. More follows when the socket has accepted that write.
+"""
 
 _HEAD_STARTS: Final = FrameStarts(HEADERS, FLAG_END_HEADERS)
 _DATA_STARTS: Final = FrameStarts(DATA, 0)
@@ -79,13 +81,15 @@ class Output:
         """The most recently queued PING acknowledgement."""
         self._is_held = False
         self.pending_bytes = 0
-        """The total data of all streams that waits for a window or for the socket."""
+        """The bytes of all streams that wait for a flow-control window or for the socket."""
         self.pumped_bytes = 0
-        """The total data that has been sent after waiting."""
+        """A running total of the bytes that were sent after first waiting for a flow-control window or for the socket.
+        """
         self._ready: Final[dict[int, Stream]] = {}
-        """The streams with pending data and a positive window, in round-robin order."""
+        """The streams with unsent data and an open flow-control window, in round-robin order."""
         self.drained: list[Stream] = []
-        """The streams that have stopped being throttled since the last `take_drained`."""
+        """The paused streams that, since the last `take_drained`, have sent enough data for their producers to resume.
+        """
         self._has_answered = False
 
     # Control frames and windows
@@ -146,7 +150,7 @@ class Output:
         self._streams.close(stream, was_reset)
 
     def reset(self, stream: Stream, code: int) -> None:
-        """Closes a stream and sends RST_STREAM. The listener is not notified."""
+        """Closes a stream and sends RST_STREAM, without notifying the connection's listener."""
         if not stream.is_closed:
             self.close(stream, True)
             self._out.append(encode_rst_stream(stream.stream_id, code))
@@ -154,7 +158,7 @@ class Output:
     # Responses
 
     def respond(self, stream: Stream, head: ResponseFields, body: bytes, trailers: ResponseFields) -> None:
-        """Sends a complete response. Headers, body and trailers are queued as one buffer if the windows allow it."""
+        """Sends a complete response. Headers, body and trailers are queued as one buffer if flow control allows."""
         size = len(body)
         if (
             stream.is_closed
@@ -191,7 +195,10 @@ class Output:
         self._ended(stream)
 
     def send_head(self, stream: Stream, head: ResponseFields, is_end: bool) -> None:
-        """Sends the headers, at most 16 KiB, unless they have been sent already. `is_end` also ends the stream."""
+        """Sends a stream's headers, unless they have been sent already. With `is_end`, also ends the stream.
+
+        The headers must not exceed 16 KiB.
+        """
         if stream.is_closed or stream.has_sent_head:
             return
         stream.has_sent_head = True
@@ -209,7 +216,7 @@ class Output:
             stream.is_throttled = True
 
     def send_last(self, stream: Stream, data: bytes) -> None:
-        """Sends the last data and ends the stream without trailers, in one frame if the windows allow it."""
+        """Sends a stream's last data and ends the stream without trailers, in one frame if flow control allows."""
         if stream.is_closed:
             return
         if self._take_window(stream, len(data)):
@@ -220,7 +227,10 @@ class Output:
             self._queue(stream, data)
 
     def _take_window(self, stream: Stream, size: int) -> bool:
-        """Deducts `size` from both windows and returns True if that much can be sent now in one frame."""
+        """Returns whether `size` bytes can be sent now in one DATA frame.
+
+        If so, deducts `size` from the flow-control windows of the stream and of the connection.
+        """
         if (
             stream.pending_bytes
             or self._is_held
@@ -270,7 +280,7 @@ class Output:
         return out[0] if len(out) == 1 else b"".join(out)
 
     def hold(self) -> None:
-        """Keeps data queued in its streams until `resume`, because the socket is full."""
+        """Pauses the sending of DATA frames until `resume`. Called when the socket's write buffer is full."""
         self._is_held = True
 
     def resume(self) -> None:
@@ -313,7 +323,10 @@ class Output:
             self._is_held = True
 
     def _ended(self, stream: Stream) -> None:
-        """Records that END_STREAM was sent. A server also resets an unfinished request (RFC 9113 §8.1)."""
+        """Records that END_STREAM was sent.
+
+        A server also resets the stream if the client is still sending the request (RFC 9113 §8.1).
+        """
         self._credit.earn()
         stream.has_sent_end = True
         if stream.is_request_ended:
@@ -322,7 +335,7 @@ class Output:
             self.reset(stream, NO_ERROR)
 
     def pump(self) -> None:
-        """Sends pending data round-robin, one frame per stream, while the window and the socket allow it."""
+        """Sends the streams' pending data round-robin, one frame at a time, while flow control and the socket allow."""
         ready = self._ready
         while ready and self._send_window > 0 and not self._is_held:
             stream_id = next(iter(ready))
@@ -346,7 +359,7 @@ class Output:
                     self.drained.append(stream)
 
     def _write_last(self, stream: Stream, data: bytes) -> None:
-        """Sends the last pending data of a stream, followed by its trailers or END_STREAM if they are waiting."""
+        """Sends a stream's last pending data, followed by the trailers or END_STREAM if either was requested."""
         self._write_data(stream, data, FLAG_END_STREAM if stream.will_end else 0)
         if stream.trailers is not None:
             self._write_block(stream, stream.trailers, True)
@@ -360,7 +373,7 @@ class Output:
         return has_answered
 
     def take_drained(self) -> list[Stream]:
-        """Removes and returns the streams that have stopped being throttled."""
+        """Returns the paused streams that have sent enough data for their producers to resume, and clears that list."""
         drained = self.drained
         self.drained = []
         return drained
@@ -368,6 +381,6 @@ class Output:
     def check_invariants(self) -> None:
         streams = self._streams.open
         assert self.pending_bytes == sum([stream.pending_bytes for stream in streams.values()])
-        assert self._send_window >= 0  # I1
+        assert self._send_window >= 0  # Invariant 1.
         for stream_id, stream in streams.items():
-            assert stream.pending_bytes == 0 or stream.send_window <= 0 or stream_id in self._ready  # I3
+            assert stream.pending_bytes == 0 or stream.send_window <= 0 or stream_id in self._ready  # Invariant 3.

@@ -11,7 +11,10 @@ from etcdcore.http2.header_field import HeaderField
 @final
 @mypyc_attr(native_class=True)
 class RequestHead:
-    """The validated headers of a request. Requests with equal header blocks share it, so only `plan` may be changed."""
+    """The validated headers of an HTTP/2 request.
+
+    Requests with identical header blocks share one instance, so no attribute but `plan` may be modified.
+    """
 
     __slots__ = ("authority", "content_length", "headers", "method", "path", "plan", "scheme")
 
@@ -27,7 +30,7 @@ class RequestHead:
         self.content_length: Final = content_length
         """The declared body length, or -1 if there is none."""
         self.plan: object | None = None
-        """A cache slot for the listener: what it derived from these headers, reused for the next equal request."""
+        """The server's routing decision for these headers, cached for later requests with identical headers."""
 
 
 def build_request_head(fields: list[HeaderField]) -> RequestHead:

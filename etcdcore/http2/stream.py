@@ -26,7 +26,9 @@ from etcdcore.http2.codes import (
 from etcdcore.http2.header_encoder import ResponseFields
 
 STREAM_WINDOW: Final = 4 << 20
-"""The initial receive window of a stream. It exceeds the largest request, so that no request waits for a window update.
+"""The initial flow-control window for receiving on a stream.
+
+The window is larger than the largest request, so that no request waits for a WINDOW_UPDATE.
 """
 
 
@@ -44,7 +46,7 @@ _CLOSED: Final = StreamState.CLOSED
 @final
 @mypyc_attr(native_class=True)
 class Stream:
-    """The state of one stream. The connection owns it; the listener only reads it and sets `user`."""
+    """The state of one HTTP/2 stream. Only the connection modifies it, except that the application may set `user`."""
 
     __slots__ = (
         "body_bytes_left",
@@ -68,18 +70,18 @@ class Stream:
         self.stream_id: Final = stream_id
         self.state = _OPEN
         self.user: object | None = None
-        """The listener's own object for this stream."""
+        """The application's object for this stream, such as the gRPC call."""
         self.send_window = send_window
-        """May be negative after the peer has reduced its initial window size."""
+        """The stream's flow-control window for sending. Can be negative if the peer reduces the initial window size."""
         self.receive_window = STREAM_WINDOW
         self.unacknowledged_bytes = 0
-        """The bytes that the listener has consumed and that no WINDOW_UPDATE has returned yet."""
+        """The received bytes that the application has processed but that no WINDOW_UPDATE has acknowledged yet."""
         self.body_bytes_left = content_length
         """The part of the content-length that has not arrived yet, or -1 if none was declared."""
         self.has_sent_head = False
         self.has_sent_end = False
         self.pending: deque[bytes] | None = None
-        """The data that waits for a window or for the socket."""
+        """The unsent data, which waits for a flow-control window or for the socket."""
         self.pending_offset = 0
         """The number of bytes of `pending[0]` that have been sent."""
         self.pending_bytes = 0
@@ -113,7 +115,10 @@ class Stream:
             self.end_request()
 
     def end_request(self) -> None:
-        """Marks the request complete. Raises StreamViolation if it had ended or is shorter than its content-length."""
+        """Marks the request as complete.
+
+        Raises StreamViolation if the request had already ended, or if the body is shorter than the content-length.
+        """
         if self.state is not _OPEN:
             raise StreamViolation(STREAM_CLOSED, "the request has already ended")
         if self.body_bytes_left > 0:

@@ -1,7 +1,7 @@
-"""Tracks the open and the recently closed streams of a connection.
+"""Tracks the open and the recently closed streams of an HTTP/2 connection.
 
-When we reset a stream, the client may still have frames for it in flight, so those are ignored. Frames on a stream that
-the client itself has ended are protocol violations.
+After the server has reset a stream, frames that the client sent earlier may still arrive, and they are ignored. A frame
+on a stream that the client itself has ended is a protocol violation.
 """
 
 from typing import Final, final
@@ -10,8 +10,10 @@ from etcdcore.http2.codes import PROTOCOL_ERROR, ConnectionViolation
 from etcdcore.http2.stream import Stream
 
 CLOSED_REMEMBERED_MIN: Final = 2048
-"""At least this many recently closed streams are remembered, and at most twice as many. The older half is dropped at
-once, because removing the oldest entry of a dict one at a time scans hundreds of deleted slots each time.
+"""At least this many recently closed streams are remembered, and at most twice as many.
+
+The older half is dropped all at once. Removing only the oldest entry would make the dict scan hundreds of deleted slots
+each time.
 """
 
 
@@ -25,15 +27,15 @@ class StreamTable:
         self.open: Final[dict[int, Stream]] = {}
         self.last_id = 0
         self._closed: dict[int, bool] = {}
-        """Maps the ids of the most recently closed streams to whether we reset them."""
+        """Maps the id of each recently closed stream to whether this side of the connection reset the stream."""
         self._closed_before: dict[int, bool] = {}
-        """The previous generation of `_closed`."""
+        """The previous contents of `_closed`, which are dropped when `_closed` is full again."""
 
     def add(self, stream: Stream) -> None:
         self.open[stream.stream_id] = stream
 
     def close(self, stream: Stream, was_reset: bool) -> None:
-        """Closes a stream. `was_reset` is true if we reset it, so that the client may still have frames in flight."""
+        """Closes a stream. `was_reset` means that this side reset the stream, so the peer's frames may still arrive."""
         stream.close()
         del self.open[stream.stream_id]
         self.remember(stream.stream_id, was_reset)
@@ -51,7 +53,7 @@ class StreamTable:
         return stream_id in self._closed or stream_id in self._closed_before
 
     def was_reset(self, stream_id: int) -> bool:
-        """Returns whether the stream is among those that we recently reset."""
+        """Returns whether this side of the connection recently reset the stream."""
         return self._closed.get(stream_id, False) or self._closed_before.get(stream_id, False)
 
     def check_not_idle(self, stream_id: int) -> None:

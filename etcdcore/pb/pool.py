@@ -1,4 +1,4 @@
-"""The private descriptor pool, and the function with which the generated modules register in it."""
+"""This package's own protobuf descriptor pool, and the function that the generated modules call to register in it."""
 
 from typing import Any, Final
 

@@ -1,13 +1,16 @@
-"""A broadcast: one upstream watch whose events go to any number of client watchers, its receivers.
+"""Shares one watch on the etcd cluster (the upstream watch) among many client watchers of the gRPC proxy.
 
-The upstream watch always requests previous values and progress notifications, and each receiver gets only what it
-requested. A response is encoded once for each combination of options in use. Each broadcast has its own upstream
-stream, so it can be ended, merged and resumed independently.
+A `Broadcast` is one upstream watch, and its receivers are the client watchers. The upstream watch always requests
+previous values and progress notifications, and each receiver gets only what its client requested. A response is encoded
+once for each combination of options in use. Each broadcast has its own gRPC stream to the cluster, so it can be ended,
+merged and resumed independently.
 
 Invariants:
-1. `next_revision` is the first revision that upstream has not sent. Every receiver has all of its events below it.
+1. `next_revision` is the first revision that the cluster has not sent. Every receiver has all of its events below that
+   revision.
 2. A receiver gets no revision twice, and none below its `start_revision`.
-3. If the upstream stream is lost, the broadcast resumes from `next_revision`. It keeps its receivers and skips nothing.
+3. If the stream to the cluster is lost, the broadcast resumes from `next_revision`. The receivers stay and miss
+   nothing.
 """
 
 import asyncio
@@ -34,7 +37,7 @@ _PUT: Final = kv_pb2.Event.EventType.PUT
 
 
 class Receiver(ABC):
-    """A client's watcher, as its broadcast sees it."""
+    """A client's watcher in the proxy. It receives its events from a watch on the cluster that other clients share."""
 
     __slots__ = ("broadcast", "filters_delete", "filters_put", "start_revision", "wants_prev_kv", "wants_progress")
 
@@ -48,35 +51,41 @@ class Receiver(ABC):
 
     @abstractmethod
     def deliver(self, body: bytes, revision: int, is_progress: bool) -> None:
-        """Delivers an encoded response that lacks the watch ID. `revision` is the revision in its header."""
+        """Sends the client an encoded WatchResponse, `body`, to which the watch ID must still be added.
+
+        `revision` is the revision in the response's header.
+        """
 
     @abstractmethod
     def progressed(self) -> None:
-        """Called when the broadcast has received a progress notification from upstream."""
+        """Called when the shared watch on the cluster has received a progress notification."""
 
     @abstractmethod
     def canceled(self, compact_revision: int, reason: str) -> None:
-        """Called when upstream has cancelled the watch, or refused it with an error that a retry would not fix."""
+        """Called when the cluster has cancelled the shared watch, or has refused it with a permanent error."""
 
 
 class BroadcastOwner(ABC):
-    """The owner of all broadcasts, which merges them and removes the unused ones."""
+    """Manages the proxy's shared watches on the cluster (`Broadcast`): merges duplicates and removes unused watches."""
 
     @abstractmethod
     def advanced(self, broadcast: "Broadcast") -> None:
-        """Called after each upstream response. The broadcast may now have caught up with an equal one."""
+        """Called after each response to a shared watch on the cluster.
+
+        The watch may now have reached the same revision as an identical watch, so that the two can be merged.
+        """
 
     @abstractmethod
     def ended(self, broadcast: "Broadcast") -> None:
-        """Called when the broadcast has no receivers left."""
+        """Called when no client watcher uses this shared watch on the cluster any more."""
 
 
 @final
 class Broadcast:
-    """One upstream watch and its receivers.
+    """One watch on the etcd cluster, whose events the proxy copies to any number of client watchers (`receivers`).
 
-    `name` holds the key, the range end and the caller's forwarded headers. Only watchers with equal names share a
-    broadcast.
+    `name` holds the key, the range end and the client's forwarded headers, such as the auth token. Only client watchers
+    that agree in all three share a watch.
     """
 
     def __init__(
@@ -95,7 +104,7 @@ class Broadcast:
         self.name: Final = name
         self.next_revision = start_revision
         self.confirmed_revision = 0
-        """The revision up to which upstream has confirmed, by events or progress, that it sent everything."""
+        """The revision up to which the cluster has sent all events of this watch, as its responses show."""
         self.receivers: Final[dict[Receiver, None]] = {}
         self.task: asyncio.Task[None] | None = None
         self._stream: Stream | None = None
@@ -114,7 +123,7 @@ class Broadcast:
             self._owner.ended(self)
 
     async def request_progress(self) -> None:
-        """Sends a progress request upstream. The reply triggers `Receiver.progressed`."""
+        """Sends a watch progress request to the cluster. The reply triggers `Receiver.progressed`."""
         stream = self._stream
         if stream is None:
             self._is_progress_due = True
@@ -126,7 +135,7 @@ class Broadcast:
             self._is_progress_due = True  # The next stream repeats the request.
 
     async def serve(self) -> None:
-        """Runs the upstream watch and resumes it after a lost connection, until either side cancels it."""
+        """Runs the watch on the cluster until the proxy or the cluster cancels it. Resumes after a disconnect."""
         retry_s = RETRY_S
         while True:
             try:
@@ -205,7 +214,7 @@ class Broadcast:
         self._owner.advanced(self)
 
     def _distribute_progress(self) -> None:
-        """Passes a periodic progress notification from upstream to the receivers that requested them."""
+        """Passes the cluster's periodic progress notification to the client watchers that set `progress_notify`."""
         body = rpc_pb2.WatchResponse(header=self._header).SerializeToString()
         for receiver in list(self.receivers):
             if receiver.wants_progress and receiver.start_revision <= self.next_revision:
@@ -213,7 +222,10 @@ class Broadcast:
 
 
 def _encode(response: rpc_pb2.WatchResponse, receiver: Receiver, start_revision: int) -> bytes:
-    """Encodes the events of a response that pass the receiver's options. Returns b"" if none does."""
+    """Encodes a watch response for one client watcher, applying the watcher's filters and `prev_kv` option.
+
+    Events before `start_revision` are omitted. Returns b"" if no event remains.
+    """
     wanted = rpc_pb2.WatchResponse(header=response.header)
     for event in response.events:
         if event.kv.mod_revision < start_revision:

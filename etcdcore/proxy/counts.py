@@ -25,15 +25,20 @@ class ProxyCounts:
         self.client_watchers = 0
         """The watchers that clients have open."""
         self.upstream_watches = 0
-        """The watches open on the cluster, which serve all client watchers."""
+        """The watches that the proxy has open on the cluster. Each serves one or more client watchers."""
         self.events_merged = 0
-        """Events that further watchers received from a shared upstream watch."""
+        """The events delivered to additional client watchers because several watchers share one watch on the cluster.
+        """
         self.renewals = 0
         self.renewals_merged = 0
-        """Lease renewals that were answered from another client's upstream renewal."""
+        """The lease renewals that were not forwarded, because a recent or pending renewal of that lease answered them.
+        """
 
     def families(self) -> list[Family]:
-        """Returns the metrics. Those named `etcd_*` have etcd's types, which is why some gauges end in `_total`."""
+        """Returns the Prometheus metrics.
+
+        The `etcd_*` metrics have the same types as in etcd, which is why some gauges have names that end in `_total`.
+        """
         return [
             gauge(
                 "etcd_grpc_proxy_watchers_coalescing_total",

@@ -13,14 +13,20 @@ from etcdcore.rpc.status import EtcdError
 
 SYNC_TIMEOUT_S: Final = 5.0
 RETIREMENT_S: Final = 60.0
-"""How long calls may continue on a server that has left the member list. Its watches then resume on another server."""
+"""How long the proxy's calls may continue on a server that has left the member list.
+
+The connection is then closed, and the watches that used it resume on another server.
+"""
 _MEMBER_LIST: Final = "/etcdserverpb.Cluster/MemberList"
 
 _log = get_logger()
 
 
 async def serve_endpoint_sync(channel: RemoteChannel, interval_s: float) -> None:
-    """Reloads the channel's endpoints from the member list at each interval. A failed request leaves them unchanged."""
+    """Replaces the channel's endpoints with those in the cluster's member list, every `interval_s` seconds.
+
+    If the MemberList request fails, the endpoints stay unchanged.
+    """
     known: list[str] = []
     async with asyncio.TaskGroup() as group:
         while True:

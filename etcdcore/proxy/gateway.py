@@ -1,7 +1,7 @@
 """The TCP gateway: a fixed address that forwards each connection to one of the cluster's servers, byte for byte.
 
-It picks among the active servers of the lowest SRV priority by weighted round-robin. An unreachable server is inactive
-until a retry, made every `retry_delay_s`, succeeds.
+The gateway uses weighted round-robin among the reachable servers with the lowest DNS SRV priority. An unreachable
+server is skipped, and is probed every `retry_delay_s` until it accepts a connection again.
 
 Invariants:
 1. Bytes are forwarded in order, and a half-close is passed on in each direction.
@@ -33,7 +33,7 @@ class Server:
         self.endpoint: Final = endpoint
         self.is_active = True
         self.share = 0
-        """The server's current weight in smooth weighted round-robin. The highest is picked next."""
+        """The server's current weight in smooth weighted round-robin. The server with the highest weight is next."""
 
 
 @final
@@ -45,7 +45,10 @@ class Servers:
         self.all: Final = [Server(endpoint) for endpoint in endpoints]
 
     def pick(self) -> Server | None:
-        """Returns the next active server of the lowest priority, by weight (0 counts as 1), or None."""
+        """Returns the server for the next connection, or None if no server is reachable.
+
+        Uses weighted round-robin among the reachable servers with the lowest SRV priority. A weight of 0 counts as 1.
+        """
         active = [server for server in self.all if server.is_active]
         if not active:
             return None

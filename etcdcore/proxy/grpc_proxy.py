@@ -1,8 +1,9 @@
-"""Assembles the gRPC proxy, which serves all of etcd's services from an upstream cluster.
+"""Assembles the gRPC proxy, which offers all of etcd's services by forwarding calls to an etcd cluster.
 
-KV requests pass through the namespace and the range cache. Equal watches share one upstream watch, and renewals of one
-lease share one upstream renewal. The Lock and Election services run here, on top of the proxied KV, so the namespace
-applies to them too. All other calls are forwarded unchanged.
+The proxy adds its namespace (a key prefix) to KV requests and caches range responses. Identical client watches share
+one watch on the cluster, and renewals of the same lease share one renewal. The Lock and Election services run in the
+proxy, on top of the proxied KV service, so the namespace applies to locks and elections too. All other calls are
+forwarded unchanged.
 """
 
 import asyncio
@@ -50,7 +51,11 @@ class ProxyConfig:
 
 @final
 class GrpcProxy:
-    """The gRPC proxy. A listener serves its `table` and `pages`, and `serve` must run meanwhile."""
+    """The gRPC proxy for an etcd cluster.
+
+    To run the proxy, pass `table` (the gRPC methods) and `pages` (the HTTP handler) to a listener, and run `serve` as a
+    task.
+    """
 
     def __init__(self, upstream: Upstream, config: ProxyConfig) -> None:
         namespace = Namespace(config.namespace.encode())
@@ -148,7 +153,7 @@ class ProxyPages(HttpHandler):
         return await self._health()
 
     async def _health(self) -> HttpResponse:
-        """Reports healthy if the cluster answers a linearizable read, even by denying permission."""
+        """Reports the proxy as healthy if the cluster answers a linearizable read, even with a permission error."""
         started_s = time.monotonic()
         read = rpc_pb2.RangeRequest(key=HEALTH_KEY).SerializeToString()
         reason = ""

@@ -1,7 +1,8 @@
-"""The proxy's Lease service. Clients with equal forwarded headers share one upstream keepalive stream.
+"""The proxy's Lease service. Clients with the same forwarded headers (such as the token) share one keepalive stream.
 
-A renewal that is in flight also answers other requests for the same lease. So does one younger than FRESH_S, with a TTL
-one second shorter, so that no client is promised more time than the lease has.
+While a renewal is in flight to the cluster, further requests for the same lease wait for its response. A response
+younger than FRESH_S is reused too, with the TTL reduced by one second, so that no client is promised more time than the
+lease has.
 """
 
 import asyncio
@@ -20,14 +21,14 @@ from etcdcore.rpc.status import EtcdError, unavailable
 
 FRESH_S: Final = 0.5
 FRESH_MAX: Final = 65_536
-"""The most leases whose last renewal one upstream stream remembers."""
+"""The maximum number of leases whose latest renewal response is cached, per keepalive stream to the cluster."""
 IDLE_S: Final = 60.0
-"""An upstream keepalive stream is closed after it has been unused for this long."""
+"""A keepalive stream from the proxy to the cluster is closed after it has been unused for this long."""
 
 
 @final
 class _Renewals:
-    """One upstream keepalive stream, with the renewals that are in flight on it and its recent responses."""
+    """One keepalive stream from the proxy to the cluster, with the renewals in flight and the recent responses."""
 
     def __init__(self, upstream: Upstream, headers: dict[str, str], counts: ProxyCounts) -> None:
         self._upstream: Final = upstream
@@ -123,7 +124,7 @@ class ProxyLease:
         self._tasks: asyncio.TaskGroup | None = None
 
     async def serve(self) -> None:
-        """Runs the upstream keepalive streams and closes the idle ones, until it is cancelled."""
+        """Runs the proxy's keepalive streams to the cluster and closes idle streams, until the task is cancelled."""
         async with asyncio.TaskGroup() as group:
             self._tasks = group
             try:
@@ -156,7 +157,7 @@ class ProxyLease:
             await call.send(answer.SerializeToString())
 
     async def revoke(self, message: bytes, call: Call) -> bytes:
-        """Forwards a revocation and forgets the lease's last renewal, which must not be reused."""
+        """Forwards a LeaseRevoke call, and drops the lease's cached renewal response so that no client receives it."""
         request = parse(rpc_pb2.LeaseRevokeRequest, message)
         try:
             return await self._upstream.unary("/etcdserverpb.Lease/LeaseRevoke", message, call.metadata, None)

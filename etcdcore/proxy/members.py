@@ -24,7 +24,10 @@ REGISTER_RETRY_S: Final = 1.0
 
 @final
 class ProxyMembers:
-    """Registers this proxy in the cluster and lists the registered ones. Without `prefix` it lists only itself."""
+    """Registers this proxy under a key prefix in the cluster, and answers MemberList with the registered proxies.
+
+    Without `prefix`, MemberList returns only this proxy.
+    """
 
     def __init__(self, upstream: Upstream, advertise_url: str, prefix: str, ttl_s: int) -> None:
         self._upstream: Final = upstream
@@ -64,7 +67,7 @@ class ProxyMembers:
             stream.cancel()
 
     async def member_list(self, message: bytes, call: Call) -> bytes:
-        """Answers MemberList with the addresses of proxies, so that clients do not bypass them."""
+        """Answers MemberList with the addresses of proxies, not members, so that clients keep using the proxies."""
         found: list[rpc_pb2.Member] = []
         if self._prefix:
             prefix = f"{self._prefix}/".encode()
@@ -77,7 +80,10 @@ class ProxyMembers:
 
 
 def _member(value: bytes) -> rpc_pb2.Member | None:
-    """Parses a proxy's registration. Returns None for any other value, since clients may write under the prefix too."""
+    """Parses the value of a key with which a proxy has registered its address.
+
+    Returns None for a malformed value, because any client may write keys under the registration prefix.
+    """
     try:
         registered = json.loads(value)
         return rpc_pb2.Member(name=str(registered["Metadata"]["Name"]), clientURLs=[str(registered["Addr"])])

@@ -12,7 +12,10 @@ from etcdcore.types import prefix_end
 
 @final
 class Namespace:
-    """Adds a key prefix to requests (`*_up`) and removes it from responses (`*_down`), in place. It may be empty."""
+    """Adds a prefix to the keys of requests (`*_up` methods) and removes it from the keys of responses (`*_down`).
+
+    The messages are modified in place. The prefix may be empty.
+    """
 
     def __init__(self, prefix: bytes) -> None:
         self.prefix: Final = prefix
@@ -89,7 +92,7 @@ class Namespace:
                 self.pair_down(event.prev_kv)
 
     def lease_down(self, response: rpc_pb2.LeaseTimeToLiveResponse) -> None:
-        """Removes the prefix from a lease's keys, and hides its keys outside the namespace."""
+        """Removes the prefix from the keys in a LeaseTimeToLive response, and drops the keys that lack the prefix."""
         keys = [self.key_down(key) for key in response.keys if key.startswith(self.prefix)]
         del response.keys[:]
         response.keys.extend(keys)

@@ -1,11 +1,12 @@
 """The proxy's cache of range responses, which serves serializable reads.
 
-A linearizable read always goes upstream, and its response is cached too. A write through this proxy invalidates the
-entries that it overlaps. Other writes do not, so a serializable read may be stale, as with etcd's proxy.
+A linearizable read always goes to the cluster, and its response is cached too. A write through this proxy invalidates
+the entries whose key ranges overlap the write. Writes that bypass this proxy invalidate nothing, so a serializable read
+may be stale, as with etcd's proxy.
 
 Invariants:
-1. The cache holds at most ENTRIES_MAX entries and BYTES_MAX bytes, requests included. It evicts the least recently
-   used.
+1. The cache holds at most ENTRIES_MAX entries and BYTES_MAX bytes, requests included. The least recently used entry is
+   evicted.
 2. After a write through this proxy, the cache holds no overlapping response that was requested before the write ended.
 """
 
@@ -63,7 +64,11 @@ class RangeCache:
         return found.answer
 
     def put(self, token: str, request: rpc_pb2.RangeRequest, answer: bytes, epoch: int) -> None:
-        """Caches a response, unless it is too large or a write has ended since `epoch`, when the request was sent."""
+        """Caches a range response, unless the response is too large or may be stale.
+
+        `epoch` is the cache's count of invalidations at the time when the request was sent. If the count has changed, a
+        write has finished meanwhile, and the response may be stale.
+        """
         name = (token, _request_key(request))
         if epoch != self.epoch or _size_of(name, answer) > ENTRY_BYTES_MAX:
             return
@@ -91,12 +96,12 @@ class RangeCache:
 
 
 def _size_of(name: tuple[str, bytes], answer: bytes) -> int:
-    """Returns the bytes that an entry occupies. The request counts twice: the entry holds a copy of its keys."""
+    """Returns the size of a cache entry. The request counts twice, because the entry also copies the key range."""
     return len(name[0]) + 2 * len(name[1]) + len(answer)
 
 
 def _request_key(request: rpc_pb2.RangeRequest) -> bytes:
-    """Returns the request's part of the cache key. It is the same for a serializable and a linearizable read."""
+    """Serializes the request for use in the cache key, ignoring whether the read is serializable or linearizable."""
     plain = rpc_pb2.RangeRequest()
     plain.CopyFrom(request)
     plain.serializable = True

@@ -1,7 +1,8 @@
-"""Bounds the memory of the proxy's responses by limiting the calls in flight upstream.
+"""Bounds the memory of the proxy's responses by limiting the number of calls in flight to the cluster.
 
-The proxy learns a response's size only when it has received all of it. So only a few calls that may return many pairs
-run at once, and they wait while the response memory is full. Reads also wait while their client is not reading.
+The proxy learns a response's size only after receiving the whole response. So only a few calls that may return many
+key-value pairs run at once, and those calls wait while the memory limit for responses is reached. A call also waits
+while its client is not reading earlier responses.
 """
 
 import asyncio
@@ -44,9 +45,9 @@ _COUNT_PAIRS: Final[dict[str, Callable[[bytes], int]]] = {
 
 @final
 class ReadLimiter:
-    """Limits the concurrent upstream calls that return key-value pairs.
+    """Limits how many calls that return key-value pairs the proxy has in flight to the cluster.
 
-    Small and large calls have separate limits, so small ones overtake large ones.
+    Calls that return few pairs have a separate limit, so that they need not wait for calls with large responses.
     """
 
     def __init__(self, memory: ResponseMemory) -> None:
@@ -54,11 +55,13 @@ class ReadLimiter:
         self._small: Final = asyncio.Semaphore(SMALL_CALLS_MAX)
         self._large: Final = asyncio.Semaphore(LARGE_CALLS_MAX)
         self._queue_locks: Final[WeakValueDictionary[tuple[int, bool], asyncio.Lock]] = WeakValueDictionary()
-        """One lock for each connection and call size, so that only the first waiting call of each competes for a slot.
+        """One lock for each client connection and size class (small or large response).
+
+        Only the call that holds the lock waits for the shared semaphore, so one connection cannot starve the others.
         """
 
     def limit(self, path: str, handler: UnaryHandler) -> UnaryHandler:
-        """Wraps the handler in the limit. Returns it unchanged if the method never returns pairs."""
+        """Returns `handler` wrapped in the concurrency limit, or unchanged if the method returns no keys or values."""
         count_pairs = _COUNT_PAIRS.get(path)
         if count_pairs is None:
             return handler

@@ -14,7 +14,8 @@ from etcdcore.rpc.status import EtcdError
 FORWARDED: Final = ("token", "authorization", "hasleader", "client-api-version")
 """The request headers that are passed to the cluster. All others end at the proxy."""
 CONNECT_TIMEOUT_S: Final = 5.0
-"""How long a call that has reached no server is retried. This covers a server's restart."""
+"""How long the proxy retries a call that it could not send to any server. The time is enough for a server to restart.
+"""
 CONNECT_PAUSE_S: Final = 0.05
 
 Headers = Mapping[str, str]
@@ -26,7 +27,7 @@ def forwarded(metadata: Mapping[str, str]) -> dict[str, str]:
 
 @final
 class Upstream(Channel):
-    """Wraps a channel to several servers, and retries a unary call on the next server if it could not be sent."""
+    """The proxy's channel to the cluster. A unary call that could not be sent is retried on the next server."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel: Final = channel

@@ -1,16 +1,19 @@
-"""The proxy's Watch service. Equal watches of any number of clients share one upstream watch, a `Broadcast`.
+"""The proxy's Watch service. Identical watches of any number of clients share one watch on the cluster, a `Broadcast`.
 
-A watcher joins a broadcast of its key range that has not yet passed its start revision. If there is none, it gets a new
-broadcast, which merges with another when both reach the same revision. Unlike etcd's proxy, this one supports progress
-requests and client-chosen watch IDs, and resumes watches after the loss of a server.
+A client's watcher joins a broadcast for the same key range that has not yet passed the watcher's start revision. If
+there is none, the proxy starts a new broadcast. Two identical broadcasts merge when they reach the same revision.
+Unlike etcd's proxy, this proxy supports progress requests and client-chosen watch IDs, and resumes watches after the
+loss of a server.
 
 Invariants:
-1. A watcher is created only after a read with its client's credentials, which checks permission and gives the revision.
-2. Header revisions on a client's stream never decrease, even if its watchers use several broadcasts. An event's header
-   is raised to the last revision sent. An older progress notification is dropped instead, because it promises that no
-   event below its revision will follow. Only the cancellation of a compacted watcher has revision 0, as in etcd.
-3. A watcher whose client stops reading leaves its broadcast, and later resumes where it stopped. It delays no other
-   watcher, and uses no memory beyond its connection's buffer.
+1. A watcher is created only after a read with its client's credentials. That read checks the permission and gives the
+   current revision.
+2. Header revisions on a client's stream never decrease, even if the stream's watchers use several broadcasts. The
+   header of a response with events is raised to the last revision sent. An older progress notification is dropped
+   instead, because a notification promises that no event below its revision will follow. Only the cancellation of a
+   compacted watcher has revision 0, as in etcd.
+3. A watcher whose client stops reading leaves its broadcast, and later resumes where it stopped. Such a watcher delays
+   no other watcher, and uses no memory beyond its connection's buffer.
 """
 
 import asyncio
@@ -35,7 +38,7 @@ _REFUSALS: Final = (INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED)
 
 @final
 class ProxyWatch(BroadcastOwner):
-    """Serves the Watch method and owns all broadcasts."""
+    """Serves the proxy's Watch method, and manages the watches on the cluster that clients share (`Broadcast`)."""
 
     def __init__(self, upstream: Upstream, namespace: Namespace, counts: ProxyCounts) -> None:
         self.upstream: Final = upstream
@@ -45,7 +48,7 @@ class ProxyWatch(BroadcastOwner):
         self._tasks: asyncio.TaskGroup | None = None
 
     async def serve(self) -> None:
-        """Holds the task group in which the broadcasts run. Cancelling it ends them all."""
+        """Runs the task group for the proxy's watches on the cluster. Cancelling this coroutine ends the watches."""
         async with asyncio.TaskGroup() as group:
             self._tasks = group
             try:
@@ -64,7 +67,11 @@ class ProxyWatch(BroadcastOwner):
             stream.close()
 
     def join(self, receiver: Receiver, key: bytes, range_end: bytes, metadata: Mapping[str, str]) -> None:
-        """Adds a watcher to an equal broadcast that has not passed its start revision, or else to a new one."""
+        """Attaches a client's watcher to a shared watch on the cluster, starting a new shared watch if necessary.
+
+        An existing watch is used if it has the same key range and forwarded headers, and has not passed the client's
+        start revision.
+        """
         name = (key, range_end, tuple(sorted(forwarded(metadata).items())))
         group = self._groups.setdefault(name, [])
         for broadcast in group:
@@ -79,7 +86,7 @@ class ProxyWatch(BroadcastOwner):
         broadcast.task = self._tasks.create_task(broadcast.serve(), name="proxy_broadcast")
 
     def start_task(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
-        """Starts a background task in the broadcasts' task group."""
+        """Starts a background task that is cancelled when `serve` ends."""
         assert self._tasks is not None, "serve() is running"
         return self._tasks.create_task(work, name="proxy_watcher_waits")
 
@@ -116,9 +123,12 @@ class _ClientStream:
         self.watchers: Final[dict[int, _Watcher]] = {}
         self._next_id = 0
         self._progress: dict[Broadcast, int] | None = None
-        """For a pending progress request, the revision that each broadcast has confirmed, or -1 until it does."""
+        """The state of the client's pending progress request, or None if there is no such request.
+
+        Maps each shared watch on the cluster to the revision that the watch has confirmed, or to -1 until it replies.
+        """
         self._header: Final = rpc_pb2.ResponseHeader()
-        """The header with the highest revision sent on this stream (I2)."""
+        """The header with the highest revision sent on this stream (invariant 2)."""
 
     @property
     def call(self) -> CallStream:
@@ -163,10 +173,11 @@ class _ClientStream:
         self._watch.join(watcher, key, range_end, self._call.call.metadata)
 
     async def _check_access(self, key: bytes, range_end: bytes) -> str:
-        """Reads the key range with the client's credentials and keeps the header (I1). Returns why it was refused, or
-        "".
+        """Checks that the client may watch the key range, by reading the range with the client's credentials.
 
-        The read is linearizable, because the proxy's server may be behind what the client has already seen.
+        Returns the reason for a refusal, or "" if the client is permitted. The read's header gives the current revision
+        for the new watcher (invariant 1). The read is linearizable, because the server that the proxy uses may lag
+        behind what the client has already seen.
         """
         request = rpc_pb2.RangeRequest(key=key, range_end=range_end, limit=1, keys_only=True)
         try:
@@ -205,7 +216,7 @@ class _ClientStream:
             self._forget(watcher)
 
     def canceled(self, watcher: "_Watcher", compact_revision: int, reason: str) -> None:
-        """Removes a watcher that upstream has cancelled, and notifies the client."""
+        """Removes a client's watcher whose watch the cluster has cancelled, and notifies the client."""
         self._forget(watcher)
         header = rpc_pb2.ResponseHeader()
         header.CopyFrom(self._header)
@@ -229,7 +240,10 @@ class _ClientStream:
             await broadcast.request_progress()
 
     def progressed(self, broadcast: Broadcast) -> None:
-        """Records a broadcast's progress. When all broadcasts have answered, sends the client the lowest revision."""
+        """Records the revision that a shared watch on the cluster has confirmed for the client's progress request.
+
+        When all shared watches that this client uses have replied, sends the client the lowest of their revisions.
+        """
         waiting = self._progress
         if waiting is None or broadcast not in waiting:
             return
@@ -243,7 +257,7 @@ class _ClientStream:
         if any(watcher.start_revision > revision + 1 for watcher in self.watchers.values()):
             return
         if revision < self._header.revision:
-            # A broadcast has sent a later revision meanwhile, so request progress again (I2).
+            # A broadcast has sent a later revision meanwhile, so request progress again (invariant 2).
             self._watch.start_task(self._request_progress())
             return
         self._header.revision = revision
@@ -251,7 +265,7 @@ class _ClientStream:
         self._call.call.send(response.SerializeToString())
 
     def send(self, body: bytes, revision: int, is_progress: bool) -> None:
-        """Sends a response to the client, without letting the stream's header revision decrease (I2)."""
+        """Sends a response to the client, without letting the stream's header revision decrease (invariant 2)."""
         if revision < self._header.revision:
             if is_progress:
                 return
@@ -284,7 +298,7 @@ class _Watcher(Receiver):
     def deliver(self, body: bytes, revision: int, is_progress: bool) -> None:
         self._stream.send(with_watch_id(body, self.watch_id), revision, is_progress)
         if not self._stream.call.call.is_writable and self.broadcast is not None:
-            self.broadcast.leave(self)  # I3
+            self.broadcast.leave(self)  # Invariant 3.
             self._waiting = self._stream.watch.start_task(self._rejoin())
 
     async def _rejoin(self) -> None:

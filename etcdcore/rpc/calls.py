@@ -54,17 +54,22 @@ class Call(ABC):
 
     def __init__(self, metadata: Mapping[str, str], peer: str, common_name: str = "") -> None:
         self.metadata: Final = metadata
-        """The request headers by lower-case name; the first value wins. Values of `-bin` headers are still in base64.
+        """The request headers by lower-case name. If a header is repeated, the first value is kept.
+
+        The values of `-bin` headers are still in base64.
         """
         self.peer: Final = peer
         """The client's address for logs: `host:port`, a path, or the name of the transport."""
         self.common_name: Final = common_name
-        """The common name of the client's verified certificate. Empty without one, and always through the gateway."""
+        """The common name of the client's verified TLS certificate.
+
+        Empty if the client has no certificate, and for all calls through the JSON gateway.
+        """
         self.is_done = False
         self.is_writable = True
         """False while the client reads too slowly. A streaming service should then pause until `writable` is called."""
         self.listener: CallListener | None = None
-        """The service sets this to receive the call's further events."""
+        """The receiver of the call's later events, such as further messages or a cancellation. The service sets it."""
 
     @abstractmethod
     def send(self, message: bytes) -> None:
@@ -91,7 +96,7 @@ class Call(ABC):
         return 0
 
     def is_backlogged(self) -> bool:
-        """Returns whether the connection has so many unsent responses that no further one should be built."""
+        """Returns whether the client's connection has so much unsent data that no further response should be built."""
         return False
 
     def connection_id(self) -> int:
@@ -131,7 +136,7 @@ class StreamMethod(ABC):
 
     @abstractmethod
     def open(self, call: Call) -> CallListener:
-        """Starts a call and returns its listener. The transport stores it in `call.listener`."""
+        """Starts a streaming call. Returns the listener for the call's events, which becomes `call.listener`."""
 
 
 Method = UnaryMethod | StreamMethod
@@ -141,8 +146,8 @@ Method = UnaryMethod | StreamMethod
 class MethodTable:
     """The gRPC methods of a server by path, with call statistics for the metrics.
 
-    Code that needs one kind of method must use `unary` or `streams` instead of `isinstance`. Compiled abstract classes
-    share one `isinstance` cache, so in interpreted code the check can report the wrong kind.
+    To find the unary or the streaming methods, use the attributes `unary` and `streams`, not `isinstance`. Abstract
+    classes compiled by mypyc share one `isinstance` cache, so in interpreted code that check can give the wrong result.
     """
 
     __slots__ = (
@@ -169,7 +174,8 @@ class MethodTable:
         self.handling_s: dict[str, Histogram] | None = None
         """Call durations by path, or None if they are not measured (`--metrics=basic`)."""
         self.received_bytes = 0
-        """The total size of the received messages without gRPC's prefix. The transports count it."""
+        """The total size of all received messages, without gRPC's five-byte prefix. The transports update this counter.
+        """
         self.sent_bytes = 0
 
     def note_handling(self, path: str, seconds: float) -> None:

@@ -226,7 +226,7 @@ class _TableHandler(grpc.GenericRpcHandler):  # type: ignore[misc]  # grpcio has
 
 
 def _failed(path: str, call: _GrpcioCall) -> None:
-    """Logs an exception raised by a service and ends the call with INTERNAL (`rpc.calls`, I2)."""
+    """Logs an exception raised by a service and ends the call with INTERNAL (`rpc.calls`, invariant 2)."""
     _log.exception("call_failed", path=path)
     call.code, call.text = INTERNAL, "internal error"
     if not call.is_done:

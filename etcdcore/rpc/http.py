@@ -28,7 +28,10 @@ class HttpResponse:
     status: int
     headers: Mapping[str, str] = field(default_factory=dict)
     body: bytes | AsyncIterator[bytes] = b""
-    """The body. An iterator's chunks are sent as they are produced, and it is closed if the client disconnects."""
+    """The response body, as bytes or as an async iterator.
+
+    An iterator's chunks are sent as they are produced. The iterator is closed if the client disconnects.
+    """
 
 
 class HttpHandler(ABC):
@@ -37,5 +40,5 @@ class HttpHandler(ABC):
         """Returns the response to a request, and must not raise for bad input. Cancelled if the client disconnects."""
 
     def takes_websocket(self, request: HttpRequest) -> bool:
-        """Returns whether to accept this websocket upgrade. If not, it is handled as an ordinary request."""
+        """Returns whether to accept a websocket upgrade. A declined upgrade is handled as an ordinary request."""
         return False

@@ -29,7 +29,10 @@ _library_log.addFilter(_MalformedRequestFilter())
 
 PIECE_BYTES_MAX: Final = 64 * 1024
 HALF_CLOSED_S_MAX: Final = 1.0
-"""How long a half-closed connection stays open for its responses. It cannot be distinguished from a closed one."""
+"""How long a connection stays open for responses after the client has half-closed it.
+
+The time is limited because the server cannot distinguish a half-closed connection from a fully closed one.
+"""
 HALF_CLOSED_QUIET_S: Final = 0.05
 
 
@@ -62,7 +65,10 @@ class _Connection(web.RequestHandler):
         return True
 
     def end_when_quiet(self) -> None:
-        """Closes the connection if it is idle after a short delay, within which a pipelined request would start."""
+        """Closes a half-closed connection after a short delay, unless a request is then in progress.
+
+        The delay lets a pipelined request start.
+        """
         asyncio.get_running_loop().call_later(HALF_CLOSED_QUIET_S, self._end_if_quiet)
 
     def _end_if_quiet(self) -> None:
@@ -115,7 +121,7 @@ class Http1Server:
 
 
 async def _body_of(request: web.BaseRequest) -> AsyncIterator[bytes]:
-    """Yields the request body, first answering `Expect: 100-continue`, which curl sends from 1 MiB on."""
+    """Yields the request body, after answering `Expect: 100-continue`. curl sends that header for bodies from 1 MiB."""
     if request.headers.get("Expect", "").lower() == "100-continue":
         writer = request.writer
         await writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")

@@ -1,12 +1,13 @@
 """Serves gRPC, HTTP/2 and HTTP/1.1 on one port. The first bytes of a connection determine its protocol.
 
 Invariants:
-1. A connection starts with a `_Sniffer`, which hands it over once and permanently.
+1. A `_Sniffer` reads the first bytes of each connection, and then passes the connection permanently to the server for
+   its protocol.
 2. A connection that has not identified its protocol within SNIFF_TIMEOUT_S is closed. For HTTP/1.1, the headers of the
    first request must arrive within that time too.
-3. The tasks of plain HTTP requests belong to the listener's task group.
-4. aiohttp takes a tenth of a second to import, so the first HTTP/1.1 connection imports it in a thread. Only HTTP/1.1
-   connections wait for that.
+3. The tasks of non-gRPC requests belong to the listener's task group.
+4. aiohttp takes a tenth of a second to import, so a thread imports it at the first HTTP/1.1 connection. Only HTTP/1.1
+   connections wait for the import.
 """
 
 import asyncio
@@ -42,7 +43,10 @@ SNIFF_BYTES: Final = 3
 """Enough bytes to distinguish HTTP/2's `PRI` from every HTTP/1.1 method."""
 
 HTTP1_HEAD_BYTES_MAX: Final = 65_536
-"""The sniffer buffers at most this much of the first request's headers. aiohttp then refuses longer ones."""
+"""The limit on how much of a connection's first HTTP/1.1 headers is buffered before aiohttp gets the connection.
+
+aiohttp refuses headers that are longer.
+"""
 
 _HTTP1_MODULE: Final = "etcdcore.rpc.http1_server"
 HTTP1_STOP_S_MIN: Final = 0.1
@@ -53,7 +57,10 @@ SWEEP_INTERVAL_S_MIN: Final = 0.05
 ALPN_PROTOCOLS: Final = ("h2", "http/1.1")
 """The protocols that a server's TLS context must offer."""
 CERTIFICATE_REFUSED: Final = b"BAD CERTIFICATE\n"
-"""A dialing member sends this instead of a TLS alert if it does not allow the name in our certificate."""
+"""The message that another member sends on connecting if it rejects the name in this member's TLS certificate.
+
+The message is sent instead of a TLS alert.
+"""
 
 
 class ClientVerifier(HandshakeWitness):
@@ -79,7 +86,7 @@ class ClientVerifier(HandshakeWitness):
 
 
 class SecondaryProtocol(Protocol):
-    """A non-HTTP protocol that shares a listener's port and is recognized by its first bytes."""
+    """A non-HTTP protocol, such as the one between members, that shares a port and is recognized by its first bytes."""
 
     @property
     def preface(self) -> bytes:
@@ -89,14 +96,17 @@ class SecondaryProtocol(Protocol):
         """Takes over a connection. `data` is everything received so far, and may hold only part of the preface."""
 
     def encode_refusal(self, data: bytes) -> bytes:
-        """Returns the reply to a connection that began with `data` and whose certificate was refused."""
+        """Returns this protocol's error reply for a peer whose TLS certificate was refused.
+
+        `data` holds the first bytes that the peer sent.
+        """
 
 
 @final
 class Listener(H2Owner):
-    """Our own gRPC and HTTP server. Methods may be added to `table` until `start` is called.
+    """Serves gRPC and HTTP on one or more ports, without grpcio. Methods may be added to `table` until `start`.
 
-    Create it with an open `asyncio.TaskGroup`, call `start` for each URL, and call `stop` once.
+    Create the listener with an open `asyncio.TaskGroup`, call `start` for each URL, and call `stop` once.
     """
 
     def __init__(
@@ -164,7 +174,9 @@ class Listener(H2Owner):
         return port
 
     async def stop(self, grace_s: float) -> None:
-        """Stops accepting connections and calls, waits up to `grace_s` for those in progress, and then aborts them."""
+        """Stops accepting connections and calls. Calls in progress get `grace_s` seconds to finish before being
+        aborted.
+        """
         deadline_s = asyncio.get_running_loop().time() + grace_s
         for server in self._servers:
             server.close()
@@ -318,7 +330,10 @@ class _Sniffer(asyncio.Protocol):
         self.abort()
 
     def _send_refusal(self, secondary: SecondaryProtocol | None) -> None:
-        """Sends the refusal in the secondary protocol, because it is too late for a TLS alert."""
+        """Notifies the peer that its certificate was refused, and closes the connection.
+
+        The TLS handshake is already complete, so the refusal is a message of the `secondary` protocol, not a TLS alert.
+        """
         data, self._data = self._data, b""
         if secondary is not None and self._transport is not None and not self._transport.is_closing():
             self._transport.write(secondary.encode_refusal(data))

@@ -59,7 +59,7 @@ class NotFoundHandler(HttpHandler):
 
 @final
 class OpenPorts:
-    """Starts the listeners of a server, or only those of its peer port, and stops them together."""
+    """Starts a server's listeners on their configured URLs, and stops all of them together."""
 
     def __init__(self, config: ServerConfig) -> None:
         self._config: Final = config
@@ -98,7 +98,11 @@ class OpenPorts:
 
 
 def by_address(urls: Sequence[str]) -> list[list[Url]]:
-    """Groups URLs by address. As in etcd, a group shares one socket, where the first byte identifies TLS."""
+    """Groups listen URLs that have the same address.
+
+    As in etcd, an http and an https URL with the same address share one socket. The first byte of each connection shows
+    whether the client uses TLS.
+    """
     sharing: dict[tuple[str, int, str], list[Url]] = {}
     for url in dict.fromkeys(map(parse_url, urls)):
         sharing.setdefault(address_of(url), []).append(url)
@@ -150,9 +154,9 @@ def check_certificates(config: ServerConfig, tls: TlsConfig, port: str, urls: Se
 
 
 def check_enforceable(tls: TlsConfig, port: str) -> None:
-    """Raises ConfigError if flags ask for a check of callers' certificates that would never happen.
+    """Raises ConfigError if the TLS flags ask for client certificates to be checked but lack what the check needs.
 
-    etcd starts with these flags and admits every caller.
+    With such flags etcd starts and accepts every client.
     """
     flags = ", ".join(_checking_flags(tls, port))
     prefix = "" if port == "client" else f"{port}-"
@@ -166,7 +170,7 @@ def check_enforceable(tls: TlsConfig, port: str) -> None:
 
 
 def _checking_flags(tls: TlsConfig, port: str) -> list[str]:
-    """Returns the given flags that restrict which clients or peers may connect."""
+    """Returns the names of the TLS flags that are set and that restrict which clients or peers may connect."""
     prefix = "" if port == "client" else f"{port}-"
     given = {
         f"--{prefix}client-cert-auth": tls.client_cert_auth,

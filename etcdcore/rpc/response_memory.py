@@ -1,41 +1,46 @@
 """Limits the memory of a server's responses, from when they are built until the socket accepts them.
 
-The memory is full when all holders except the largest hold `bytes_max` together. Large responses then wait, and only
-the largest holder may grow. One very large response therefore delays no other, and one response can always be finished.
-A client that stops reading would block the others forever, so `relieve` disconnects it.
+A `Holder` records the memory of one connection's unsent responses, or of one response that is being built. The memory
+is full when all holders except the largest use `bytes_max` together. Large responses then wait, and only the largest
+holder may grow. One very large response therefore delays no other response, and one response can always be finished. A
+client that stops reading would block the other clients forever, so `relieve` disconnects such a client.
 
-Beyond `bytes_max` there is a reserve of half that size for watchers and small responses, such as the pages of a list.
+Beyond `bytes_max` there is a reserve of half that size for watch responses and small responses, such as the pages of a
+paginated range.
 """
 
 from collections.abc import Callable
 from typing import Final, final
 
 RESPONSE_BYTES_MAX: Final = 256 << 20
-"""The default of `--max-response-bytes`."""
+"""The default size limit of one response (`--max-response-bytes`)."""
 SMALL_SHARE: Final = 32
-"""A response may use the reserve while it holds less than `bytes_max / SMALL_SHARE`, which is 4 MiB by default."""
+"""A response counts as small while it uses less than `bytes_max / SMALL_SHARE`, which is 4 MiB by default.
+
+When the memory limit for responses is reached, small responses may still be built from a reserve.
+"""
 STALL_S: Final = 10.0
 PROGRESS_BYTES_MIN: Final = 1 << 20
-"""A client counts as stalled if it reads less than this within STALL_S."""
+"""A client that reads fewer bytes than this within STALL_S may be disconnected when other responses need its memory."""
 
 
 @final
 class Holder:
-    """The memory account of a connection with unsent responses, or of a response that is being built."""
+    """Records the memory used by one connection's unsent responses, or by one response that is being built."""
 
     __slots__ = ("_memory", "disconnect", "held_bytes", "observed_s", "observed_sent_bytes", "sent_bytes")
 
     def __init__(self, memory: "ResponseMemory") -> None:
         self._memory: Final = memory
         self.disconnect: Callable[[], object] | None = None
-        """Disconnects the client. Set only on holders that wait for a client to read."""
+        """A callback that disconnects the client, or None if this memory is not waiting for a client to read."""
         self.held_bytes = 0
         self.sent_bytes = 0
         self.observed_s = -1.0
         self.observed_sent_bytes = 0
 
     def hold(self, held_bytes: int, sent_bytes: int = 0) -> None:
-        """Records the bytes held now and the total that the client has read."""
+        """Records the size of the responses in memory now, and the total bytes that the client has read so far."""
         memory = self._memory
         memory.held_bytes += held_bytes - self.held_bytes
         self.held_bytes = held_bytes
@@ -49,7 +54,7 @@ class Holder:
             self.observed_s = -1.0
 
     def excuse(self, seconds: float) -> None:
-        """Excludes `seconds` from the time that counts towards STALL_S."""
+        """Gives the client `seconds` more before it counts as not reading, because the server caused that delay."""
         if self.observed_s >= 0:
             self.observed_s += seconds
 
@@ -60,7 +65,10 @@ class Holder:
 
 @final
 class ResponseMemory:
-    """The response memory of one server. `largest` may be out of date until `relieve` recomputes it."""
+    """Tracks the total memory of one server's responses that are being built or are not sent yet.
+
+    `largest`, the connection or response that uses the most memory, may be out of date until `relieve` recomputes it.
+    """
 
     __slots__ = ("bytes_max", "held_bytes", "holders", "largest")
 
@@ -86,10 +94,11 @@ class ResponseMemory:
         return holder.held_bytes < self.bytes_max // SMALL_SHARE and self.has_reserve
 
     def relieve(self, now_s: float) -> None:
-        """Disconnects the stalled client that holds the most memory, if there is one.
+        """Frees memory by disconnecting a client that has stopped reading, if there is one.
 
-        Only callers that wait for memory call this, repeatedly. A stalled client stays connected while its memory is
-        not needed.
+        Among several such clients, the one with the most unsent data is chosen. Only code that is waiting for memory
+        calls this method, repeatedly. A client that does not read therefore stays connected while no other response
+        needs the memory.
         """
         stalled: Holder | None = None
         for holder in self.holders:

@@ -1,16 +1,16 @@
 """Accepts TLS connections on a listening socket, and optionally plaintext connections too.
 
 asyncio's servers do not report failed handshakes. This module awaits each handshake, so that the log shows which client
-was rejected and why, as etcd's does.
+was rejected and why, as etcd's log does.
 
-On a mixed port the first byte identifies TLS, as in etcd's cmux: a TLS client starts with 0x16, and no HTTP request
-does. The byte is only peeked at, so the protocol that takes over still receives it.
+On a port that accepts both, the first byte identifies TLS, as in etcd's cmux: a TLS client starts with 0x16, and no
+HTTP request does. The byte is only peeked at, so the protocol that takes over the connection still receives it.
 
 Invariants:
 1. A connection that has sent nothing costs only a socket and a timer. TLS buffers are allocated at its first byte.
-2. A connection is closed if its first byte, or after that its handshake, takes longer than `patience_s`.
-3. At most `waiting_max` connections are pending, including those being sent a refusal. A further connection replaces
-   the one that has been silent longest, or is closed if none is silent.
+2. A connection is closed if its first byte, or after that its handshake, takes longer than the timeout `patience_s`.
+3. At most `waiting_max` connections are pending, including those that are being sent a TLS alert. A further connection
+   replaces the oldest connection that has sent nothing, or is closed if there is none.
 4. At most HANDSHAKES_PER_ITERATION handshakes start in one event-loop iteration, so a burst does not delay other
    clients.
 """
@@ -35,7 +35,10 @@ TLS_HANDSHAKE: Final = b"\x16"
 ACCEPTS_MAX: Final = 100
 """The number of connections accepted in one event-loop iteration."""
 HANDSHAKES_PER_ITERATION: Final = 4
-"""Small, because the RSA signature of one handshake takes up to a millisecond."""
+"""The limit on TLS handshakes that start in one event-loop iteration.
+
+The limit is small, because the RSA signature of one handshake takes up to a millisecond.
+"""
 WAITING_MAX: Final = 4096
 TLS_SHUTDOWN_S: Final = 5.0
 """How long to wait for the peer's TLS shutdown before closing the socket."""
@@ -59,7 +62,10 @@ class HandshakeWitness(ABC):
 
     @abstractmethod
     def handshake_began(self) -> list[str]:
-        """Called in a handshake's task. Returns a list that later receives the requested server name (SNI)."""
+        """Called when a TLS handshake starts, in the task that runs the handshake.
+
+        Returns a list to which the server name that the client requests (SNI) is appended later.
+        """
 
     @abstractmethod
     def rejected(self, peer: str, server_name: str, reason: str) -> None:
@@ -70,7 +76,7 @@ class HandshakeWitness(ABC):
         _log.debug("handshake_failed", peer=peer, reason=reason)
 
     def exceeded(self) -> None:
-        """Reports that a connection was closed because more than `waiting_max` were pending."""
+        """Reports that a connection was closed because too many connections were waiting for their TLS handshake."""
         _log.debug("handshake_refused", reason="too many pending handshakes")
 
 
@@ -105,7 +111,10 @@ class SecurePort:
         self._due: Final[deque[tuple[socket.socket, object]]] = deque()
         self._handshakes: Final[set[asyncio.Task[None]]] = set()
         self._settled_count = 0
-        """The number of tasks that are not handshaking: they take over a plaintext connection or send a TLS alert."""
+        """The number of tasks in `_handshakes` that are not running a TLS handshake.
+
+        Such a task is setting up a plaintext connection, or is sending a TLS alert after a failed handshake.
+        """
         self._is_closed = False
 
     @property
@@ -122,7 +131,7 @@ class SecurePort:
         self._loop.add_reader(self._listening, self._accept)
 
     def close(self) -> None:
-        """Stops accepting, and closes the connections that have not been handed over yet."""
+        """Stops accepting connections, and closes the connections whose TLS handshake has not completed."""
         self._is_closed = True
         self._loop.remove_reader(self._listening)
         self._listening.close()
@@ -155,7 +164,7 @@ class SecurePort:
             self._loop.add_reader(connection, self._first_byte_received, connection, address)
 
     def _evict_silent(self) -> bool:
-        """Closes the connection that has been silent longest (I3). Returns False if there is none."""
+        """Closes the oldest connection that has not sent a byte yet (invariant 3). Returns False if there is none."""
         if self._observer is not None:
             self._observer.exceeded()
         for oldest in self._silent:
@@ -186,7 +195,7 @@ class SecurePort:
             self._loop.call_soon(self._begin_due)
 
     def _begin_due(self) -> None:
-        for _ in range(min(HANDSHAKES_PER_ITERATION, len(self._due))):  # I4
+        for _ in range(min(HANDSHAKES_PER_ITERATION, len(self._due))):  # Invariant 4.
             self._begin(self._handshake(*self._due.popleft()))
         if self._due:
             self._loop.call_soon(self._begin_due)
@@ -258,7 +267,7 @@ class SecurePort:
 
 
 def _reason(error: ssl.SSLError) -> str:
-    """Describes a TLS error, with Go's message if we know it."""
+    """Describes a TLS error, in the words of Go's TLS library where an equivalent message is known."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"tls: failed to verify certificate: {error.verify_message}"
     return _TLS_TEXTS.get(error.reason, str(error))

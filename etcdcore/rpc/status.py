@@ -1,4 +1,4 @@
-"""gRPC status errors as a client sees them. Like clientv3, it recognizes etcd's errors by their text."""
+"""gRPC status errors as a client sees them. As in etcd's Go client, etcd's errors are recognized by their text."""
 
 from typing import Final
 
@@ -57,11 +57,12 @@ _WITHOUT_EFFECT: Final = frozenset(
         errors.LeaseTtlTooLarge.text,
     }
 )
-"""The errors which prove that a request had no effect. `NoSpace` is not among them, because etcd's quota applier
-applies the request first and reports the error afterwards.
+"""The texts of the errors which prove that a request had no effect.
+
+`NoSpace` is not included, because etcd can apply a request and only then report that the quota is exceeded.
 """
 _TOO_LARGE_FOR_GRPC: Final = "grpc: received message larger than max"
-"""With this text the server's gRPC library refuses a request before etcd sees it."""
+"""The error text with which the server's gRPC library refuses an oversized request, before etcd sees the request."""
 
 
 def code_name(code: int) -> str:
@@ -69,7 +70,7 @@ def code_name(code: int) -> str:
 
 
 def status_text(code: int, text: str) -> str:
-    """Formats a status as Go does. A refused watch gets this text as its cancel reason."""
+    """Formats a gRPC status as Go prints it. etcd uses this format for the cancel reason of a refused watch."""
     return f"rpc error: code = {code_name(code)} desc = {text}"
 
 
@@ -85,7 +86,10 @@ class EtcdError(Exception):
 
     @property
     def may_have_applied(self) -> bool:
-        """True if the failed write or lease call may have taken effect, or still may. True for unknown errors."""
+        """True if the failed write or lease call may have taken effect, or may take effect later.
+
+        An unrecognized error gives True.
+        """
         return self.was_sent and self.text not in _WITHOUT_EFFECT and not self.text.startswith(_TOO_LARGE_FOR_GRPC)
 
     def is_(self, kind: type[CoreError]) -> bool:

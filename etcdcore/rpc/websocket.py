@@ -16,7 +16,7 @@ from aiohttp import WSMsgType, web
 from etcdcore.rpc.http import HttpHandler, HttpRequest
 
 MESSAGE_BYTES_MAX: Final = 8 << 20
-"""The largest websocket message. The handler applies its own, smaller limit to requests."""
+"""The size limit of one websocket message. The HTTP handler applies a smaller limit to the requests in the messages."""
 FRAMES_MAX: Final = 16
 """Reading from the socket pauses when this many frames wait for the handler."""
 CLOSE_TIMEOUT_S: Final = 1.0
@@ -51,7 +51,7 @@ async def serve_websocket(request: web.BaseRequest, as_http: HttpRequest, handle
 
 
 async def _read(socket: web.WebSocketResponse, frames: asyncio.Queue[bytes]) -> None:
-    """Queues the client's frames until it closes the websocket."""
+    """Puts the client's websocket frames into `frames` until the client closes the websocket."""
     async for message in socket:
         if message.type is WSMsgType.TEXT:
             await frames.put(message.data.encode() + b"\n")

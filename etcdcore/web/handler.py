@@ -46,9 +46,10 @@ def _wrong_host_text(host: str) -> str:
 
 @final
 class WebHandler(HttpHandler):
-    """Serves the HTTP pages and the JSON gateway of one server.
+    """Serves one server's HTTP pages (such as `/health` and `/metrics`) and its JSON gateway.
 
-    `tasks` runs the readers of streamed request bodies and must outlive every connection. `/metrics` needs a `member`.
+    The tasks that read streamed request bodies run in `tasks`, which must outlive every connection. `/metrics` is
+    served only if `member` is given.
     """
 
     def __init__(

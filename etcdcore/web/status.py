@@ -1,4 +1,4 @@
-"""The server state that the health, version and metrics pages read, and its implementation over a member."""
+"""The interface through which the health, version and metrics pages read a server's state, and its implementation."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -51,7 +51,7 @@ class ServerStatus(ABC):
 
     @abstractmethod
     def versions(self) -> tuple[str, str]:
-        """Returns the cluster version and the storage version. Each is "" until the cluster has decided it."""
+        """Returns the cluster version and the storage version. Each is "" until the cluster has agreed on a version."""
 
     @abstractmethod
     async def check_read(self, is_serializable: bool) -> CoreError | None:

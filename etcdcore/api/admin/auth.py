@@ -25,7 +25,7 @@ _ROOT_PERMISSION: Final = Permission(2, b"", b"\0")
 
 @final
 class AuthService:
-    """Implements the Auth service. `methods` returns its handlers with their gRPC paths."""
+    """Implements etcd's Auth service. `methods` returns the gRPC path and the handler of each RPC."""
 
     def __init__(self, calls: AdminCalls) -> None:
         self._calls: Final = calls

@@ -28,12 +28,12 @@ _REASONS: Final[dict[type[CoreError], str]] = {
     NoPeerPort: "this server has no port for other members, start it with --listen-peer-urls",
 }
 PEER_URLS_MAX: Final = 64
-"""The limit on peer URLs per member, each of which is compared with the URLs of all other members."""
+"""The limit on peer URLs per member. Validation compares each URL with the URLs of all other members."""
 
 
 @final
 class ClusterService:
-    """Implements the Cluster service. `methods` returns its handlers with their gRPC paths."""
+    """Implements etcd's Cluster service. `methods` returns the gRPC path and the handler of each RPC."""
 
     def __init__(self, calls: AdminCalls) -> None:
         self._calls: Final = calls
@@ -67,7 +67,10 @@ class ClusterService:
         return self._calls.answer(rpc_pb2.MemberRemoveResponse(members=left), 0)
 
     async def update(self, request: bytes, call: Call) -> bytes:
-        """Replaces a member's peer URLs unvalidated, like etcd. Refuses an empty list, on which etcd panics."""
+        """Replaces a member's peer URLs. Like etcd, it does not validate the URLs.
+
+        An empty list of URLs is refused, although etcd panics in that case.
+        """
         wanted = parse(rpc_pb2.MemberUpdateRequest, request)
         self._calls.require_admin(call)
         is_member = any(member.member_id == wanted.ID for member in self._calls.admin.members())

@@ -98,7 +98,7 @@ class _Watch(StreamMethod):
 
 @final
 class _Watcher(CallListener):
-    """One Health/Watch call. It may watch a service that is not known yet."""
+    """One call of gRPC's Health/Watch method. The watched service name may still be unknown to the server."""
 
     def __init__(self, service: HealthService, call: Call) -> None:
         self._service: Final = service
@@ -141,7 +141,10 @@ class _Watcher(CallListener):
 
 
 def _decode(kind: type[AnyMessage], request: bytes, call: Call, where: str) -> AnyMessage | None:
-    """Parses a request, or fails the call and returns None. The text is grpc-go's, as the service is not etcd's own."""
+    """Parses a request. If the request is malformed, fails the call and returns None.
+
+    The error text is grpc-go's and not etcd's, because etcd uses grpc-go's implementation of the health service.
+    """
     try:
         return kind.FromString(request)
     except DecodeError:

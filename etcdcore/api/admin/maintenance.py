@@ -39,7 +39,7 @@ class UnknownAction(CoreError):
 
 @final
 class MaintenanceService:
-    """Implements the Maintenance service. `methods` returns its handlers with their gRPC paths."""
+    """Implements etcd's Maintenance service. `methods` returns the gRPC path and the handler of each RPC."""
 
     def __init__(self, calls: AdminCalls, health: HealthService, stop_on_defrag: bool) -> None:
         self._calls: Final = calls

@@ -34,7 +34,10 @@ class _Info(StreamMethod):
 
 @final
 class _ReflectionStream(CallListener):
-    """One reflection stream. It answers each request at once; the transport throttles a client that does not read."""
+    """One gRPC reflection stream. Each request is answered at once.
+
+    The stream needs no backpressure of its own, because the transport throttles a client that does not read.
+    """
 
     def __init__(self, call: Call, table: MethodTable) -> None:
         self._call: Final = call
@@ -116,6 +119,6 @@ def _refuse(response: ServerReflectionResponse, text: str) -> None:
 
 
 def add_reflection(table: MethodTable) -> None:
-    """Adds the reflection methods to `table`. They also report methods that are added later."""
+    """Adds gRPC's reflection methods to `table`. Reflection also lists services that are added to `table` later."""
     for path in PATHS:
         table.add(_Info(path, table))

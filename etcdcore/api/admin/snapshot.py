@@ -1,15 +1,15 @@
-"""Maintenance.Snapshot: streams the whole state as a bbolt file, followed by its SHA-256.
+"""Maintenance.Snapshot: streams the whole store as a bbolt file, followed by the file's SHA-256.
 
 1. `Member.open_view` opens a read transaction at one log index.
-2. A thread exports the view to an unnamed temporary file in the data directory.
-3. The file is sent in blobs, as fast as the client reads.
+2. A thread exports the store from that transaction to an unnamed temporary file in the data directory.
+3. The file is sent in chunks, as fast as the client reads.
 
 The temporary file is needed for two reasons. The first response must state the total size. And a slow client must not
-keep the view open, because the storage engine cannot reuse pages meanwhile.
+keep the read transaction open, because the storage engine cannot reuse pages meanwhile.
 
 Invariants:
 1. The snapshot shows the state at exactly one log index.
-2. At most SNAPSHOTS_MAX downloads run at once. Their files have no names, so a crash leaves none behind.
+2. At most SNAPSHOTS_MAX downloads run at once. The temporary files have no names, so a crash leaves none behind.
 3. The event loop neither reads nor writes the file. Each call has its own thread for that.
 """
 
@@ -55,7 +55,10 @@ class SnapshotService:
         self._running_count = 0
 
     async def serve_call(self, request: bytes, stream: CallStream) -> None:
-        """Streams a snapshot to an administrator. Raises the gate's errors, TooManyRequests or NoSpace."""
+        """Streams a snapshot of the store to the caller, who must be an administrator.
+
+        Raises an authentication or permission error, TooManyRequests or NoSpace.
+        """
         parse(rpc_pb2.SnapshotRequest, request)
         self._check(stream.call)
         if self._running_count >= SNAPSHOTS_MAX:

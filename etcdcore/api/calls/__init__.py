@@ -1,5 +1,5 @@
-"""What the services share for handling a call: admission, tasks, timeouts and the queue for large responses.
+"""Call handling that all etcd services share: admission checks, tasks, timeouts and the queue for large responses.
 
-Start with `gate`, which every call passes. `tasks` runs async handlers, and `response_queue` builds large responses in
-steps. Within `etcdcore.api` it imports only `codec` and `settings`.
+Start with `gate`, which authenticates and authorizes every call. `tasks` runs async handlers, and `response_queue`
+builds large responses in steps. Within `etcdcore.api` this package imports only `codec` and `settings`.
 """

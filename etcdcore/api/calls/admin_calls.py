@@ -1,4 +1,7 @@
-"""Steps shared by the async handlers of Auth, Cluster, Maintenance and RangeStream: admission, proposals, headers."""
+"""Code that the async handlers of Auth, Cluster, Maintenance and RangeStream share.
+
+It authenticates the caller, proposes commands to Raft and adds the header to responses.
+"""
 
 from typing import Final, TypeVar, final
 
@@ -26,7 +29,10 @@ def checked(result: "AnyResult | CoreError") -> "AnyResult":
 
 @final
 class AdminCalls:
-    """Wraps the gate and the member for async handlers. Its methods raise a CoreError instead of returning it."""
+    """Lets async gRPC handlers authenticate a caller, propose a command to Raft and serialize a response.
+
+    A failed check raises its CoreError, whereas the underlying `Gate` returns the error as a value.
+    """
 
     def __init__(self, member: Member, gate: Gate, headers: Headers) -> None:
         self.member: Final = member
@@ -38,11 +44,11 @@ class AdminCalls:
         return self.member.admin
 
     def identify(self, call: Call, is_for_learners: bool = False) -> Identity:
-        """Admits the call and returns the caller's identity, which may be anonymous."""
+        """Runs the admission checks and authenticates the caller. The returned identity may be anonymous."""
         return checked(self.gate.admit(call, None, is_for_learners))
 
     def require_user(self, call: Call, is_for_learners: bool = False) -> Identity:
-        """Admits the call and returns the caller's identity. Refuses an anonymous caller if auth is enabled."""
+        """Like `identify`, but raises UserNameEmpty for an anonymous caller while auth is enabled."""
         return checked(self.gate.admit_user(call, is_for_learners))
 
     def require_admin(self, call: Call) -> Identity:
@@ -51,12 +57,18 @@ class AdminCalls:
         return identity
 
     async def decide(self, identity: Identity, command: AdminCommand) -> Outcome:
-        """Proposes a command as the caller and returns its outcome. Permissions are checked when it is applied."""
+        """Proposes a command to Raft on behalf of the user `identity`, and returns the result of applying the command.
+
+        The user's permissions are checked when the command is applied.
+        """
         if not self.gate.commands_need_caller:
             return await self.admin.decide(command)
         return await self.admin.decide(AsUser(identity.user, identity.auth_revision, command))
 
     def answer(self, response: Message, revision: int = -1) -> bytes:
-        """Serializes a response with a header. `revision` defaults to the current one, and 0 omits the revision."""
+        """Serializes `response` and prepends etcd's ResponseHeader.
+
+        By default the header has the store's current revision. With `revision` 0 the header has no revision.
+        """
         header = self.headers.now() if revision < 0 else self.headers.encode(revision)
         return header + response.SerializeToString()

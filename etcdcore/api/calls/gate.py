@@ -52,7 +52,10 @@ APPLY_LAG_MAX: Final = 5000
 
 @final
 class Identity:
-    """An authenticated user, and the auth revision at which the token was validated. An empty user is anonymous."""
+    """An authenticated user, and the auth revision at which the user's credentials were validated.
+
+    An empty user name means an anonymous caller.
+    """
 
     __slots__ = ("auth_revision", "user")
 
@@ -77,9 +80,10 @@ class Gate:
         self._settings: Final = settings
 
     def admit(self, call: Call, fault: CoreError | None = None, is_for_learners: bool = False) -> Identity | CoreError:
-        """Admits a call and returns the caller's identity, or the error to refuse it with.
+        """Runs the admission checks and authenticates the caller. Returns the caller's identity, or the error to send.
 
-        `fault` is the request's validation error, if any. It takes precedence over authentication errors.
+        `fault` is the error from validating the request, if any. A validation error takes precedence over an
+        authentication error.
         """
         error = self.check_call(call, is_for_learners)
         if error is not None:
@@ -93,7 +97,7 @@ class Gate:
         return identity if error is None else error
 
     def admit_command(self, call: Call, command: Command, request_bytes: int) -> Command | CoreError:
-        """Admits a write and returns the command to propose, or the error to refuse it with."""
+        """Checks a write's quota, validity, credentials and size. Returns the command to propose, or an error."""
         error = self.check_call(call)
         if error is None and self._admin.quota_bytes:
             error = self._admin.check_quota(cost_of(command))
@@ -109,9 +113,10 @@ class Gate:
         return self.attach_caller(identity, command)
 
     def check_call(self, call: Call, is_for_learners: bool = False) -> CoreError | None:
-        """Runs the checks that do not depend on the request message.
+        """Runs the admission checks that need only the call's headers and not the request message.
 
-        Returns NotSupportedForLearner (unless `is_for_learners`), InvalidClientApiVersion, NoLeader or None.
+        Returns NotSupportedForLearner on a learner (unless `is_for_learners`), InvalidClientApiVersion, NoLeader or
+        None.
         """
         if self._admin.is_learner and not is_for_learners:
             return NotSupportedForLearner()
@@ -124,9 +129,10 @@ class Gate:
         return None
 
     def is_token_ahead(self, call: Call) -> bool:
-        """Returns whether the call's token comes from a log entry that this member has not applied (`token_wait`).
+        """Returns whether the call's auth token was issued by a log entry that this member has not applied yet.
 
-        This holds even while auth is disabled here, because the entry that enables it may be missing too.
+        `token_wait` delays such a call. The result can be True while auth is disabled on this member, because the
+        member may not have applied the entry that enables auth either.
         """
         token = _token_of(call)
         if token is None or index_of(token) <= self._member.applied_index:
@@ -134,7 +140,10 @@ class Gate:
         return self.check_call(call, True) is None
 
     def identify(self, call: Call) -> Identity | CoreError:
-        """Returns the caller's identity or InvalidAuthToken. Without auth or credentials the identity is ANONYMOUS."""
+        """Authenticates the caller by auth token or client certificate. Returns the identity, or InvalidAuthToken.
+
+        The identity is ANONYMOUS if auth is disabled or the call has no credentials.
+        """
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
             return ANONYMOUS
@@ -147,7 +156,11 @@ class Gate:
         return found if isinstance(found, CoreError) else Identity(found[0], found[1])
 
     def identify_again(self, call: Call, identity: Identity) -> Identity:
-        """Refreshes an identity after a wait, so that a simple token stays valid if the auth revision has changed."""
+        """Authenticates the caller again if the auth revision has changed since `identity` was established.
+
+        Otherwise a read that has waited, for example for a read index, would fail with AuthRevisionOld although its
+        simple token is still valid.
+        """
         if identity.auth_revision in (0, self._member.admin_state.auth.revision):
             return identity
         found = self.identify(call)
@@ -158,14 +171,17 @@ class Gate:
         return self.check_watch(identity, wanted.key, wanted.range_end)
 
     def check_read_txn(self, identity: Identity, txn: Txn) -> CoreError | None:
-        """Checks the permissions for a read-only transaction, which never enters the log. See `check_range`."""
+        """Checks the user's permissions for a read-only transaction. Returns the same errors as `check_range`.
+
+        A read-only transaction never enters the Raft log, so it is not checked at apply time.
+        """
         if not self._member.admin_state.auth.is_enabled:
             return None
         error = self._member.permissions.check_op(identity.user, identity.auth_revision, txn)
         return error or self._check_current(identity)
 
     def check_watch(self, identity: Identity, key: bytes, range_end: bytes) -> CoreError | None:
-        """Checks read permission for the key range of a watch. See `check_range`."""
+        """Checks read permission for the key range of a watch. Returns the same errors as `check_range`."""
         auth = self._member.admin_state.auth
         if not auth.is_enabled:
             return None
@@ -207,14 +223,19 @@ class Gate:
 
     @property
     def commands_need_caller(self) -> bool:
-        """True if commands must carry their caller. In a cluster, auth may be enabled before this member knows."""
+        """True if a proposed command must include its user, so that permissions can be checked when it is applied.
+
+        That is the case while auth is enabled, and always in a cluster of several members, where auth may have been
+        enabled by a log entry that this member has not applied yet.
+        """
         state = self._member.admin_state
         return state.auth.is_enabled or len(state.members.members) > 1
 
     def attach_caller(self, identity: Identity, command: Command) -> Command | CoreError:
-        """Returns the command to propose, wrapped in `AsUser` if applying it may need the caller's identity.
+        """Returns the command to propose, wrapped in `AsUser` if the user's permissions may be checked at apply time.
 
-        Returns TooManyRequests instead if applying lags, or the error of an alarm or a missing permission.
+        Returns an error instead in three cases: too many committed entries wait to be applied (TooManyRequests), an
+        active alarm forbids the command, or the user may not issue this kind of command.
         """
         member = self._member
         if member.pending_count > APPLY_LAG_MAX and member.commit_index - member.applied_index > APPLY_LAG_MAX:
@@ -235,7 +256,7 @@ class Gate:
         return AsUser(identity.user, identity.auth_revision, command) if error is None else error
 
     def _check_current(self, identity: Identity) -> CoreError | None:
-        """Like etcd, refuses a read whose identity was validated at an earlier auth revision."""
+        """Returns AuthRevisionOld if users or roles have changed since the caller was authenticated, as etcd does."""
         revision = identity.auth_revision
         if revision == 0 or revision == self._member.admin_state.auth.revision:
             return None

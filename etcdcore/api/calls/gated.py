@@ -1,6 +1,7 @@
-"""Applies `Gate.check_call` to methods that do not call the gate themselves: gRPC health, Lock and Election.
+"""Adds the admission checks of `Gate.check_call` to the gRPC health, Lock and Election methods.
 
-Source: etcd server/etcdserver/api/v3rpc/interceptor.go, which runs before every method.
+These checks refuse a call on a learner, or a call that requires a leader while there is none. The other services run
+the checks themselves. Source: etcd server/etcdserver/api/v3rpc/interceptor.go, which runs before every method.
 """
 
 from typing import Final, final
@@ -41,7 +42,7 @@ class _GatedStreamMethod(StreamMethod):
 
 
 def add_gated(table: MethodTable, gate: Gate, methods: MethodTable) -> None:
-    """Adds every method of `methods` to `table`, wrapped so that the gate checks its calls first."""
+    """Adds every method of `methods` to `table`, wrapped so that `Gate.check_call` can refuse each call first."""
     for method in methods.unary.values():
         table.add(_GatedMethod(method, gate))
     for stream in methods.streams.values():

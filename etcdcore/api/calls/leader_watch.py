@@ -1,6 +1,7 @@
-"""Ends the streams that require a leader (`hasleader`) when there has been none for three election timeouts.
+"""Ends the gRPC streams that require a leader when the cluster has had no leader for three election timeouts.
 
-The caller passes the time. Source: etcd server/etcdserver/api/v3rpc/interceptor.go, monitorLeader.
+A client requires a leader with the `hasleader` header. The module reads no clock: the caller passes the time. Source:
+etcd server/etcdserver/api/v3rpc/interceptor.go, monitorLeader.
 """
 
 from typing import Final, final
@@ -13,9 +14,10 @@ ELECTION_TIMEOUTS: Final = 3
 
 @final
 class LeaderWatch:
-    """Tracks the streams that require a leader, and fails them with NoLeader when it has been missing too long.
+    """Tracks the gRPC streams that require a leader, and fails them with NoLeader after a long time without a leader.
 
-    Example: with an election timeout of 1 s and a leader last seen at 10.0, the first `poll` after 13.0 ends them.
+    Example: the election timeout is 1 s and a leader was last seen at 10.0 s. The first `poll` after 13.0 s fails the
+    streams.
     """
 
     __slots__ = ("_calls", "_last_seen_s", "_timeout_s")
@@ -26,7 +28,7 @@ class LeaderWatch:
         self._calls: Final[dict[Call, None]] = {}
 
     def add(self, call: Call) -> None:
-        """Tracks a new stream if its client has set `hasleader`."""
+        """Tracks a new gRPC stream if the client requires a leader for it (the `hasleader` header)."""
         if call.metadata.get("hasleader") == "true":
             self._calls[call] = None
 
@@ -35,7 +37,7 @@ class LeaderWatch:
         self._calls.pop(call, None)
 
     def poll(self, has_leader: bool, now_s: float) -> None:
-        """Records whether there is a leader, and ends the streams if it is overdue. Called periodically."""
+        """Fails the tracked streams if there has been no leader for three election timeouts. Called periodically."""
         if has_leader or self._last_seen_s < 0:
             self._last_seen_s = now_s
         elif now_s - self._last_seen_s > self._timeout_s:

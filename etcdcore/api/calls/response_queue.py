@@ -1,10 +1,12 @@
-"""Builds large responses in steps, limited by the slicer, the server's memory and the speed of each client.
+"""Builds large gRPC responses in small steps, so that they neither block the event loop nor exhaust the memory.
 
-A response that is complete after one small step is sent at once and never enters the queue.
+A job (`ResponseJob`) builds one response. A response that is complete after one small step is sent at once and never
+enters the queue. `etcdcore.slicing` limits the time that the queued jobs take from the event loop.
 
 Invariants:
 1. At most ACTIVE_JOBS_MAX jobs of one connection hold memory. The connection's other jobs wait in order.
-2. A job takes no step while its connection is backlogged or the response memory is full (`rpc.response_memory`).
+2. A job pauses while its connection has too much unsent data, or while the server's memory limit for responses is
+   reached (`rpc.response_memory`).
 3. A job is reset when it leaves the queue, however its call has ended.
 """
 
@@ -20,15 +22,21 @@ from etcdcore.rpc.response_memory import Holder, ResponseMemory
 from etcdcore.slicing import current_slicer
 
 FIRST_STEP_BYTES: Final = 96 * 1024
-"""The budget of the immediate first step (see `apply.scans`): about 200 key-value pairs of 256 bytes."""
+"""The work, measured in bytes, that is done for a response at once, before the response has to queue.
+
+It is enough for about 200 key-value pairs of 256 bytes. `apply.scans` defines the measure.
+"""
 STEP_BYTES: Final = 256 * 1024
 ACTIVE_JOBS_MAX: Final = 4
 WAITING_BYTES_MAX: Final = 64 << 20
-"""The limit on the queued requests of one connection. Further ones are refused, except for writes already applied."""
+"""The limit on the total size of one connection's requests whose responses wait to be built.
+
+Further requests are refused, except for writes that have already been applied.
+"""
 JOB_BYTES: Final = 1024
-"""The overhead counted for each queued request, in addition to its length."""
+"""The overhead counted towards WAITING_BYTES_MAX for each queued request, in addition to the request's length."""
 POLL_S: Final = 0.005
-"""How often a blocked job checks for memory."""
+"""How often a paused response is checked for whether there is enough memory to continue building it."""
 
 _log = get_logger()
 
@@ -43,11 +51,14 @@ class ResponseJob(ABC):
 
     @abstractmethod
     def step(self, budget: int) -> int:
-        """Works within `budget` and returns the bytes that the job now holds. The last step ends the call."""
+        """Builds the next part of the response, doing about `budget` bytes of work.
+
+        Returns the bytes of memory that the job now holds. The last step sends the response.
+        """
 
     @abstractmethod
     def reset(self) -> None:
-        """Releases everything that the job holds. The next step starts from the beginning."""
+        """Discards the partly built response and frees its resources. The next `step` starts from the beginning."""
 
     @abstractmethod
     def request_bytes(self) -> int:
@@ -57,11 +68,11 @@ class ResponseJob(ABC):
         return self.call.is_done
 
     def is_applied(self) -> bool:
-        """Returns whether the request has already changed the store, in which case it must not be refused."""
+        """Returns whether the request has already changed the store. A full queue must not refuse such a request."""
         return False
 
     def delays_compaction(self) -> bool:
-        """Returns whether a compaction is waiting for this job."""
+        """Returns whether a compaction of the store has to wait, because this job still reads an old revision."""
         return False
 
 
@@ -77,7 +88,7 @@ class _Entry:
 
 @final
 class _Lane:
-    """The active count and the waiting jobs of one connection."""
+    """The response jobs of one client connection: how many are running, and which ones wait to start."""
 
     __slots__ = ("active_count", "request_bytes", "waiting")
 
@@ -89,7 +100,7 @@ class _Lane:
 
 @final
 class ResponseQueue:
-    """Schedules the response jobs of all services of a member. Active jobs run round-robin, one step each."""
+    """Schedules the jobs that build a member's large responses. The running jobs take one step each, round-robin."""
 
     __slots__ = ("_blocked", "_is_serving", "_lanes", "_memory", "_poll", "_ready")
 
@@ -102,7 +113,7 @@ class ResponseQueue:
         self._poll: asyncio.TimerHandle | None = None
 
     def answer(self, job: ResponseJob) -> None:
-        """Completes the job at once if its response is small, and otherwise queues it."""
+        """Builds and sends the job's response at once if the response is small. Otherwise queues the job."""
         if not job.call.is_backlogged():
             _step(job, FIRST_STEP_BYTES)
             job.reset()
@@ -118,7 +129,7 @@ class ResponseQueue:
             job.call.refuse(TooManyRequests())
             return
         lane.request_bytes += entry.request_bytes
-        if lane.active_count == ACTIVE_JOBS_MAX:  # I1
+        if lane.active_count == ACTIVE_JOBS_MAX:  # Invariant 1.
             lane.waiting.append(entry)
             return
         lane.active_count += 1
@@ -151,10 +162,10 @@ class ResponseQueue:
         self._is_serving = False
 
     def _may_step(self, entry: _Entry) -> bool:
-        return not entry.job.call.is_backlogged() and self._memory.may_grow(entry.holder)  # I2
+        return not entry.job.call.is_backlogged() and self._memory.may_grow(entry.holder)  # Invariant 2.
 
     def _remove(self, entry: _Entry) -> None:
-        entry.job.reset()  # I3
+        entry.job.reset()  # Invariant 3.
         entry.holder.close()
         connection_id = entry.job.call.connection_id()
         lane = self._lanes[connection_id]
@@ -179,7 +190,10 @@ class ResponseQueue:
         self._serve_soon()
 
     def _delays_compaction(self, entry: _Entry) -> bool:
-        """Returns whether a compaction waits for this job, or for the oldest applied write queued behind it."""
+        """Returns whether a compaction has to wait because this job, or a job queued behind it, reads an old revision.
+
+        Of the queued jobs only the oldest one that answers an applied write needs checking.
+        """
         if entry.job.delays_compaction():
             return True
         for waiting in self._lanes[entry.job.call.connection_id()].waiting:
@@ -210,7 +224,7 @@ def _step(job: ResponseJob, budget: int) -> int:
 
 
 async def wait_for_memory(memory: ResponseMemory) -> None:
-    """Waits until the server can take another large response."""
+    """Waits until the server's responses are below their memory limit, disconnecting clients that stopped reading."""
     while memory.is_full:
         memory.relieve(asyncio.get_running_loop().time())
         await asyncio.sleep(10 * POLL_S)

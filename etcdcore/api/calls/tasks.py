@@ -20,11 +20,20 @@ from etcdcore.rpc.calls import Call, CallListener, StreamMethod, UnaryMethod
 from etcdcore.rpc.status import EtcdError
 
 CALLS_MAX: Final = 65_536
-"""The limit on concurrent handler tasks. An Observe stream or a blocked Lock occupies one as long as it lasts."""
+"""The limit on concurrent handler tasks.
+
+An election's Observe stream, or a Lock call that waits for its lock, occupies a task until the call ends.
+"""
 INPUT_MESSAGES_MAX: Final = 1024
-"""The limit on unread messages of one streaming call. A client that exceeds it is not reading its responses."""
+"""The limit on one streaming call's request messages that the handler has not read yet.
+
+A client that exceeds the limit is not reading its responses, and the call fails.
+"""
 INPUT_BYTES_MAX: Final = 4 << 20
-"""The limit on the total size of a call's unread messages. One message may cross it."""
+"""The limit on the total size of one call's request messages that the handler has not read yet.
+
+The message that crosses the limit is still accepted.
+"""
 
 _log = get_logger()
 
@@ -43,7 +52,7 @@ class CallTasks:
         self._is_stopping: Final = asyncio.Event()
 
     async def serve(self) -> None:
-        """Runs the task group until it is cancelled, which cancels all handlers."""
+        """Runs the task group for the gRPC handlers. Cancelling this coroutine cancels all handlers."""
         async with asyncio.TaskGroup() as group:
             self._group = group
             self._is_started.set()
@@ -57,7 +66,10 @@ class CallTasks:
         await self._is_started.wait()
 
     def start(self, name: str, call: Call, work: Coroutine[object, object, None]) -> "asyncio.Task[None] | None":
-        """Runs `work` as a task. If the group is not running or is full, refuses the call and returns None."""
+        """Runs `work`, the handler of `call`, as a task.
+
+        Refuses the call and returns None if `serve` is not running or CALLS_MAX tasks already run.
+        """
         if self._group is None or self._count >= CALLS_MAX:
             work.close()
             call.refuse(ServerStopped() if self._group is None else TooManyRequests())
@@ -88,13 +100,13 @@ class CallTasks:
         except asyncio.CancelledError:
             call.refuse(ServerStopped())
             raise
-        except Exception as error:  # I2
+        except Exception as error:  # Invariant 2.
             _log.exception("call_failed", peer=call.peer)
             call.fail(INTERNAL, f"{type(error).__name__} in a handler")
 
 
 class CallStream(CallListener):
-    """The async interface to a call for its handler: `receive` for requests, and `send` with backpressure."""
+    """A gRPC call as an async handler uses it: `receive` awaits requests, and `send` waits for a slow client."""
 
     def __init__(self, call: Call) -> None:
         self.call: Final = call
@@ -116,7 +128,7 @@ class CallStream(CallListener):
         self.call.send(message)
 
     async def wait_writable(self) -> None:
-        """Waits until the client has read enough for the call to be writable."""
+        """Waits until the client has read enough responses for more to be sent."""
         while not self.call.is_writable:
             self._writable.clear()
             await self._writable.wait()

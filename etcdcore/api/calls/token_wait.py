@@ -1,13 +1,13 @@
-"""Delays a call whose simple token comes from a log entry that this member has not applied yet.
+"""Delays a call whose auth token (an etcd simple token) was issued by a log entry that this member has not applied.
 
-This happens when a client logs in at one member and then calls another that lags. The call waits for a read barrier,
-after which this member knows every token issued before the call. The method then checks the token as usual.
+This happens when a client logs in at one member and then calls another member that lags. The call waits for a Raft read
+index, after which this member knows every token issued before the call. The token is then checked as usual.
 
-Source: etcd server/auth/simple_token.go, isValidSimpleToken. etcd waits for the token's index instead, so a forged
-token waits until the client gives up. Here it is refused after one barrier. The cost is that a delayed call times out
-while there is no leader, even if it is a serializable read.
+Source: etcd server/auth/simple_token.go, isValidSimpleToken. etcd waits for the log index in the token instead, so a
+call with a forged token waits until the client gives up. This server refuses a forged token after one read index. The
+cost is that a delayed call times out while there is no leader, even if the call is a serializable read.
 
-Invariant: the held calls and their messages count at most HELD_BYTES_MAX. A call that would need more is refused.
+Invariant: the delayed calls and their messages use at most HELD_BYTES_MAX. A call that would need more is refused.
 """
 
 from typing import Final, final
@@ -19,16 +19,23 @@ from etcdcore.member.member import Member
 from etcdcore.rpc.calls import Call, CallListener, MethodTable, StreamMethod, UnaryMethod
 
 HELD_BYTES_MAX: Final = 32 << 20
-"""The memory limit for held calls. Tokens can be forged, so an unauthenticated client can use this much."""
+"""The memory limit for the calls that are delayed until this member has applied the login that issued their token.
+
+Tokens can be forged, so an unauthenticated client can use this much memory.
+"""
 CALL_BYTES: Final = 8192
-"""The overhead counted for each held call, which limits their number to 4,096."""
+"""The overhead counted towards HELD_BYTES_MAX for each delayed call. At most 4,096 calls can therefore be delayed."""
 MESSAGE_BYTES: Final = 64
-"""The overhead counted for each held message, in addition to its length."""
+"""The overhead counted towards HELD_BYTES_MAX for each message of a delayed call, in addition to the message's length.
+"""
 
 
 @final
 class TokenWait:
-    """Wraps a member's methods so that calls wait for their tokens, and counts the memory of the held calls."""
+    """Wraps gRPC methods so that a call is delayed until this member has applied the login that issued its auth token.
+
+    `held_bytes` is the memory that the delayed calls use.
+    """
 
     __slots__ = ("gate", "held_bytes", "member", "tasks")
 
@@ -39,7 +46,10 @@ class TokenWait:
         self.held_bytes = 0
 
     def add_methods(self, table: MethodTable, methods: MethodTable) -> None:
-        """Adds every method of `methods` to `table`, wrapped so that its calls wait for their tokens."""
+        """Adds every method of `methods` to `table`, with a wrapper that delays some calls.
+
+        A call is delayed if this member has not yet applied the login that issued the call's auth token.
+        """
         for method in methods.unary.values():
             table.add(_WaitingMethod(method, self))
         for stream in methods.streams.values():
@@ -83,9 +93,10 @@ class _WaitingStreamMethod(StreamMethod):
 
 @final
 class _HeldCall(CallListener):
-    """Buffers a call's messages until the read barrier ends, then replays them and forwards later events.
+    """A call that waits for a read index, so that this member learns of the call's auth token.
 
-    A cancelled call stays counted until its barrier ends, because the member holds the barrier until then.
+    The call's messages are buffered meanwhile, and then passed to the real method. A cancelled call counts towards
+    HELD_BYTES_MAX until the read index completes, because the member keeps the read index request until then.
     """
 
     __slots__ = ("_bytes", "_call", "_has_ended", "_listener", "_messages", "_wait")
@@ -126,7 +137,10 @@ class _HeldCall(CallListener):
             listener.input_ended()
 
     def _reserve(self, size: int) -> bool:
-        """Counts `size` more bytes. If that exceeds the limit, refuses the call and returns False."""
+        """Charges `size` bytes to the memory of the delayed calls.
+
+        Refuses this call and returns False if the total would exceed HELD_BYTES_MAX.
+        """
         if self._wait.held_bytes + size > HELD_BYTES_MAX:
             self._call.refuse(TooManyRequests())
             return False

@@ -16,7 +16,7 @@ from etcdcore.rpc.calls import Call
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriteCall(Proposal):
-    """A proposal that answers a gRPC call. Subclasses encode the response in `applied`."""
+    """A Raft proposal whose result answers a gRPC call. Subclasses encode the response in `applied`."""
 
     __slots__ = ("call",)
 
@@ -32,9 +32,10 @@ class WriteCall(Proposal):
 
 
 def time_out_all(proposals: Sequence[Proposal | None]) -> int:
-    """Times out the `WriteCall`s among `proposals` and returns their number.
+    """Fails each `WriteCall` among `proposals` with RequestTimedOut, and returns how many there were.
 
-    This function must be compiled, because `isinstance` is unreliable here in interpreted code (see `MethodTable`).
+    This function must be in a module that mypyc compiles. In interpreted code, `isinstance` can give wrong results for
+    compiled abstract classes (see `MethodTable`).
     """
     count = 0
     for proposal in proposals:

@@ -38,7 +38,7 @@ class MessageInvalid(ValueError):
 
     @property
     def in_stream(self) -> str:
-        """The error text that grpc-go uses for a message of a streaming call."""
+        """The error text in the form that grpc-go uses when the malformed message belongs to a streaming call."""
         return str(self).replace(_UNARY, _IN_STREAM, 1)
 
 
@@ -85,7 +85,11 @@ def slow_txn(data: bytes) -> Txn:
 
 
 def make_compare(target: int, result: int, key: bytes, operand: int | bytes, range_end: bytes) -> Compare:
-    """Builds a Compare. As in etcd, an unknown target compares as equal, and an unknown result is true."""
+    """Builds a transaction's Compare from its protobuf fields.
+
+    As in etcd, with an unknown `target` both sides count as equal, and with an unknown operator (`result`) the compare
+    succeeds.
+    """
     if not 0 <= target <= TARGET_LEASE:
         is_true = result == EQUAL or not 0 <= result <= NOT_EQUAL
         return Compare(TARGET_VERSION, GREATER if is_true else LESS, key, -1, range_end)

@@ -33,7 +33,10 @@ class Headers:
         """The most recently encoded header, cached because many responses share a revision."""
 
     def encode(self, revision: int) -> bytes:
-        """Returns the header with its tag and length. Revision 0 is omitted, as etcd does in Cluster responses."""
+        """Returns the ResponseHeader as a protobuf field, with tag and length.
+
+        With `revision` 0 the header has no revision, as in etcd's responses of the Cluster service.
+        """
         term = self._member.term
         if term != self._term:
             self._term = term

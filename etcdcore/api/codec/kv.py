@@ -149,7 +149,7 @@ def encode_range(header: bytes, result: RangeResult) -> bytes:
 
 
 def encode_records(header: bytes, result: RecordsResult) -> bytes:
-    """Encodes a RangeResponse from stored records, without decoding them."""
+    """Encodes a RangeResponse by copying the store's records, which are already encoded KeyValue messages."""
     if len(result.records) == 1 and result.count == 1:
         record = result.records[0]
         return header + b"\x12" + encode_varint(len(record)) + record + b"\x20\x01"
@@ -179,7 +179,10 @@ def encode_delete_range(header: bytes, result: DeleteRangeResult) -> bytes:
 
 
 def encode_txn(header: bytes, result: TxnResult) -> bytes:
-    """Encodes a TxnResponse. Inner headers have only a revision, and those of nested transactions are empty."""
+    """Encodes a TxnResponse.
+
+    The response of each operation has a header with only the revision. A nested transaction's header is empty.
+    """
     parts = [header]
     if result.succeeded:
         parts.append(b"\x10\x01")

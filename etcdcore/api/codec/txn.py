@@ -1,4 +1,4 @@
-"""A hand-written decoder for TxnRequest. Like `kv`, it falls back to `generated` for unusual encodings."""
+"""A fast hand-written decoder for TxnRequest. For unusual encodings it falls back to protobuf's generated classes."""
 
 from typing import Final
 
@@ -9,7 +9,9 @@ from etcdcore.apply.commands import TARGET_LEASE, TARGET_VALUE, Compare, Op, Txn
 from etcdcore.varint import read_varint, to_int64
 
 DEPTH_MAX: Final = 130
-"""Deeper transactions are not decoded. They are refused anyway, because each level counts towards the operation limit.
+"""The deepest nesting of transactions that is decoded.
+
+A deeper request would be refused anyway, because each level counts towards the limit on operations per transaction.
 """
 
 _RANGE_END: Final = 0x50
@@ -57,7 +59,7 @@ def _decode(data: bytes, depth: int) -> Txn:
 
 
 def _decode_op(data: bytes, depth: int) -> Op | None:
-    """Decodes a RequestOp. Returns None if the encoding is unusual."""
+    """Decodes a RequestOp. Returns None for an unusual encoding, which protobuf's generated classes must decode."""
     if not data:
         return EMPTY_OP
     end = len(data)
@@ -76,7 +78,7 @@ def _decode_op(data: bytes, depth: int) -> Op | None:
 
 
 def _decode_compare(data: bytes) -> Compare:
-    """Decodes a Compare. Returns `_UNUSUAL` if the encoding is unusual."""
+    """Decodes a Compare. Returns `_UNUSUAL` for an unusual encoding, which protobuf's generated classes must decode."""
     result = target = 0
     key = b""
     range_end = b""

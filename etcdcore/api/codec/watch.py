@@ -29,7 +29,10 @@ def encode_event(event: KeyEvent) -> bytes:
 
 @final
 class WatchEncoder:
-    """Encodes WatchResponses and caches their events. The owner calls `forget` after each round of sending."""
+    """Encodes WatchResponses, and caches the encoded events so that many watchers can share them.
+
+    The watch service clears the cache with `forget` after it has sent the pending responses.
+    """
 
     __slots__ = ("_events", "_fragment_bytes_max", "_header", "_headers", "_lists", "_revision")
 

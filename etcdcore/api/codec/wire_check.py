@@ -95,7 +95,7 @@ class _Cursor:
         return number & ((1 << 64) - 1)
 
     def _skip(self, end: int) -> None:
-        """Skips an unknown field, including nested groups."""
+        """Skips an unknown protobuf field. If the field is a protobuf group, also skips the groups nested in it."""
         depth = 0
         while self._at < end:
             wire_type = self._varint(end) & 7

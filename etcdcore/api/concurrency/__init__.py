@@ -1,5 +1,6 @@
-"""The Lock and Election services. Start with `contenders`, the algorithm that both use.
+"""etcd's Lock and Election services. Start with `contenders`, the algorithm that both services use.
 
-They act as clients of KV, Lease and Watch through a `Channel`. The permissions and limits of those services therefore
-apply, and the gRPC proxy can serve Lock and Election with the same code. Nothing here accesses a member directly.
+Both services are clients of KV, Lease and Watch through a `Channel`, and never access a member directly. The
+permissions and limits of KV, Lease and Watch therefore apply, and the gRPC proxy can serve Lock and Election with the
+same code.
 """

@@ -1,7 +1,8 @@
-"""The queue of contenders behind both Lock and Election. Each contender is a key below `name/`, and the oldest wins.
+"""The queue of clients (contenders) that compete for a lock or in an election. The oldest contender wins.
 
-A contender's key is `name/` plus its lease id in hexadecimal, and it disappears when the lease ends. All requests carry
-the caller's credentials, so the caller needs the same permissions as for making them directly.
+Each contender has a key: `name/` plus the contender's lease id in hexadecimal. The key disappears when the lease ends.
+The KV, Lease and Watch requests of this module carry the client's credentials, so the client needs permission for the
+keys below `name/`.
 
 Source: etcd client/v3/concurrency/key.go, mutex.go, election.go; docs/etcd-api.md#locks.
 """
@@ -19,7 +20,10 @@ from etcdcore.rpc.status import EtcdError, unavailable
 from etcdcore.types import prefix_end
 
 LEASE_TTL_S: Final = 60
-"""The TTL of the lease granted to a contender that has none. Only the client renews it."""
+"""The TTL of the lease that the server grants for a Lock or Campaign request without a lease.
+
+The server does not renew this lease. The client has to.
+"""
 CLEANUP_TIMEOUT_S: Final = 5.0
 _PUT: Final = kv_pb2.Event.EventType.PUT
 _DELETE: Final = kv_pb2.Event.EventType.DELETE
@@ -33,7 +37,7 @@ class ConcurrencyError(EtcdError):
 
 
 def created_at(key: bytes, create_revision: int) -> rpc_pb2.Compare:
-    """Returns the compare that `key` was created at `create_revision`. With 0, the key must not exist."""
+    """Builds a transaction compare that holds if `key` has this create revision. 0 means that the key is missing."""
     return rpc_pb2.Compare(
         result=rpc_pb2.Compare.CompareResult.EQUAL,
         target=rpc_pb2.Compare.CompareTarget.CREATE,
@@ -43,7 +47,7 @@ def created_at(key: bytes, create_revision: int) -> rpc_pb2.Compare:
 
 
 def oldest_below(prefix: bytes) -> rpc_pb2.RangeRequest:
-    """Returns the request that reads the oldest key below `prefix`, which is the winning contender."""
+    """Builds the request for the oldest key below `prefix`. That key's owner holds the lock or leads the election."""
     return rpc_pb2.RangeRequest(
         key=prefix,
         range_end=prefix_end(prefix),
@@ -55,7 +59,10 @@ def oldest_below(prefix: bytes) -> rpc_pb2.RangeRequest:
 
 @final
 class Contenders:
-    """Reads, writes and watches the contenders for one name, with the credentials of one caller."""
+    """Reads, writes and watches the keys of the clients that compete for one lock or in one election.
+
+    All requests carry the credentials in `metadata`.
+    """
 
     def __init__(self, channel: Channel, metadata: Mapping[str, str], name: bytes) -> None:
         self._channel: Final = channel
@@ -66,7 +73,7 @@ class Contenders:
         return self.prefix + f"{lease_id:x}".encode()
 
     async def lease(self, wanted: int) -> int:
-        """Returns `wanted`, or the id of a newly granted lease if `wanted` is 0."""
+        """Returns the lease id `wanted`. If `wanted` is 0, grants a new lease and returns the new id."""
         if wanted:
             return wanted
         request = rpc_pb2.LeaseGrantRequest(TTL=LEASE_TTL_S)
@@ -84,7 +91,10 @@ class Contenders:
         return rpc_pb2.DeleteRangeResponse.FromString(await self._unary(DELETE_RANGE, request.SerializeToString()))
 
     async def wait_predecessors_gone(self, create_revision: int) -> None:
-        """Waits until all contenders created before `create_revision` are gone, by watching the newest one."""
+        """Waits until all keys of this lock or election that were created before `create_revision` are deleted.
+
+        Only the newest of those keys is watched at a time.
+        """
         before = rpc_pb2.RangeRequest(
             key=self.prefix,
             range_end=prefix_end(self.prefix),

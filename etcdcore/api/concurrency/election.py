@@ -1,6 +1,6 @@
-"""The Election service. The oldest key below a name belongs to the leader and holds the value it proclaims.
+"""etcd's Election service. The oldest key below an election's name belongs to the leader and holds the leader's value.
 
-Invariant: a campaign that fails or is cancelled deletes its key.
+Invariant: a Campaign call that fails or is cancelled deletes the key that it created.
 """
 
 import asyncio
@@ -111,7 +111,10 @@ async def _send_proclaimed(stream: CallStream, response: rpc_pb2.WatchResponse) 
 
 
 async def _wait_leader(contenders: Contenders) -> tuple[rpc_pb2.ResponseHeader, kv_pb2.KeyValue]:
-    """Waits until there is a leader. Returns a header with the revision at which it was seen, and its key."""
+    """Waits until the election has a leader. Returns a response header and the leader's key-value pair.
+
+    The header has the revision at which the leader's key was seen.
+    """
     found = await contenders.read(oldest_below(contenders.prefix))
     if found.kvs:
         return found.header, found.kvs[0]

@@ -1,11 +1,13 @@
-"""Jobs for the response queue that build KV responses containing key-value pairs.
+"""Jobs that build large KV responses in small steps. `calls.response_queue` schedules the jobs.
 
 Invariants:
-1. A response reflects one revision. A running job pins that revision, so that compaction removes nothing it needs.
-2. If a snapshot replaces the store and lacks that revision, a read restarts, and an applied write reports that its
-   response is lost.
-3. No response exceeds `response_bytes_max`. A write is measured, and refused if necessary, before it is proposed. If
-   its response has outgrown the limit by the time it is applied, the error states that it was applied.
+1. A response reflects one revision. A running job pins that revision, so that compaction removes nothing that the job
+   needs.
+2. If a Raft snapshot replaces the store and lacks the pinned revision, a read restarts. A write that was already
+   applied fails with an error which says that only the response is lost.
+3. No response exceeds `response_bytes_max`. The size of a write's response is computed before the write is proposed,
+   and the write is refused if the response is too large. If the response exceeds the limit only at apply time, the
+   error states that the write was applied.
 """
 
 from abc import abstractmethod
@@ -31,7 +33,7 @@ from etcdcore.rpc.calls import Call
 
 @final
 class KvContext:
-    """The objects shared by the KV and Lease calls and jobs of one member."""
+    """The objects that a member's KV and Lease handlers share, such as the settings and the response queue."""
 
     __slots__ = ("gate", "headers", "member", "pacer", "queue", "settings")
 
@@ -47,7 +49,7 @@ class KvContext:
 
 
 class _KvJob(ResponseJob):
-    """Pins a revision, evaluates what the response depends on, and builds the response."""
+    """Builds one large KV response in steps, at one revision, which the job protects from compaction."""
 
     __slots__ = ("_store", "builder", "context", "revision")
 
@@ -60,10 +62,13 @@ class _KvJob(ResponseJob):
 
     @abstractmethod
     def prepare(self, store: Store, budget: int) -> int:
-        """Works towards setting `builder`, or ends the call. Returns the unused budget."""
+        """Does the work that precedes building the response, such as checking permissions or evaluating compares.
+
+        Sets `builder` when that work is complete, or fails the call. Returns the unused part of the work `budget`.
+        """
 
     def begin(self) -> None:
-        """Called before the first `prepare` at a new revision. It may end the call."""
+        """A hook that is called when the job starts or restarts, before `prepare`. The hook may fail the call."""
         return
 
     def keeps_pairs(self) -> bool:
@@ -81,9 +86,9 @@ class _KvJob(ResponseJob):
         builder = self.builder
         if builder is None or self.call.is_done:
             return 0
-        store.pins[self] = builder.oldest_revision  # I1
+        store.pins[self] = builder.oldest_revision  # Invariant 1.
         builder.step(store, budget, self.keeps_pairs())
-        if max(builder.size_bytes, builder.sort_bytes) > self.context.settings.response_bytes_max:  # I3
+        if max(builder.size_bytes, builder.sort_bytes) > self.context.settings.response_bytes_max:  # Invariant 3.
             self.call.refuse(AppliedResponseTooLarge() if self.is_applied() else ResponseTooLarge())
         elif builder.is_done:
             self.finish(builder)
@@ -97,7 +102,7 @@ class _KvJob(ResponseJob):
                 store.pins[self] = former.pins.pop(self)
                 self._store = store
                 return
-            self.reset()  # I2
+            self.reset()  # Invariant 2.
             if self.is_applied():
                 self.call.refuse(AppliedResponseLost())
                 return
@@ -146,7 +151,10 @@ class RangeJob(_KvJob):
 
 
 class _TxnJob(_KvJob):
-    """The base of transaction jobs. It evaluates the compares and collects the reads of the chosen branches."""
+    """The base class of the jobs that build or measure a transaction's response in steps.
+
+    The class evaluates the compares, and collects in `reads` the key ranges that the chosen branches read.
+    """
 
     __slots__ = ("_compared_count", "_ops", "_scan", "reads", "succeeded", "txn")
 
@@ -156,13 +164,13 @@ class _TxnJob(_KvJob):
         self.succeeded = False
         self.reads: Final[list[Range]] = []
         self._ops: Final[list[Op]] = []
-        """The operations still to visit, as a stack."""
+        """The transaction's operations that have not been examined yet, as a stack."""
         self._compared_count = 0
         self._scan: CompareScan | None = None
 
     @abstractmethod
     def describe(self, store: Store) -> None:
-        """Sets `builder` from `reads`, or ends the call."""
+        """Creates `builder` for a response with the key ranges in `reads`, or fails the call."""
 
     def begin(self) -> None:
         self.reads.clear()
@@ -245,7 +253,10 @@ class ReadTxnJob(_TxnJob):
 
 @final
 class MeasureJob(_TxnJob):
-    """Measures a write's response against the current state, and proposes the write if the response fits (I3)."""
+    """Computes the size that a write's response would have in the current state of the store.
+
+    The write is proposed only if that size is within `response_bytes_max` (invariant 3).
+    """
 
     __slots__ = ("_is_proposed", "_propose")
 
@@ -276,9 +287,11 @@ class MeasureJob(_TxnJob):
 
 @final
 class AppliedJob(_KvJob):
-    """Builds the response of a write that was applied without its reads.
+    """Builds the response of an applied write by reading the key-value pairs that the response must contain.
 
-    Its first step must run before the next command is applied, because it pins the current revision.
+    Applying a write skips these reads (previous values, and ranges in a transaction). The job's first step must run
+    before the next command is applied, because that step takes the store's current revision as the revision of the
+    write.
     """
 
     __slots__ = ("_op", "_result")
@@ -301,7 +314,7 @@ class AppliedJob(_KvJob):
 
 
 def _read_of(op: Op) -> Range | None:
-    """Returns the range that a non-transaction operation reads for its response, or None."""
+    """Returns the key range whose pairs appear in the response to a Range, Put or DeleteRange, or None if none do."""
     if isinstance(op, Put):
         return Range(op.key) if op.prev_kv else None
     if isinstance(op, DeleteRange):

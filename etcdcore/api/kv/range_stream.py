@@ -1,8 +1,8 @@
-"""KV.RangeStream of etcd 3.7: streams a range in pieces of one revision, so that neither side holds all of it.
+"""KV.RangeStream of etcd 3.7: sends the result of a range read as several messages (pieces), all at one revision.
 
-Merged, the pieces equal the response of Range. Every piece has key-value pairs; the last also has the header, `more`
-and the count. The number of pairs doubles from piece to piece until a piece is about as large as the request size
-limit.
+Neither the server nor the client has to hold the whole result. Merged, the pieces equal the response of Range. Every
+piece has key-value pairs; the last also has the header, `more` and the count. The number of pairs doubles from piece to
+piece until a piece is about as large as the request size limit.
 
 Source: etcd server/etcdserver/v3_server.go (rangeStream).
 """
@@ -29,7 +29,7 @@ RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
 FIRST_PIECE_PAIRS: Final = 10
 PIECE_PAIRS_MAX: Final = 5120
 PIECE_BYTES_MAX: Final = 8 << 20
-"""A piece ends with the pair that reaches this size, even if it has fewer pairs than planned."""
+"""The size limit of one RangeStream response message. The key-value pair that crosses the limit is still included."""
 _MORE: Final = b"\x18\x01"
 
 
@@ -87,7 +87,10 @@ class RangeStreamService:
                 pairs_max = max(pairs_max // 2, 1)
 
     def _read(self, scan: RangeScan, revision: int, records: list[bytes]) -> None:
-        """Reads the next records. A slow client must not delay compaction, so the revision is checked, not pinned."""
+        """Appends the next key-value records of the range to `records`. Raises if `revision` has been compacted.
+
+        The stream does not protect its revision from compaction, because a slow client must not delay a compaction.
+        """
         store = self._calls.member.store
         refusal = store.check_revision(revision)
         if refusal is not None:
@@ -95,7 +98,7 @@ class RangeStreamService:
         scan.step(store, records, STEP_BYTES)
 
     def _count_piece(self, records: list[bytes], pairs_max: int) -> int:
-        """Returns how many of `records` go into the next piece."""
+        """Returns how many of `records` fit into the next response message, given `pairs_max` and PIECE_BYTES_MAX."""
         size = 0
         for count, record in enumerate(records[:pairs_max]):
             if size >= PIECE_BYTES_MAX:

@@ -1,7 +1,8 @@
-"""Encodes a KV response whose key-value pairs are read in steps.
+"""Encodes a large KV response while reading its key-value pairs from the store in small steps.
 
-The `add_*` methods first describe the response field by field, and `step` then builds it. The length of a nested
-message is filled in when it ends, so no pair is copied more than once. The result equals that of `codec.kv`.
+The `add_*` methods first list the fields of the response, and repeated calls of `step` then encode them. The length of
+a nested message is filled in when the message ends, so no pair is copied more than once. The bytes are the same as
+those that `codec.kv` produces.
 """
 
 from collections import deque
@@ -19,13 +20,17 @@ _OPEN: Final = 1
 _CLOSE: Final = 2
 _PAIRS: Final = 3
 _RANGE: Final = 4
-"""Like `_PAIRS`, followed by the fields `more` and `count`."""
+"""A kind of `_Field`: the key-value pairs of a range, followed by the RangeResponse fields `more` and `count`."""
 _SMALL_PART_BYTES: Final = 1024
 
 
 @final
 class _Field:
-    """One build instruction. `data` is literal bytes, or the tag of a nested message or of key-value pairs."""
+    """One part of a response that is still to be encoded.
+
+    Depending on `kind`, `data` holds literal bytes, the protobuf tag of a nested message, or the tag of the key-value
+    pairs that `scan` reads.
+    """
 
     __slots__ = ("data", "kind", "scan")
 
@@ -37,7 +42,10 @@ class _Field:
 
 @final
 class ResponseBuilder:
-    """Builds one KV response. `oldest_revision` is the oldest revision it reads, and `size_bytes` its size so far."""
+    """Builds one KV response in steps.
+
+    `oldest_revision` is the oldest revision that the builder reads. `size_bytes` is the size of the response so far.
+    """
 
     __slots__ = ("_change_count", "_fields", "_open", "_parts", "_revision", "oldest_revision", "size_bytes")
 
@@ -47,7 +55,9 @@ class ResponseBuilder:
         self._fields: Final[deque[_Field]] = deque()
         self._parts: Final[list[bytes]] = [header]
         self._open: Final[list[tuple[int, int]]] = []
-        """For each unfinished message, the index of its tag among the parts and the size at its start."""
+        """For each unfinished nested message: the index of its tag in `_parts`, and `size_bytes` at the message's
+        start.
+        """
         self.size_bytes = len(header)
         self.oldest_revision = revision
 
@@ -68,9 +78,10 @@ class ResponseBuilder:
             self._close_op()
 
     def add_applied(self, op: Op, result: OpResult, revision_before: int) -> None:
-        """Adds the body of the response to an operation that was applied without its reads.
+        """Adds the body of the response to a write that has already been applied.
 
-        Each read sees the changes that preceded it in the revision after `revision_before`.
+        The pairs in the response (previous values, and ranges in a transaction) are read from the store's history. Each
+        read sees the store at `revision_before`, plus the changes of the earlier operations in the same transaction.
         """
         if isinstance(op, Txn):
             assert isinstance(result, TxnResult)
@@ -135,12 +146,15 @@ class ResponseBuilder:
 
     @property
     def sort_bytes(self) -> int:
-        """The memory held by the sort in progress."""
+        """The memory used for sorting the range that is being read, if the request asks for a sort order."""
         scan = self._fields[0].scan if self._fields else None
         return 0 if scan is None else scan.held_bytes
 
     def step(self, store: Store, budget: int, keeps_pairs: bool = True) -> None:
-        """Builds as much as the budget allows. Without `keeps_pairs` it only measures the response."""
+        """Encodes the next fields of the response, doing about `budget` bytes of work.
+
+        If `keeps_pairs` is False, the key-value pairs are only counted in `size_bytes` and then discarded.
+        """
         fields = self._fields
         while fields:
             field = fields[0]
@@ -185,7 +199,10 @@ class ResponseBuilder:
         self.size_bytes += len(part)
 
     def parts(self) -> list[bytes]:
-        """Returns the finished response in parts. Small parts are joined, because each part may become a frame."""
+        """Returns the finished response as a list of byte strings.
+
+        Adjacent small strings are joined, because each string may be sent as an HTTP/2 frame of its own.
+        """
         if self.size_bytes <= 16 * _SMALL_PART_BYTES:
             return [b"".join(self._parts)]
         parts: list[bytes] = []

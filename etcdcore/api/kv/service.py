@@ -1,10 +1,12 @@
 """The KV service: Range, Put, DeleteRange, Txn and Compact. It is a hot path that runs on callbacks, without tasks.
 
 Invariants:
-1. A write is answered with the revision at which it was applied, and in the same event-loop iteration if the response
-   is small.
-2. A read reflects one revision. It runs after its read index, if it needs one, and its permissions are checked then.
-3. Only small reads run here. All others become `jobs`, which bound their time and memory.
+1. The response to a write has the revision at which the write was applied. A small response is sent in the event-loop
+   iteration that applies the write.
+2. A read reflects one revision. A linearizable read first waits for its read index. Permissions are checked after that
+   wait.
+3. Only small reads are answered directly. The module `jobs` builds all other responses in steps, with bounded time and
+   memory.
 """
 
 from functools import partial
@@ -65,7 +67,10 @@ class KvService:
         self.settings: Final = context.settings
 
     def write(self, op: Op, request_bytes: int, call: Call) -> None:
-        """Admits a write and proposes it. If its response may be too large, the response is measured first."""
+        """Runs the admission checks for a write and proposes the write to Raft.
+
+        If the response might exceed the size limit, the response's size is computed before the write is proposed.
+        """
         admitted = self.gate.admit_command(call, op, request_bytes)
         if isinstance(admitted, CoreError):
             call.refuse(admitted)
@@ -87,13 +92,17 @@ class KvService:
                 propose()
 
     def _is_permitted(self, command: Command) -> bool:
-        """Checks permissions before measuring. A forbidden command is proposed unmeasured and refused at apply."""
+        """Returns whether the command's user currently has the permissions that the command needs.
+
+        The response size of a forbidden write is not computed. Such a write is proposed, and is refused when it is
+        applied.
+        """
         if not isinstance(command, AsUser):
             return True
         return self.member.permissions.check_command(command.user_name, command.auth_revision, command.command) is None
 
     def read(self, wanted: Range, identity: Identity, call: Call) -> None:
-        """Answers an admitted Range request, after its read index if it needed one."""
+        """Answers a Range request. The caller has authenticated the client and waited for a read index if necessary."""
         if call.is_done:
             return
         if self.member.store.counts.range_count % RANGES_PER_SAMPLE:
@@ -118,7 +127,10 @@ class KvService:
             call.refuse(records)
 
     def read_transaction(self, txn: Txn, identity: Identity, call: Call) -> None:
-        """Answers an admitted read-only transaction, after its read index if it needed one."""
+        """Answers a read-only transaction.
+
+        The caller has authenticated the client and waited for a read index if necessary.
+        """
         if call.is_done:
             return
         if not is_small_read(txn) or call.is_backlogged():
@@ -134,7 +146,10 @@ class KvService:
 
 @final
 class KvCall(WriteCall):
-    """A KV write in flight, which answers its call when applied. `reading_op` is set if the response may have pairs."""
+    """A Put, DeleteRange or Txn call that is answered when its write has been applied.
+
+    `reading_op` is the write operation if the response may contain key-value pairs, and None otherwise.
+    """
 
     __slots__ = ("_context", "_paced_key_count", "_reading_op")
 
@@ -145,7 +160,10 @@ class KvCall(WriteCall):
         self._paced_key_count = 0
 
     def propose_paced(self, command: Command, key_count: int, request_bytes: int) -> None:
-        """Proposes a command that visits `key_count` keys, as soon as the `WritePacer` allows it."""
+        """Proposes a command that reads or changes `key_count` keys.
+
+        If these are many keys, `WritePacer` may delay the command until other large writes have finished.
+        """
         if key_count <= FEW_KEYS:
             self._context.member.submit(command, self)
         elif not self._context.pacer.add(key_count, request_bytes, partial(self._propose, command, key_count)):

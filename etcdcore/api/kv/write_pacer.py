@@ -1,7 +1,9 @@
-"""Throttles writes that visit many keys, so that they are not batched into one log entry that is slow to apply.
+"""Throttles writes that read or change many keys, so that they are not batched into one log entry that is slow to
+apply.
 
-Every member applies an entry in one step. The commands that this member has in flight therefore visit at most
-`KEYS_IN_FLIGHT_MAX` keys in total, unless a single command visits more. Further commands wait here in order.
+A member applies a log entry without yielding to the event loop. The throttled commands that this member has in flight
+therefore access at most `KEYS_IN_FLIGHT_MAX` keys in total, unless a single command accesses more. Further commands
+wait in order.
 """
 
 from collections import deque
@@ -12,15 +14,18 @@ from etcdcore.slicing import current_slicer
 
 KEYS_IN_FLIGHT_MAX: Final = 20_000
 FEW_KEYS: Final = 64
-"""A command that visits at most this many keys is not throttled."""
+"""A write that reads or changes at most this many keys is not throttled."""
 WAITING_BYTES_MAX: Final = 64 << 20
 COMMAND_BYTES: Final = 1024
-"""The overhead counted for each waiting command, in addition to its length."""
+"""The overhead counted towards WAITING_BYTES_MAX for each waiting command, in addition to the request's length."""
 
 
 @final
 class WritePacer:
-    """Limits the keys visited by writes in flight. Each accepted command must call `release` once, when it ends."""
+    """Limits the total number of keys that the large writes in flight read or change.
+
+    For each command that `add` has accepted, the caller must call `release` once, when the command ends.
+    """
 
     __slots__ = ("_is_due", "_key_count", "_waiting", "_waiting_bytes")
 
@@ -31,7 +36,10 @@ class WritePacer:
         self._is_due = False
 
     def add(self, key_count: int, request_bytes: int, propose: Callable[[], None]) -> bool:
-        """Calls `propose` now or later. Returns False instead if too many commands are waiting."""
+        """Calls `propose` as soon as `key_count` more keys fit within the limit on the keys of writes in flight.
+
+        Returns False, and never calls `propose`, if too many commands are already waiting.
+        """
         if not self._waiting and self._fits(key_count):
             self._key_count += key_count
             propose()

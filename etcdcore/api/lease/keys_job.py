@@ -1,4 +1,4 @@
-"""A job for the response queue that answers LeaseTimeToLive with the lease's keys."""
+"""Builds, in small steps, a LeaseTimeToLive response that lists the keys attached to the lease."""
 
 from typing import Final, final
 
@@ -12,13 +12,13 @@ from etcdcore.rpc.calls import Call
 from etcdcore.varint import encode_varint
 
 SORTED_KEYS_MAX: Final = 10_000
-"""Keys are sorted only up to this number. etcd never sorts them."""
+"""A lease's keys are returned sorted if there are at most this many. etcd never sorts them."""
 _REFERENCE_BYTES: Final = 8
 
 
 @final
 class LeaseKeysJob(ResponseJob):
-    """Builds a LeaseTimeToLive response with the keys that the lease has at the job's first step."""
+    """Builds a LeaseTimeToLive response in steps. The response lists the keys that the lease had at the first step."""
 
     __slots__ = ("_context", "_granted_s", "_identity", "_keys", "_lease_id", "_left_s", "_parts", "_size_bytes")
 
@@ -56,7 +56,11 @@ class LeaseKeysJob(ResponseJob):
         return self._size_bytes + _REFERENCE_BYTES * len(self._keys)
 
     def _begin(self, budget: int) -> bool:
-        """Copies the lease's keys. Returns False if they are too many for the immediate first step."""
+        """Copies the lease's keys and encodes the start of the response.
+
+        Returns False, without copying, if `budget` is that of the small first step and the lease has too many keys for
+        that step. The job then has to queue.
+        """
         times = rpc_pb2.LeaseTimeToLiveResponse(ID=self._lease_id, TTL=-1)
         lease = self._context.member.lessor.leases.get(self._lease_id)
         if lease is not None and self._granted_s:

@@ -1,4 +1,4 @@
-"""A job for the response queue that answers LeaseLeases."""
+"""Builds the response of LeaseLeases, the list of all leases, in small steps."""
 
 from typing import Final, final
 
@@ -10,13 +10,14 @@ from etcdcore.pb import rpc_pb2
 from etcdcore.rpc.calls import Call
 
 _LEASE_BYTES: Final = 16
-"""An upper bound on the memory per lease, in the job's list or in the response."""
+"""An upper bound on the memory that one lease takes while the LeaseLeases response is built."""
 
 
 @final
 class LeaseListJob(ResponseJob):
-    """Builds the list of leases, sorted by expiry in the first step. Leases revoked before they are encoded are
-    omitted.
+    """Builds a LeaseLeases response in steps, with the leases sorted by expiry.
+
+    A lease that is revoked before its id has been encoded is omitted.
     """
 
     __slots__ = ("_context", "_identity", "_lease_count", "_lease_ids", "_parts")

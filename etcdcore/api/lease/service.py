@@ -2,9 +2,9 @@
 
 Invariants:
 1. A keepalive stream sends one response per request, in order. A request for an expired lease blocks the stream until
-   the lease is revoked, so that the response TTL 0 is final.
-2. Only the leader knows when a lease expires. A follower forwards all waiting requests of a stream in one message. A
-   leader that must confirm its leadership first takes the same path (`member.leader_calls`).
+   the lease is revoked, so that a response with TTL 0 is final.
+2. Only the leader knows when a lease expires. A follower forwards all waiting requests of a stream to the leader in one
+   message (`member.leader_calls`). A leader that must first confirm its leadership uses the same mechanism.
 """
 
 from collections import deque
@@ -42,7 +42,10 @@ _ID_MAX: Final = (1 << 63) - 1
 
 @final
 class LeaseService:
-    """The state shared by the Lease methods. `waiting` holds the keepalive streams blocked by an expired lease."""
+    """The state that the Lease methods share.
+
+    `waiting` holds the keepalive streams that are blocked until an expired lease has been revoked.
+    """
 
     __slots__ = ("_ids", "context", "gate", "headers", "leader_watch", "member", "settings", "waiting")
 
@@ -65,7 +68,7 @@ class LeaseService:
                 return self._ids
 
     def write(self, command: Command, request_bytes: int, call: Call) -> None:
-        """Admits a grant or a revocation and proposes it."""
+        """Runs the admission checks for a lease grant or revocation, and proposes the command to Raft."""
         admitted = self.gate.admit_command(call, command, request_bytes)
         if isinstance(admitted, CoreError):
             call.refuse(admitted)
@@ -73,7 +76,7 @@ class LeaseService:
         self.member.submit(admitted, LeaseCall(self.headers, call))
 
     def step(self) -> None:
-        """Retries the blocked keepalive streams, whose leases may have been revoked by now. Called periodically."""
+        """Retries the keepalive streams that wait for an expired lease to be revoked. Called periodically."""
         for stream in list(self.waiting):
             stream.step()
 
@@ -112,7 +115,7 @@ class KeepAliveStream(CallListener):
         self._requests: Final[deque[int]] = deque()
         self._has_ended = False
         self._is_forwarding = False
-        """True while requests from the front of the queue are forwarded to the leader."""
+        """True while this stream waits for the leader's reply to renewals that were forwarded to the leader."""
 
     def message_received(self, message: bytes) -> None:
         try:
@@ -128,7 +131,10 @@ class KeepAliveStream(CallListener):
             self.step()
 
     def step(self) -> None:
-        """Answers the queued requests in order, until one has to wait (I1)."""
+        """Answers the queued keepalive requests in order (invariant 1).
+
+        Stops at a request that has to wait for the leader or for the revocation of an expired lease.
+        """
         if self._is_forwarding:
             return
         service = self._service
@@ -141,7 +147,7 @@ class KeepAliveStream(CallListener):
                 self._fail_with(error)
                 return
             if not member.leader_calls.is_sure_of(lease_id):
-                self._forward_to_leader()  # I2
+                self._forward_to_leader()  # Invariant 2.
                 return
             ttl_s = member.renew_lease(lease_id)
             if not ttl_s and member.is_lease_due(lease_id):
@@ -164,7 +170,7 @@ class KeepAliveStream(CallListener):
         self.step()
 
     def not_renewed(self, error: CoreError) -> None:
-        """Fails the stream because the request to the leader failed."""
+        """Fails the keepalive stream, because forwarding its renewals to the leader failed."""
         self._is_forwarding = False
         if not self._call.is_done:
             self._fail_with(error)
@@ -221,7 +227,7 @@ class KeepAliveStream(CallListener):
 
 @final
 class _Renewal(Reply):
-    """Passes the leader's reply about forwarded renewals to their keepalive stream."""
+    """Passes the leader's reply about forwarded lease renewals to the client's keepalive stream."""
 
     __slots__ = ("_stream",)
 
@@ -330,7 +336,10 @@ class TimeToLiveMethod(UnaryMethod):
 
 @final
 class _TimesLookup(Proposal):
-    """One LeaseTimeToLive call. If it wants keys, it first waits for a read barrier, as this member may lag."""
+    """One LeaseTimeToLive call.
+
+    If the client asks for the lease's keys, the call first waits for a read index, because this member may lag.
+    """
 
     __slots__ = ("_call", "_identity", "_lease_id", "_service", "_wants_keys")
 
@@ -359,7 +368,10 @@ class _TimesLookup(Proposal):
 
 @final
 class _TimesReply(Reply):
-    """Answers LeaseTimeToLive with TTLs from this member or the leader. `keys_reader` is set if keys are wanted."""
+    """Answers a LeaseTimeToLive call once this member or the leader has supplied the lease's TTL.
+
+    `keys_reader` is the user who asked for the lease's keys, or None if the request does not ask for the keys.
+    """
 
     __slots__ = ("_call", "_context", "_keys_reader", "_lease_id")
 

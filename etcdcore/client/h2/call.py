@@ -38,7 +38,10 @@ _CODE_OF_HTTP: Final = {
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class CallOwner(ResponseListener):
-    """The part of a connection that its calls use: the HTTP/2 state, the event loop and `flush_soon`."""
+    """The interface through which a gRPC call uses its client connection.
+
+    It provides the connection's HTTP/2 state, the event loop and `flush_soon`.
+    """
 
     __slots__ = ("connection", "loop")
 
@@ -53,7 +56,7 @@ class CallOwner(ResponseListener):
 
 @final
 class ClientCall:
-    """One gRPC call. `error` is None while the call runs and after it has succeeded."""
+    """The client side of one gRPC call. `error` is set only if the call has failed."""
 
     __slots__ = (
         "_is_unary",
@@ -74,7 +77,10 @@ class ClientCall:
         self._reader: Final = MessageReader(MESSAGE_BYTES_MAX, "gzip")
         self._messages: Final[deque[bytes]] = deque()
         self._unread_bytes = 0
-        """Bytes received while messages wait to be read. They return to the window once the reader has caught up."""
+        """The bytes received while earlier messages were still unread.
+
+        They are credited back to the stream's flow-control window when the application has read all messages.
+        """
         self._waiters: Final[list[asyncio.Future[None]]] = []
         self.error: EtcdError | None = None
         self.is_done = False
@@ -158,7 +164,7 @@ class ClientCall:
         if fault is not None:
             self.cancel(EtcdError(fault.code, fault.text))
         elif self._messages and not self._is_unary:
-            self._unread_bytes += len(data)  # I2
+            self._unread_bytes += len(data)  # Invariant 2.
             self.wake()
         else:
             self._owner.connection.consume(self._stream, len(data))

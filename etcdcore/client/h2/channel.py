@@ -1,7 +1,7 @@
-"""A channel to a cluster over our own HTTP/2 client, for programs that make many calls.
+"""A gRPC channel to an etcd cluster that uses this project's HTTP/2 client instead of grpcio.
 
-On a busy zkbridge server, grpcio costs more CPU than planning and applying the writes together. A call that fails
-before it has a connection was never sent, and its error records that.
+It is meant for programs that make many calls. On a busy zkbridge server, grpcio costs more CPU than all other
+processing of the writes together. If a call fails before a connection exists, its error has `was_sent` False.
 """
 
 from collections.abc import Mapping, Sequence
@@ -19,7 +19,10 @@ from etcdcore.rpc.channel import Channel, Stream
 
 @final
 class H2Channel(Channel):
-    """Sends all calls over one connection until `try_another`. `keepalive_s` is (ping interval, ping timeout)."""
+    """A gRPC channel that sends all calls over one HTTP/2 connection, until `try_another` switches to a new connection.
+
+    `keepalive_s` is (ping interval, ping timeout).
+    """
 
     def __init__(
         self,
@@ -60,10 +63,10 @@ def connect_http2(
     keepalive_s: tuple[float, float] = (0.0, 0.0),
     check: EndpointCheck | None = None,
 ) -> Client:
-    """Returns a client like `connect`, but on our own HTTP/2 client, which needs less CPU per call than grpcio.
+    """Returns an etcd client like that of `connect`, but uses this project's HTTP/2 client, which needs less CPU.
 
-    It tries all endpoints at once and uses the first usable one in their order. `check` examines each new connection
-    before it is used. Raises OSError if the TLS files cannot be read.
+    The client connects to all endpoints at once and uses the first usable endpoint in the given order. `check` examines
+    each new connection before calls use the connection. Raises OSError if the TLS files cannot be read.
     """
     names = [endpoints] if isinstance(endpoints, str) else endpoints
     channel = H2Channel(names, tls, keepalive_s, check, Login(user, password))

@@ -1,12 +1,13 @@
-"""Keeps one connection to a cluster: tries all endpoints at once and chooses the first usable one in their order.
+"""Keeps one connection to an etcd cluster. Dials all endpoints at once, and uses the first usable one in list order.
 
 Invariants:
-1. At most one attempt runs for each endpoint. It has its own task, so it survives a caller that gives up. After a
-   failure the endpoint backs off.
-2. Each attempt resolves the name again. Addresses that failed or were abandoned are tried last.
+1. At most one connection attempt runs for each endpoint. The attempt has its own task, so it continues if the call that
+   started it is cancelled. After a failure, the endpoint's next attempt waits for a backoff.
+2. Each attempt resolves the host name again. Addresses that failed, or that the client switched away from, are tried
+   last.
 3. No call of the client uses a connection before the connection has passed the `EndpointCheck`.
-4. An abandoned connection takes no new calls, even if there is only one endpoint: a load balancer may route the next
-   connection to another member.
+4. After `abandon`, a connection takes no new calls, even if there is only one endpoint: a load balancer may route the
+   next connection to another member.
 """
 
 import asyncio
@@ -29,9 +30,12 @@ from etcdcore.tls.context import make_context
 
 CHECK_TIMEOUT_S: Final = 5.0
 HEAD_START_S: Final = 0.2
-"""How long a usable connection waits, per preferred endpoint, for one of those endpoints to connect."""
+"""How long an established connection waits for endpoints that are earlier in the list and are still connecting.
+
+The wait is this time multiplied by the number of earlier endpoints.
+"""
 BACKOFF_S: Final = (0.1, 1.0)
-"""The first and the longest backoff between two attempts. The backoff doubles after each failure."""
+"""The initial and the maximum backoff between attempts to connect to an endpoint. Each failure doubles the backoff."""
 POLL_S: Final = 0.1
 CLOSED: Final = "the client was closed"
 
@@ -53,7 +57,10 @@ class _Candidate:
         return None if self.attempt is None or self.attempt.done() else self.attempt
 
     def in_order(self, resolved: list[str]) -> list[str]:
-        """Orders resolved addresses: new ones first, then known ones with the most recently avoided last (I2)."""
+        """Returns the endpoint's resolved addresses in the order in which to try them (invariant 2).
+
+        New addresses come first. The address that most recently failed, or that the client switched away from, is last.
+        """
         known = [address for address in self._addresses if address in resolved]
         self._addresses = [address for address in resolved if address not in known] + known
         return list(self._addresses)
@@ -83,7 +90,7 @@ class Connector:
         check: EndpointCheck | None,
         login: Login,
     ) -> None:
-        """Starts no attempt yet. Raises OSError if the TLS files cannot be read."""
+        """Creates the connector without connecting. Raises OSError if the TLS files cannot be read."""
         if not urls:
             raise ValueError("a client needs at least one endpoint, as in http://127.0.0.1:2379")
         self._tls: Final = tls
@@ -92,7 +99,7 @@ class Connector:
         self._check: Final = check
         self._login: Final = login
         self._candidates = [_Candidate(Endpoint(url, tls is not None)) for url in dict.fromkeys(urls)]
-        """In the order of preference; the endpoint of the chosen connection is the first."""
+        """The endpoints in order of preference. The endpoint of the connection in use is first."""
         self._chosen: LinkChannel | None = None
         self._chosen_address = ""
         self._links: list[H2Link] = []
@@ -125,7 +132,7 @@ class Connector:
         return chosen
 
     def abandon(self) -> None:
-        """Abandons the chosen connection, and moves its endpoint and address to the end of the order (I4)."""
+        """Stops using the current connection for new calls. Its endpoint and address get the lowest preference."""
         if self._chosen is not None:
             self._candidates[0].avoid(self._chosen_address)
             self._candidates = [*self._candidates[1:], self._candidates[0]]
@@ -147,7 +154,10 @@ class Connector:
             self._chosen = None
 
     def _begin_attempts(self) -> "list[asyncio.Task[None]]":
-        """Starts an attempt for each idle endpoint whose backoff is over, and returns all running attempts (I1)."""
+        """Starts connecting to each endpoint that has no attempt running and whose backoff is over (invariant 1).
+
+        Returns the tasks of all running connection attempts.
+        """
         loop = asyncio.get_running_loop()
         for candidate in self._candidates:
             if candidate.running is None and loop.time() >= candidate.retry_at_s and not self._is_closed:
@@ -181,7 +191,7 @@ class Connector:
     async def _first_usable(self, candidate: _Candidate) -> tuple[LinkChannel, str]:
         """Tries the endpoint's addresses in order. Returns the first usable connection and its address.
 
-        Raises DialError if there is none.
+        Raises DialError if no address gives a usable connection.
         """
         addresses = candidate.in_order(await candidate.endpoint.resolve())
         reasons: dict[str, str] = {}
@@ -196,7 +206,7 @@ class Connector:
         raise DialError(", ".join(f"at {address} {reason}" for address, reason in sorted(reasons.items())))
 
     async def _checked(self, endpoint: Endpoint, address: str) -> LinkChannel:
-        """Connects to one address and runs the endpoint check on the connection. Raises DialError."""
+        """Connects to one address and runs the client's `EndpointCheck`, if any. Raises DialError on failure."""
         context = self._certificates.loaded() if endpoint.is_secure else None
         link = await dial(endpoint, address, context, self._certificates.server_name, self._keepalive_s)
         self._links = [*[each for each in self._links if not each.lost_reason], link]
@@ -206,7 +216,7 @@ class Connector:
         probe = Probe(channel, self._login, endpoint, partial(self._open_http1, endpoint, address))
         try:
             async with asyncio.timeout(CHECK_TIMEOUT_S):
-                await self._check.check(endpoint.name, probe)  # I3
+                await self._check.check(endpoint.name, probe)  # Invariant 3.
         except (EtcdError, DecodeError, TimeoutError) as error:
             link.abort("the connection did not pass its check")
             raise DialError(_rejection(error)) from error

@@ -11,7 +11,7 @@ from etcdcore.client.h2.link import H2Link
 DIAL_TIMEOUT_S: Final = 2.0
 """The time limit for the TCP handshake, the TLS handshake and the server's HTTP/2 SETTINGS together."""
 RESOLVE_TIMEOUT_S: Final = 15.0
-"""Long enough for the resolver to ask a second name server."""
+"""The time limit for resolving a host name. It is long enough for the resolver to try a second name server."""
 
 
 class DialError(Exception):
@@ -55,7 +55,10 @@ class Endpoint:
 async def dial(
     endpoint: Endpoint, address: str, context: ssl.SSLContext | None, server_name: str, keepalive_s: tuple[float, float]
 ) -> H2Link:
-    """Connects and waits for the server's HTTP/2 SETTINGS, so no call goes to a silent server. Raises DialError."""
+    """Opens an HTTP/2 connection to `address`. Raises DialError.
+
+    Waits for the server's SETTINGS frame, so that no call is sent to a server that accepts connections but hangs.
+    """
     loop = asyncio.get_running_loop()
     name = server_name or endpoint.host if context else None
     link = H2Link(*keepalive_s)

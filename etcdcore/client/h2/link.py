@@ -47,7 +47,7 @@ class H2Link(CallOwner):
         self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._is_awaited = False
-        """True if nothing has arrived since a call was opened, even if that call has been cancelled since."""
+        """True if a call has been opened since the server last sent anything, even if that call was then cancelled."""
         self._is_flush_due = False
         self._is_full = False
         self._is_receiving = False
@@ -65,19 +65,19 @@ class H2Link(CallOwner):
         return self._transport is not None and not self.lost_reason and self.connection.can_open
 
     def call(self, head: ResponseFields, is_unary: bool) -> ClientCall:
-        """Opens a call with these request headers. The caller has checked `can_call`."""
+        """Opens a gRPC call with the request headers `head`. Requires that `can_call` is True."""
         stream = self.connection.open(head)
         call = ClientCall(self, stream, is_unary)
         stream.user = call
         if len(self.connection.streams) == 1 and not self._is_awaited:
-            # The connection was idle until now, so the server's silence so far does not count (I2).
+            # The connection was idle until now, so the server's silence so far does not count (invariant 2).
             self._last_received_s = self.loop.time()
         self._is_awaited = True
         self.flush_soon()
         return call
 
     def retire(self) -> None:
-        """Closes the connection once its open calls have ended."""
+        """Closes the connection as soon as no call is open on it."""
         self._is_retired = True
         self._end_if_idle()
 
@@ -161,10 +161,10 @@ class H2Link(CallOwner):
             user = stream.user
             stream.user = None
             if isinstance(user, ClientCall):
-                user.fail(unavailable(reason))  # I1
+                user.fail(unavailable(reason))  # Invariant 1.
 
     def _check_keepalive(self) -> None:
-        """Runs once a second: pings a silent server, and aborts the connection if the ping times out (I2)."""
+        """Runs once a second: pings a silent server, and aborts the connection if the ping times out (invariant 2)."""
         self._timer = self.loop.call_later(KEEPALIVE_CHECK_INTERVAL_S, self._check_keepalive)
         if self._ping_s <= 0 or not self.connection.streams:
             return

@@ -78,7 +78,10 @@ class LinkChannel(Channel):
 
 @final
 class H2Stream(Stream):
-    """A gRPC stream whose call is opened on first use, because that may require connecting first."""
+    """The client side of a streaming gRPC call.
+
+    The call starts only at the first `send` or `receive`, because starting it may have to wait for a connection.
+    """
 
     def __init__(self, open_call: Callable[[], Awaitable[ClientCall]]) -> None:
         self._open_call: Final = open_call

@@ -38,20 +38,26 @@ class EndpointCheck(ABC):
 
     @abstractmethod
     async def check(self, endpoint: str, probe: "Probe") -> None:
-        """Raises EtcdError to reject the connection; its text becomes the reason."""
+        """Examines a new connection through `probe`. Raises EtcdError, with the reason as its text, to reject it."""
 
     @abstractmethod
     def failed(self, endpoint: str, reason: str) -> None:
-        """Reports that no address of the endpoint gave a connection that passed the check."""
+        """Called when an attempt to connect to the endpoint has failed, or `check` has rejected all its addresses."""
 
     @abstractmethod
     def passed(self, endpoint: str, is_chosen: bool) -> None:
-        """Reports that a connection passed the check. It carries the client's calls if chosen, or else is closed."""
+        """Called when a new connection has passed `check`.
+
+        If `is_chosen`, the client uses this connection for its calls. Otherwise the connection is closed.
+        """
 
 
 @final
 class Login:
-    """The credentials and auth token that a client's probes share, since each login costs the server a bcrypt hash."""
+    """The user name, password and auth token with which a client checks new connections.
+
+    All checks share the token, because each login costs the server a bcrypt hash.
+    """
 
     def __init__(self, user: str = "", password: str = "") -> None:
         self.user: Final = user
@@ -75,9 +81,9 @@ class Login:
 
 @final
 class Probe:
-    """Queries the server behind one new connection for an `EndpointCheck`.
+    """Lets an `EndpointCheck` query the server behind a new connection, before the client uses the connection.
 
-    All methods raise EtcdError, with etcd's own message if the member has no leader or is a learner.
+    All methods raise EtcdError. If the server has no leader or is a learner, the error has etcd's own message.
     """
 
     def __init__(
@@ -94,10 +100,11 @@ class Probe:
         self._open_stream: Final = open_stream
 
     async def version(self) -> str | None:
-        """Returns the server's version, or None if the server does not reveal it to this user.
+        """Returns the server's etcd version, or None if the server does not reveal the version to this user.
 
-        Some etcd releases, such as 3.6.4, allow Status only to root. The fallback is their /version page, which needs
-        no login but may be served on another port (`--listen-client-http-urls`).
+        The version comes from the Status RPC. Some etcd releases, such as 3.6.4, allow Status only to root. The
+        fallback is the /version page, which needs no login but may be served on another port
+        (`--listen-client-http-urls`).
         """
         try:
             status = await self._as_user(self._status)
@@ -112,15 +119,16 @@ class Probe:
         return status.version
 
     async def answers_progress(self, key: bytes) -> bool:
-        """Returns whether watches answer progress requests, which etcd's gRPC proxy discards.
+        """Returns whether the server answers watch progress requests. etcd's gRPC proxy does not.
 
-        The user must be able to read `key`. That proxy also ignores the watch id that a client chooses. Only a server
-        that ignores the id must answer within `PROGRESS_TIMEOUT_S`, so a slow member is never mistaken for a proxy.
+        The test opens a watch on `key`, which the user must be allowed to read. A server that accepts the watch id
+        chosen by the client passes at once, because etcd's proxy ignores that id. Any other server must answer a
+        progress request within `PROGRESS_TIMEOUT_S`. A slow member is thus never mistaken for a proxy.
         """
         return await self._as_user(lambda: self._watch_progress(key))
 
     async def _as_user(self, ask: Callable[[], Awaitable[_Answer]]) -> _Answer:
-        """Runs `ask`. If the server rejects the token or requires one, logs in and runs it once more."""
+        """Makes the request `ask`. If the server reports an auth error, logs in and repeats the request once."""
         try:
             return await ask()
         except EtcdError as error:

@@ -1,12 +1,12 @@
-"""One gRPC call on a stream of our own HTTP/2 server.
+"""The server side of one gRPC call, on a stream of this project's HTTP/2 server.
 
-The connection's protocol forwards the stream's events to the call. The call owns its incomplete messages, its deadline
-and its timing. It sees the connection as a `CallHost`, which limits the memory of all calls together.
+`H2Protocol` forwards the stream's events to the call. The call owns its partly received messages, its deadline and its
+timing. The call uses its connection through the interface `CallHost`, which limits the memory of all calls together.
 
 Invariants:
-1. A finished call has no timer and no reader, and its stream no longer refers to it. A reference cycle per call would
-   keep the garbage collector busy.
-2. The host has counted every request byte that a call buffers.
+1. A finished call has no timer and no message reader, and its stream no longer refers to the call. A reference cycle
+   per call would keep the garbage collector busy.
+2. Every request byte that a call buffers is counted in the connection's total.
 """
 
 import asyncio
@@ -34,7 +34,7 @@ _log = get_logger()
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class CallHost(ConnectionListener):
-    """The connection as its calls see it: shared settings, flushing and memory limits."""
+    """The interface through which a gRPC call uses its server connection: settings, flushing and memory limits."""
 
     __slots__ = ("loop", "message_bytes_max", "slow_call_s", "table")
 
@@ -54,7 +54,7 @@ class CallHost(ConnectionListener):
 
     @abstractmethod
     def is_buffer_full(self) -> bool:
-        """Returns whether the connection buffers too many request bytes, so that an incomplete call must fail."""
+        """Returns whether the connection buffers too many request bytes. If so, a partly received request must fail."""
 
     @abstractmethod
     def unsent_bytes(self) -> int:
@@ -66,7 +66,10 @@ class CallHost(ConnectionListener):
 
     @abstractmethod
     def hold(self, call: "H2Call") -> bool:
-        """Queues the call and returns True if the connection is backlogged. The host then calls `begin` later."""
+        """Queues a unary call and returns True if the connection has too many unsent responses, or other queued calls.
+
+        The connection calls `call.begin` later, when the client has read enough responses.
+        """
 
 
 @final
@@ -104,25 +107,31 @@ class H2Call(Call):
         self._stream: Final = stream
         self._plan: Final = plan
         self._reader: MessageReader | None = None
-        """Created only when a DATA frame holds anything other than exactly one uncompressed message."""
+        """Reassembles gRPC messages from DATA frames.
+
+        Stays None as long as each frame holds exactly one uncompressed message.
+        """
         self._message: bytes | None = None
-        """The request of a unary call, until it is passed to the method."""
+        """The request message of a unary call, kept until the method's handler is called."""
         self._is_complete = False
         """True once the request of a unary call is complete."""
         self._began_s = 0.0
         """The monotonic time at which the request became complete."""
         self._buffered_bytes = 0
-        """The bytes buffered in `_reader` and `_message` (I2)."""
+        """The request bytes that are buffered in `_reader` and `_message`."""
         self._unconsumed_bytes = 0
-        """The bytes received while the stream is throttled. They return to the window when the client reads again."""
+        """The request bytes received while the client was not reading this call's responses.
+
+        They are credited back to the flow-control window only when the client reads again.
+        """
         self._timer: asyncio.TimerHandle | None = None
         self._started_s = 0.0
-        """The loop time at which the call opened, if the table measures durations."""
+        """The event loop's time when the call opened, or 0 if call durations are not measured."""
 
     # Events of the stream
 
     def open(self) -> None:
-        """Starts the call after its headers have arrived: sets the deadline and opens a streaming method."""
+        """Starts the call when its headers have arrived: sets the deadline, and opens the method if it streams."""
         plan = self._plan
         if plan.fault is not None:
             self.fail(plan.fault.code, plan.fault.text)
@@ -164,7 +173,7 @@ class H2Call(Call):
             self._connection.consume(stream, size)
 
     def _pieces_received(self, data: bytes) -> None:
-        """Handles a DATA frame that holds anything other than exactly one uncompressed message."""
+        """Handles a DATA frame that holds a partial message, several messages or a compressed message."""
         reader = self._reader
         if reader is None:
             reader = self._reader = MessageReader(self._host.message_bytes_max, self._plan.encoding)
@@ -233,7 +242,7 @@ class H2Call(Call):
             self._add_buffered(len(self._message))
 
     def begin(self) -> None:
-        """Passes the request of a unary call to its method."""
+        """Passes the complete request of a unary call to the method's handler."""
         method = self._plan.unary_method
         message = self._message
         assert method is not None and message is not None
@@ -246,7 +255,7 @@ class H2Call(Call):
             self._service_raised()
 
     def drained(self) -> None:
-        """Makes the call writable again after the client has read most of the pending data."""
+        """Lets the service send again, because the client has read most of this call's pending responses."""
         if self.is_done:
             return
         self.is_writable = True
@@ -345,12 +354,12 @@ class H2Call(Call):
         self._end(DEADLINE_EXCEEDED, "context deadline exceeded")
 
     def _service_raised(self) -> None:
-        """Logs an exception raised by the service and ends the call with INTERNAL (`rpc.calls`, I2)."""
+        """Logs an exception raised by the service and ends the call with INTERNAL (`rpc.calls`, invariant 2)."""
         _log.exception("call_failed", path=self._plan.path)
         self._end(INTERNAL, "internal error")
 
     def _end(self, code: int, text: str) -> None:
-        """Fails the call on the transport's initiative and notifies the service."""
+        """Fails the call because of a transport-level event, such as an expired deadline, and notifies the service."""
         listener = self.listener
         if not self.is_done:
             self.fail(code, text)
@@ -364,7 +373,7 @@ class H2Call(Call):
                 _log.exception("call_failed", path=self._plan.path)
 
     def _ended(self, code: int) -> None:
-        """Updates the statistics of an ended call and releases its resources (I1)."""
+        """Updates the statistics of an ended call and releases its resources (invariant 1)."""
         host = self._host
         plan = self._plan
         if plan.fault is None:

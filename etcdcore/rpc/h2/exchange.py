@@ -19,8 +19,10 @@ _log = get_logger()
 
 DRAIN_S_MAX: Final = 0.5
 DRAIN_BYTES_MAX: Final = 256 * 1024
-"""Before a response ends, the unread rest of the request is drained, up to this time and size. A client that is still
-sending then gets RST_STREAM with NO_ERROR, which curl reports as a failure.
+"""The limit on unread request bytes that are read and discarded before an HTTP response ends.
+
+DRAIN_S_MAX limits the time for this. A client that is still sending afterwards gets RST_STREAM with NO_ERROR, which
+curl reports as a failure.
 """
 
 _FAILED: Final = HttpResponse(500, {"content-type": "text/plain"}, b"internal error\n")
@@ -28,7 +30,7 @@ _FAILED: Final = HttpResponse(500, {"content-type": "text/plain"}, b"internal er
 
 @final
 class RequestBody(AsyncIterator[bytes]):
-    """Iterates over the chunks of a request body, reopening the client's window as each one is taken."""
+    """Iterates over the chunks of a request body. Taking a chunk reopens the HTTP/2 flow-control window by its size."""
 
     def __init__(self, protocol: H2Protocol, stream: Stream) -> None:
         self._protocol: Final = protocol
@@ -61,7 +63,10 @@ class RequestBody(AsyncIterator[bytes]):
 
 @final
 class H2Exchange(PlainExchange):
-    """One plain HTTP request and its response. A task runs `serve`; the protocol calls the other methods."""
+    """One non-gRPC request on an HTTP/2 stream, and its response.
+
+    A task runs `serve`. The connection (`H2Protocol`) reports the stream's events through the other methods.
+    """
 
     def __init__(self, protocol: H2Protocol, stream: Stream, head: RequestHead) -> None:
         self._protocol: Final = protocol
@@ -113,7 +118,10 @@ class H2Exchange(PlainExchange):
                 await self._send(_FAILED)
 
     def ended(self, task: asyncio.Task[None]) -> None:
-        """Releases the exchange. As the task's done callback, it also runs if the task never started."""
+        """Frees the connection's resources for this HTTP request.
+
+        This is the done callback of the request's task, so it also runs if the task was cancelled before it started.
+        """
         self._protocol.exchange_ended(self._stream, self._body.buffered_bytes)
 
     async def _send(self, response: HttpResponse) -> None:

@@ -73,7 +73,10 @@ class MessageReader:
         return len(self._buffer)
 
     def receive(self, data: bytes) -> list[bytes]:
-        """Returns the messages that `data` completes. Stops at the first error, which it stores in `fault`."""
+        """Buffers `data` and returns the gRPC messages that are now complete.
+
+        Parsing stops at the first error, which is stored in `fault`.
+        """
         buffer = self._buffer
         buffer += data
         messages: list[bytes] = []

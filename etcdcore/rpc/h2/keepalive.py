@@ -11,7 +11,10 @@ TOO_MANY_PINGS: Final = "too_many_pings"
 
 @final
 class PingPolicy:
-    """Counts the premature pings of one connection. A response resets the count, as clients ping to measure latency."""
+    """Counts the pings that a client sends too soon after the previous ping.
+
+    Sending the client a response resets the count, because clients also ping after responses to measure latency.
+    """
 
     __slots__ = ("_interval_min_ms", "_last_ping_ms", "_strike_count", "has_responded")
 

@@ -1,15 +1,17 @@
-"""The asyncio protocol of one HTTP/2 connection. It connects the socket to the gRPC methods and the HTTP handler.
+"""The asyncio protocol of one HTTP/2 server connection. It passes requests to the gRPC methods and the HTTP handler.
 
-It runs no task, because waking one for each call would cost more than the call itself. All output caused by one
-`data_received` is sent in one write, and so is all output of one later event-loop iteration.
+The protocol runs no task, because waking a task for each call would cost more than the call itself. All output caused
+by one `data_received` is sent in one write. Output that is produced later is sent in one write per event-loop
+iteration.
 
 Invariants:
-1. Reading pauses while the socket's write buffer is full, and no unary call begins while the connection is backlogged.
-   The server's `ResponseMemory` counts the unsent responses.
+1. Reading pauses while the socket's write buffer is full. No unary call begins while the connection has too many unsent
+   responses. The server's `ResponseMemory` counts the unsent responses.
 2. At most BUFFERED_BYTES_MAX of incomplete or waiting requests are buffered.
-3. When the connection ends, the call or exchange of every open stream is cancelled once.
+3. When the connection ends, the gRPC call or HTTP request on every open stream is cancelled once.
 4. A ping is acknowledged within PING_ACK_DELAY_S.
-5. A large read is processed in steps, in order. Steps after the first may wait for the slicer, with reading paused.
+5. A large read is processed in steps, in order. Between steps the protocol may pause reading and yield to the event
+   loop (`etcdcore.slicing`).
 """
 
 import asyncio
@@ -37,19 +39,23 @@ from etcdcore.slicing import current_slicer
 _log = get_logger()
 
 OUTPUT_BACKLOG_BYTES_HIGH: Final = 8 << 20
-"""When a connection has more unsent responses than this, new unary calls wait (I1)."""
+"""When a connection has more unsent responses than this, new unary calls wait (invariant 1)."""
 
 OUTPUT_BACKLOG_BYTES_LOW: Final = 64 * 1024
-"""Replaces OUTPUT_BACKLOG_BYTES_HIGH while the server's response memory is full."""
+"""While the server's memory limit for responses is reached, new unary calls wait above this many unsent bytes.
+
+At other times the threshold of a connection is OUTPUT_BACKLOG_BYTES_HIGH.
+"""
 
 INPUT_STEP_BYTES: Final = 4096
-"""The input processed in one step: about sixty small calls (I5)."""
+"""The received bytes, about sixty small calls, that are processed between checks of whether to yield to the event loop.
+"""
 
 CALLS_PER_STEP: Final = 64
-"""The number of held calls begun, or of streams cancelled, before the slicer's time budget is checked."""
+"""How many queued calls are started, or streams cancelled, before the connection may yield to the event loop."""
 
 BUFFERED_BYTES_MAX: Final = 64 << 20
-"""The limit on buffered request bytes per connection. The request that exceeds it fails (I2)."""
+"""The limit on buffered request bytes per connection. The request that exceeds it fails (invariant 2)."""
 
 EXCHANGES_MAX: Final = 256
 """The limit on concurrent plain HTTP requests per connection, each of which needs a task."""
@@ -57,19 +63,23 @@ EXCHANGES_MAX: Final = 256
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 
 FLUSH_ROUNDS_MAX: Final = 4
-"""The number of consecutive socket writes after which a connection yields to the others."""
+"""The number of consecutive socket writes after which a connection yields to the event loop."""
 
 UNFINISHED_MS_MAX: Final = 20_000
 """The time limit for receiving the preface, a frame or a header block, counted from its first byte."""
 
 PING_ACK_DELAY_S: Final = 0.01
-"""While calls are open, a ping acknowledgement waits this long to share a write with other output. Go's client pings
-after every response, so a call that waits for the log or a read index would otherwise cost both sides two writes.
+"""While calls are open, a ping acknowledgement is delayed up to this long, to share a socket write with a response.
+
+Go's client pings after every response. Without the delay, a call that waits for the Raft log or a read index would cost
+client and server two socket writes each.
 """
 
 LINGER_MS: Final = 1000
-"""The delay between our last write and closing the socket. After an immediate close, further client data would cause a
-TCP reset, which can discard our GOAWAY before the client reads it.
+"""The delay between the server's last write and closing the socket.
+
+After an immediate close, further data from the client would cause a TCP reset. A reset can discard the server's GOAWAY
+before the client has read it.
 """
 
 
@@ -106,7 +116,10 @@ class H2Owner(ABC):
 
 @final
 class H2Protocol(CallHost):
-    """One HTTP/2 connection. It has the methods of `asyncio.Protocol` without inheriting from it."""
+    """The asyncio protocol of one HTTP/2 server connection.
+
+    The class has the methods of `asyncio.Protocol` but does not inherit from it, because mypyc compiles this class.
+    """
 
     __slots__ = (
         "_buffered_bytes",
@@ -153,11 +166,11 @@ class H2Protocol(CallHost):
         self._buffered_bytes = 0
         self._exchange_count = 0
         self._held: Final[deque[H2Call]] = deque()
-        """The unary calls that wait until the response backlog has shrunk (I1)."""
+        """The unary calls that wait until the client has read enough of the earlier responses (invariant 1)."""
         self._is_begin_due = False
         self._holder: Final = Holder(table.memory)
         self._input = b""
-        """The received bytes that wait for the slicer (I5)."""
+        """Received bytes whose processing is postponed, so that a large read does not block the event loop."""
         self._last_received_ms = self._now_ms()
         self._ping_sent_ms = -1
         self._closing_since_ms = -1
@@ -224,7 +237,7 @@ class H2Protocol(CallHost):
 
     def _flush_ping_ack(self) -> None:
         self._is_ping_ack_due = False
-        self.flush()  # I4
+        self.flush()  # Invariant 4.
 
     def eof_received(self) -> bool:
         return False
@@ -263,7 +276,11 @@ class H2Protocol(CallHost):
             self.loop.call_soon(self.flush)
 
     def flush(self) -> None:
-        """Writes queued output until the socket is full, then closes a finished connection or begins held calls."""
+        """Writes the queued output to the socket, until the socket's buffer is full.
+
+        Then closes the connection if it has failed or finished. Otherwise starts the calls that were waiting for the
+        unsent responses to shrink.
+        """
         self._is_flush_due = False
         transport = self._transport
         connection = self.connection
@@ -304,7 +321,10 @@ class H2Protocol(CallHost):
         self.loop.call_later(LINGER_MS / 1000, transport.close)
 
     def sweep(self) -> None:
-        """Enforces the frame and ping timeouts and pings an idle client. The owner calls it periodically."""
+        """Disconnects a client that is too slow to complete a frame or to answer a ping, and pings an idle client.
+
+        The listener calls this method periodically.
+        """
         now_ms = self._now_ms()
         transport = self._transport
         if transport is None:
@@ -331,7 +351,7 @@ class H2Protocol(CallHost):
             self._transport.abort()
 
     def go_away(self) -> None:
-        """Stops accepting calls, and closes the connection when the last one has ended."""
+        """Sends GOAWAY to refuse new calls, and closes the connection when the last open call has ended."""
         self.connection.go_away()
         self.flush()
 
@@ -454,13 +474,13 @@ class H2Protocol(CallHost):
         return True
 
     def body_taken(self, stream: Stream, count: int) -> None:
-        """Records that the handler of a plain request has read `count` bytes of its body."""
+        """Reopens the flow-control window after the handler of a non-gRPC request has read `count` body bytes."""
         self._buffered_bytes -= count
         self.connection.consume(stream, count)
         self.flush_soon()
 
     def exchange_ended(self, stream: Stream, buffered_bytes: int) -> None:
-        """Releases a finished plain request. `buffered_bytes` is the part of its body that was never read."""
+        """Frees the resources of a finished non-gRPC request. `buffered_bytes` is the size of its unread body."""
         stream.user = None
         self._exchange_count -= 1
         self._buffered_bytes -= buffered_bytes

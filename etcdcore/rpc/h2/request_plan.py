@@ -48,7 +48,7 @@ class RequestPlan:
         self.unary_method: Final = unary_method
         self.stream_method: Final = stream_method
         self.timeout_ms: Final = timeout_ms
-        """Negative if the call has no deadline."""
+        """The call's timeout from the `grpc-timeout` header, or a negative number if the call has none."""
         self.encoding: Final = encoding
         self.fault: Final = fault
 

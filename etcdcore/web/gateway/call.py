@@ -106,7 +106,10 @@ class GatewayCall(Call):
         return message
 
     async def wait_writable(self) -> None:
-        """Waits until the client has read enough responses for its next request to be accepted, or the call is done."""
+        """Waits until the HTTP client has read enough responses that its next request may be passed to the service.
+
+        Also returns when the call ends.
+        """
         await self._writable.wait()
 
     def cancel(self, code: int = CANCELED, text: str = "context canceled") -> None:

@@ -64,7 +64,7 @@ _METADATA_PREFIX: Final = "grpc-metadata-"
 _TIMEOUT: Final = re.compile(r"(\d{1,18})([HMSmun])")
 _TIMEOUT_UNITS_S: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 _TIMEOUT_MIN_S: Final = 1e-6
-"""A shorter timeout counts as expired before the request is read."""
+"""A request whose timeout is shorter than this fails as expired before its body is read."""
 _TIMEOUT_MAX_S: Final = 1e9
 """Longer timeouts are clamped to this, about 30 years, so that they overflow no clock."""
 
@@ -96,10 +96,10 @@ class _Refused(Exception):
 
 @final
 class Gateway:
-    """Handles the HTTP requests below /v3/.
+    """etcd's JSON gateway: handles the HTTP requests below /v3/ by calling the gRPC methods.
 
-    `message_bytes_max` bounds one protobuf message, as for gRPC. Its JSON may be twice as long, for base64 and field
-    names.
+    `message_bytes_max` limits one protobuf message, as for gRPC. The message's JSON may be twice as long, to allow for
+    base64 and field names.
     """
 
     def __init__(self, table: MethodTable, tasks: asyncio.TaskGroup, message_bytes_max: int) -> None:
@@ -146,9 +146,10 @@ class Gateway:
         return HttpResponse(200, _OK_HEADERS, JsonBody(route.response, answer, self._table.memory))
 
     async def _read_one(self, route: Route, request: HttpRequest) -> bytes:
-        """Reads the single message of a request's body and returns it as protobuf bytes. Raises _Refused.
+        """Reads the single JSON message in a request's body and returns it as protobuf bytes. Raises _Refused.
 
-        For a stream, reading stops after the first JSON object, because a websocket's body ends only with the stream.
+        For a server-streaming method, reading stops after the first JSON object. Over a websocket the body would not
+        end before the response does.
         """
         body = bytearray()
         splitter = JsonSplitter(self._json_bytes_max)
@@ -216,7 +217,10 @@ class Gateway:
                 await lines.aclose()
 
     async def _serve_input(self, route: Route, request: HttpRequest, call: GatewayCall, listener: CallListener) -> None:
-        """Passes the messages of a duplex request's body to the service. An error here affects only this call."""
+        """Passes each JSON message in the body of a bidirectional streaming request to the gRPC service.
+
+        An error fails only this call.
+        """
         splitter = JsonSplitter(self._json_bytes_max)
         try:
             async for piece in request.body:
@@ -243,15 +247,16 @@ class Gateway:
 
 @final
 class _Lines(AsyncIterator[bytes]):
-    """The response body of a stream, one JSON line for each message.
+    """The HTTP response body of a streaming call, with one JSON line for each message.
 
-    The HTTP listener closes it when the client disconnects, and that cancels the call.
+    When the client disconnects, the HTTP server closes this iterator, which cancels the gRPC call.
     """
 
     def __init__(self, route: Route, call: GatewayCall, timeout_s: float | None, memory: ResponseMemory) -> None:
         self._memory: Final = memory
         self._holder: Holder | None = None
-        """Charges a large line to the response memory until the client has read it."""
+        """Counts a large JSON line towards the server's memory limit for responses until the client has read the line.
+        """
         self._route: Final = route
         self._call: Final = call
         self._deadline_s: Final = None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s
@@ -278,7 +283,10 @@ class _Lines(AsyncIterator[bytes]):
         return _error_line(self._call).encode()
 
     async def _write_line(self, answer: bytes) -> bytes:
-        """Converts a message to its JSON line. A large message is converted in slices but sent in one piece."""
+        """Converts a response message to its JSON line.
+
+        A large message is converted in steps, so that the event loop is not blocked. The line is still sent as a whole.
+        """
         if is_small(answer):
             return b'{"result":%b}\n' % write_small(self._route.response, answer)
         body = JsonBody(self._route.response, answer, self._memory)
@@ -317,7 +325,7 @@ def _error_line(call: GatewayCall) -> str:
 def _guard_call(method: UnaryMethod, message: bytes, call: GatewayCall) -> None:
     try:
         method.call(message, call)
-    except Exception:  # A handler's bug fails only its own call (rpc.calls, I2).
+    except Exception:  # A handler's bug fails only its own call (rpc.calls, invariant 2).
         _log.exception("call_failed", path=method.path, peer=call.peer)
         call.fail(INTERNAL, "internal error")
 
@@ -325,7 +333,7 @@ def _guard_call(method: UnaryMethod, message: bytes, call: GatewayCall) -> None:
 def _guard_open(method: StreamMethod, call: GatewayCall) -> CallListener | None:
     try:
         call.listener = method.open(call)
-    except Exception:  # A handler's bug fails only its own call (rpc.calls, I2).
+    except Exception:  # A handler's bug fails only its own call (rpc.calls, invariant 2).
         _log.exception("call_failed", path=method.path, peer=call.peer)
         call.fail(INTERNAL, "internal error")
     return call.listener
@@ -338,7 +346,7 @@ def _guard_listener(route: Route, call: GatewayCall, listener: CallListener, mes
             listener.input_ended()
         else:
             listener.message_received(message)
-    except Exception:  # A handler's bug fails only its own call (rpc.calls, I2).
+    except Exception:  # A handler's bug fails only its own call (rpc.calls, invariant 2).
         _log.exception("call_failed", path=route.method, peer=call.peer)
         call.cancel(INTERNAL, "internal error")
 

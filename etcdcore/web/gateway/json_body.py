@@ -1,4 +1,8 @@
-"""Converts the gateway's responses to JSON. A large one is converted in slices and charged to `ResponseMemory`."""
+"""Converts the JSON gateway's responses from protobuf to JSON.
+
+A large response is converted in steps, so that the event loop is not blocked, and counts towards the server's memory
+limit for responses.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -21,7 +25,10 @@ def write_small(kind: type[Message], response: bytes) -> bytes:
 
 
 def holder_of_task(memory: ResponseMemory) -> Holder:
-    """Returns a memory holder for the current HTTP request. It disconnects the client by cancelling this task."""
+    """Returns a `Holder`, which counts the current HTTP response towards the server's memory limit for responses.
+
+    If the client stops reading while the memory is needed, the current task is cancelled to disconnect the client.
+    """
     task = asyncio.current_task()
     assert task is not None
     holder = Holder(memory)
@@ -31,9 +38,10 @@ def holder_of_task(memory: ResponseMemory) -> Holder:
 
 @final
 class JsonBody(AsyncIterator[bytes]):
-    """The JSON of one large response, as a stream. Each piece is converted when the client has read the previous one.
+    """Yields the JSON of one large response in pieces. Each piece is converted when the client has read the previous
+    one.
 
-    The response is charged to the response memory until `aclose`, which every transport calls.
+    The response counts towards the server's memory limit for responses until the HTTP server calls `aclose`.
     """
 
     def __init__(self, kind: type[Message], response: bytes, memory: ResponseMemory) -> None:
@@ -42,7 +50,8 @@ class JsonBody(AsyncIterator[bytes]):
         self._holder.hold(len(response))
 
     async def __anext__(self) -> bytes:
-        # Time spent waiting for the slicer does not count as a stall of the client.
+        # Waiting for the conversion to be scheduled is the server's delay, so it must not count as the client not
+        # reading.
         holder, loop = self._holder, asyncio.get_running_loop()
         disconnect, holder.disconnect = holder.disconnect, None
         started_s = loop.time()

@@ -13,7 +13,10 @@ from etcdcore.varint import decode_varint
 from etcdcore.web.gateway.json_write import empty_message_of, write_field
 
 PIECE_BYTES: Final = 32 * 1024
-"""The protobuf bytes converted in one piece. They take a few milliseconds if the key-value pairs are tiny."""
+"""The number of protobuf bytes that are converted to JSON in one step.
+
+A step takes a few milliseconds if the key-value pairs are tiny.
+"""
 _LENGTH_DELIMITED: Final = 2
 
 
@@ -42,7 +45,10 @@ def write_pieces(kind: type[Message], data: bytes, start: int, end: int) -> Iter
 
 
 def _read_field(data: bytes, start: int) -> tuple[int, int, int]:
-    """Returns a field's tag and the offsets of its body and its end. etcd's messages have no fixed-width fields."""
+    """Parses the protobuf field at `start`. Returns its tag, the offset of its body and the offset of its end.
+
+    Fixed-width wire types are not handled, because etcd's messages have none.
+    """
     tag, offset = decode_varint(data, start)
     number, offset = decode_varint(data, offset)
     return tag, offset, offset + number if tag & 7 == _LENGTH_DELIMITED else offset

@@ -78,9 +78,9 @@ def write_field(message: Message, number: int) -> str:
 
 
 def empty_message_of(scratch: Message, number: int) -> tuple[bool, Message | None]:
-    """Returns whether a field is repeated, and an empty message of its type, or None for a scalar field.
+    """Describes the protobuf field with this `number` in the message `scratch`, which may be modified.
 
-    May modify `scratch`, a message of the type that has the field.
+    Returns whether the field is repeated, and an empty message of the field's type (None for a scalar field).
     """
     field = _field_of(scratch, number)
     if field.kind != _MESSAGE:

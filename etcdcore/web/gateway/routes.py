@@ -13,7 +13,10 @@ from etcdcore.pb import rpc_pb2, v3election_pb2, v3lock_pb2
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """The gRPC method behind one gateway path. `is_stream`: the server streams. `is_duplex`: the client streams too."""
+    """The gRPC method behind one path of the JSON gateway.
+
+    `is_stream` means that the server streams responses. `is_duplex` means that the client streams requests too.
+    """
 
     method: str
     request: type[Message]

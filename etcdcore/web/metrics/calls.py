@@ -80,7 +80,10 @@ def is_stream(path: str) -> bool:
 
 
 def _handled(table: MethodTable, paths: list[str]) -> list[tuple[Labels, Value]]:
-    """Returns a sample for every method and status code, zeros included, so that a rate is 0 instead of absent."""
+    """Returns the number of finished calls for every gRPC method and status code, as Prometheus samples.
+
+    Counts of zero are included, so that a rate query gives 0 instead of no result.
+    """
     samples: list[tuple[Labels, Value]] = []
     known = frozenset(range(len(CODE_NAMES)))
     for path in paths:

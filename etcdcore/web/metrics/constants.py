@@ -1,7 +1,7 @@
-"""etcd metrics that are always zero here, because what they measure does not exist. Dashboards expect them.
+"""etcd metrics that this server always reports as zero, because what they measure does not exist. Dashboards need them.
 
-There is no v2 store. An LMDB commit neither rebalances nor spills pages. Compaction has no separate pause for the
-index. A snapshot from another member is not saved as a file beside the store. A server is not a proxy.
+This server has no v2 store and is not a proxy. Its storage engine, LMDB, has no rebalance or spill phase in a commit.
+Compaction has no separate pause for the index. A snapshot from another member is not saved as a file beside the store.
 """
 
 from collections.abc import Iterator

@@ -402,7 +402,10 @@ class MetricsPage:
         )
 
     def _scrape_families(self) -> Iterator[Family]:
-        """Yields the metrics of Go's promhttp handler. The current scrape is in flight and is not yet counted."""
+        """Yields the `promhttp_*` metrics, which describe the scrapes of `/metrics` as Go's Prometheus library does.
+
+        The current scrape counts as in flight, not as completed.
+        """
         yield gauge(
             "promhttp_metric_handler_requests_in_flight",
             "Always 1: this page is rendered for one request at a time.",

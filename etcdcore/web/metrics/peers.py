@@ -36,7 +36,10 @@ _COUNTERS: Final = (
     ),
 )
 _ALWAYS_PRESENT: Final = ("sent_bytes", "received_bytes")
-"""These counters have a sample for each peer from the start. As in etcd, the others get one when they exceed 0."""
+"""The counters that are reported for every peer even while they are 0.
+
+As in etcd, the other per-peer counters appear only when they exceed 0.
+"""
 
 
 def peer_families(member: Member, transport: PeerTransport | None) -> Iterator[Family]:
