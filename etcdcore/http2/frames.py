@@ -1,6 +1,7 @@
-"""Encodes HTTP/2 frames, and strips padding and priority from received ones.
+"""Encodes HTTP/2 frames, and strips padding and priority from received frames.
 
-frame: length u24 | type u8 | flags u8 | reserved bit and stream id u31 | payload. Source: RFC 9113 §4.1.
+The layout of a frame is `length u24 | type u8 | flags u8 | reserved bit and stream id u31 | payload`. Source: RFC 9113
+§4.1.
 """
 
 from collections.abc import Sequence

@@ -33,7 +33,10 @@ class Holder:
     def __init__(self, memory: "ResponseMemory") -> None:
         self._memory: Final = memory
         self.disconnect: Callable[[], object] | None = None
-        """A callback that disconnects the client, or None if this memory is not waiting for a client to read."""
+        """A callback that disconnects the client whose unread responses use this memory.
+
+        None for a response that is still being built.
+        """
         self.held_bytes = 0
         self.sent_bytes = 0
         self.observed_s = -1.0

@@ -134,6 +134,6 @@ _VERSION_FIELD: Final = b"\x22" + encode_varint(len(STORAGE_VERSION)) + STORAGE_
 
 
 def _encode(remaining: int, blob: bytes) -> bytes:
-    """Encodes a SnapshotResponse, which has no header: 2 remaining_bytes u64 | 3 blob bytes | 4 version string."""
+    """Encodes a SnapshotResponse with the fields `remaining_bytes`, `blob` and `version`, and without a header."""
     head = b"\x10" + encode_varint(remaining) if remaining else b""
     return b"".join((head, b"\x1a", encode_varint(len(blob)), blob, _VERSION_FIELD))

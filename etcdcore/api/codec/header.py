@@ -1,6 +1,6 @@
-"""Encodes the ResponseHeader, which is field 1 of a response.
+"""Encodes etcd's ResponseHeader, which is protobuf field 1 of a response.
 
-`cluster_id u64 | member_id u64 | revision i64 | raft_term u64`. Fields that are zero are omitted.
+The header's fields are `cluster_id`, `member_id`, `revision` and `raft_term`. Fields that are zero are omitted.
 """
 
 from typing import Final, final

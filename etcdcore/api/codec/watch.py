@@ -1,7 +1,7 @@
 """Encodes watch responses. An event, or a list of events, that goes to many watchers is encoded only once.
 
-`WatchResponse: header | watch_id | created | canceled | compact_revision | cancel_reason | fragment | events`. Fields
-that are zero are omitted.
+The fields of a WatchResponse are `header`, `watch_id`, `created`, `canceled`, `compact_revision`, `cancel_reason`,
+`fragment` and `events`. Fields that are zero are omitted.
 """
 
 from typing import Final, final

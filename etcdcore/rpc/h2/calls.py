@@ -131,7 +131,10 @@ class H2Call(Call):
     # Events of the stream
 
     def open(self) -> None:
-        """Starts the call when its headers have arrived: sets the deadline, and opens the method if it streams."""
+        """Starts the call and its deadline timer when the request headers have arrived.
+
+        A streaming call is passed to its service at once. A unary call first waits for its request message.
+        """
         plan = self._plan
         if plan.fault is not None:
             self.fail(plan.fault.code, plan.fault.text)

@@ -1,6 +1,7 @@
 """gRPC's wire format inside HTTP/2: length-prefixed messages, timeouts and status messages.
 
-message: is compressed u8 | length u32 BE | message. Source: grpc/doc/PROTOCOL-HTTP2.md.
+Each message is preceded by a one-byte compression flag and a four-byte big-endian length. Source:
+grpc/doc/PROTOCOL-HTTP2.md.
 """
 
 import zlib
