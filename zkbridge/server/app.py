@@ -28,7 +28,7 @@ from zkbridge.server.ensemble.mode import EnsembleMode
 from zkbridge.server.external.mode import ExternalMode
 from zkbridge.server.flag_names import with_own_flags
 from zkbridge.server.mode import Mode
-from zkbridge.server.monitoring.pauses import note_pauses
+from zkbridge.server.monitoring.pauses import record_pauses
 from zkbridge.server.ports import ServerPorts
 from zkbridge.server.standalone import StandaloneMode
 from zkbridge.server.stopping import unless_stopped
@@ -83,7 +83,7 @@ class Bridge:
                 address = address or await ports.open_for_clients(group)
                 self._log_started(address, started_ms)
                 tasks += [group.create_task(serve(), name=name) for name, serve in mode.tasks().items()]
-                tasks.append(group.create_task(note_pauses(mode.state.statistics.pauses_ms), name="pauses"))
+                tasks.append(group.create_task(record_pauses(mode.state.statistics.pauses_ms), name="pauses"))
                 await stop.wait()
                 await self._drain()
             finally:

@@ -41,11 +41,11 @@ async def drain(
             await feed.wait_decided()
     except TimeoutError:
         _log.warning("writes_left_undecided", count=committer.in_flight_count)
-        feed.ending()
+        feed.mark_shutting_down()
         return
-    feed.ending()
+    feed.mark_shutting_down()
     for client in busy:
-        client.close_refused()
+        client.half_close()
     await _wait(lambda: not any(client in connections.clients for client in busy), LINGER_S)
 
 

@@ -62,8 +62,8 @@ class RevisionFeed(RevisionSink):
         self.held: list[Callable[[], None]] | None = []
         """The store's notifications that arrived while the tree is being loaded, or None once the tree is loaded."""
         self._replacement: Replacement | None = None
-        self._has_logged_foreign = False
-        self.is_ending = False
+        self._has_logged_unknown_key = False
+        self.is_shutting_down = False
         self._decided: asyncio.Event | None = None
         self._awaited_sequence = 0
 
@@ -71,7 +71,7 @@ class RevisionFeed(RevisionSink):
         """Returns the table in which loading the tree must record each key's revision, or None if none is needed."""
         return None
 
-    def load_again(self) -> None:
+    def restart_load(self) -> None:
         """Discards the notifications buffered during the load, because the load restarts at a newer revision."""
         self.held = []
 
@@ -91,6 +91,7 @@ class RevisionFeed(RevisionSink):
             if isinstance(token, Plan):
                 self._apply(revision, token.changes)
                 self._committer.plan_applied(token)
+                # Only the opcodes of session changes and of pzxid updates are this low. One comparison is cheapest.
                 if token.opcode <= opcodes.CREATE_SESSION:
                     self._tracker.changes_applied(token.changes)
                 plans.append(token)
@@ -112,15 +113,15 @@ class RevisionFeed(RevisionSink):
 
     def _apply_events(self, revision: int, events: list[StoreEvent], is_reloaded: bool) -> None:
         anomalies: list[str] = []
-        foreign_keys: list[bytes] = []
-        changes = changes_from_events(events, self._replica, self._keyspace, anomalies, foreign_keys)
+        unknown_keys: list[bytes] = []
+        changes = changes_from_events(events, self._replica, self._keyspace, anomalies, unknown_keys)
         if not is_reloaded and not self._accept_events(revision, events, anomalies):
             return
-        if foreign_keys and not self._has_logged_foreign:
+        if unknown_keys and not self._has_logged_unknown_key:
             # An etcd client wrote keys that zkbridge does not use. Only the first key is logged, since there may be
             # very many.
-            self._has_logged_foreign = True
-            _log.warning("foreign_key_left_alone", key=repr(foreign_keys[0]), revision=revision)
+            self._has_logged_unknown_key = True
+            _log.warning("foreign_key_left_alone", key=repr(unknown_keys[0]), revision=revision)
         for reason in anomalies:
             _log.error("foreign_write_ignored", reason=reason, revision=revision, cure=REMEDY_FOREIGN_WRITE)
         unsettled = unsettled_parents(changes, self._replica, is_reloaded)
@@ -169,7 +170,7 @@ class RevisionFeed(RevisionSink):
         """Applies the changes to the tree, and then queues their watch events."""
         self._replica.apply(revision, changes)
         self._watches.fire(changes, self._replica, revision)
-        self._statistics.note_changes(changes)
+        self._statistics.record_changes(changes)
 
     def write_refused(self, token: WriteToken, reason: str, revision: int) -> None:
         assert isinstance(token, Plan), f"expected a plan, got {token!r}"
@@ -181,21 +182,21 @@ class RevisionFeed(RevisionSink):
         self._committer.plan_dropped(token, reason, had_no_effect)
         self._connections.flush_dirty()
 
-    def ending(self) -> None:
+    def mark_shutting_down(self) -> None:
         """Marks the server as shutting down, so that the store's refusal of writes is not logged as an error."""
-        self.is_ending = True
+        self.is_shutting_down = True
 
     async def wait_decided(self) -> None:
         """Returns once every write that is in flight now has a result. Writes submitted later are not awaited."""
         self._awaited_sequence = self._committer.last_sequence
         self._decided = asyncio.Event()
-        self._note_decided()
+        self._wake_if_decided()
         await self._decided.wait()
 
-    def _note_decided(self) -> None:
+    def _wake_if_decided(self) -> None:
         if self._decided is not None and self._committer.is_decided(self._awaited_sequence):
             self._decided.set()
 
     def batch_applied(self) -> None:
         self._connections.flush_dirty()
-        self._note_decided()
+        self._wake_if_decided()

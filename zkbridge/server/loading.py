@@ -42,7 +42,7 @@ async def load_tree(
         if not await unless_stopped(_catch_up(backend), stop):
             return None
         replica.clear()
-        feed.load_again()
+        feed.restart_load()
         revision = backend.revision()
 
 

@@ -170,9 +170,7 @@ class Mode(ABC):
         return {"session tracker": self.tracker.serve, "session expiry": self.serve_expiry, "reaper": self.reaper.serve}
 
     async def serve_expiry(self) -> None:
-        """Twice a tick, if this server may write, expires sessions and stores the pzxid of parents that lost
-        ephemerals.
-        """
+        """Expires sessions and stores outdated pzxids twice a tick, while this server may write to the store."""
         pause_s = self.state.config.tick_time_ms / 2000
         while True:
             await asyncio.sleep(pause_s)

@@ -19,7 +19,7 @@ class PlanRules:
         self.acl_schemes: Final = acl_schemes
         self.any_sasl_user: Final = any_sasl_user
 
-    def credentials_here(self, forwarded: Credentials) -> Credentials:
+    def apply_sasl_rule(self, forwarded: Credentials) -> Credentials:
         """Returns the credentials of a forwarded request with this server's `any_sasl_user` setting applied."""
         if not self.any_sasl_user:
             return forwarded

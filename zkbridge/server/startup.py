@@ -31,7 +31,7 @@ async def start(mode: Mode, stop: asyncio.Event) -> bool:
         began_ms = monotonic_ms()
         loader = await load_tree(mode.backend, mode.feed, state.replica, state.keyspace, mode.subscribe(), stop)
         if loader is None:
-            mode.feed.ending()
+            mode.feed.mark_shutting_down()
             return False
         mode.tree_loaded(loader, began_ms)
     mode.begin()
@@ -60,7 +60,7 @@ async def _wait_writable(mode: Mode, stop: asyncio.Event) -> bool:
             if not stop.is_set():
                 return True
         except asyncio.CancelledError:
-            mode.feed.ending()
+            mode.feed.mark_shutting_down()
             raise
         except TimeoutError:
             unavailable_reason = backend.unavailable_reason()
@@ -80,7 +80,7 @@ async def _wait_writable(mode: Mode, stop: asyncio.Event) -> bool:
                 )
             if unavailable_reason:
                 mode.store_unreachable(unavailable_reason)
-    mode.feed.ending()
+    mode.feed.mark_shutting_down()
     return False
 
 

@@ -37,7 +37,7 @@ class ResponseSizes:
         self.total = 0
         """The sum of all sizes since the server started. `reset` does not clear the sum."""
 
-    def note_frames(self, frames: list[bytes]) -> None:
+    def record_frames(self, frames: list[bytes]) -> None:
         """Records the sizes of outgoing replies and watch events. Each frame includes its length prefix."""
         # Most frames are as long as the previous one, and change neither bound.
         last: i64 = self.last + LENGTH_BYTES
@@ -47,10 +47,10 @@ class ResponseSizes:
             total += size
             if size != last:
                 last = size
-                self._note_size(size - LENGTH_BYTES)
+                self._record_size(size - LENGTH_BYTES)
         self.total += total - LENGTH_BYTES * len(frames)
 
-    def _note_size(self, size: int) -> None:
+    def _record_size(self, size: int) -> None:
         self.last = size
         if size > self.highest:
             self.highest = size
@@ -76,7 +76,7 @@ class Namespaces:
         self._last_prefix = NO_PREFIX
         self._last = Summary()
 
-    def note(self, path: str, size: int) -> None:
+    def record(self, path: str, size: int) -> None:
         """Counts a read or write of `size` bytes for the top-level znode of `path`. The root is not counted."""
         if path == self._last_path:
             self._last.observe(size + len(path))
@@ -166,18 +166,18 @@ class ServerStatistics:
         self.reads: Final = Namespaces()
         self.writes: Final = Namespaces()
 
-    def note_changes(self, changes: list[Change]) -> None:
+    def record_changes(self, changes: list[Change]) -> None:
         """Adds one revision's changes to the write statistics of their top-level znodes."""
         writes = self.writes
         for change in changes:
             if isinstance(change, DataSet):
                 data = change.data
-                writes.note(change.path, 0 if data is None else len(data))
+                writes.record(change.path, 0 if data is None else len(data))
             elif isinstance(change, ZnodeCreated):
                 content = change.data
-                writes.note(change.path, 0 if content is None else len(content))
+                writes.record(change.path, 0 if content is None else len(content))
             elif isinstance(change, ZnodeDeleted):
-                writes.note(change.path, 0)
+                writes.record(change.path, 0)
 
     def reset(self, sent_by_open: int) -> None:
         """Resets the statistics for `srst`. `sent_by_open` is the number of packets sent on the open connections."""

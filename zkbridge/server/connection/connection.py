@@ -101,11 +101,11 @@ class Connection(Watcher, SessionHolder):
         "context",
         "counts",
         "early_frames",
-        "has_left",
+        "has_abandoned_close",
+        "is_close_requested",
         "is_closing",
         "is_connecting",
-        "is_leaving",
-        "is_peer_full",
+        "is_output_paused",
         "is_read_only",
         "is_secure",
         "output",
@@ -134,7 +134,8 @@ class Connection(Watcher, SessionHolder):
         self._backlog: deque[bytes] | None = None
         self._is_done_reading = False
         self._is_connect_answered = False
-        self.is_peer_full = False
+        self.is_output_paused = False
+        """Whether no replies are built for now, because the socket's buffer is full or other clients go first."""
         self.is_read_only = False
         self.is_secure: Final = is_secure
         self._is_throttled = False
@@ -149,13 +150,15 @@ class Connection(Watcher, SessionHolder):
         self.context: PlanContext | None = None
         self.early_frames: list[bytes] = []
         self.is_connecting = False
-        self.is_leaving = False
-        self.has_left = False
+        self.is_close_requested = False
+        """Whether the client's closeSession is in progress, so the connection has to stay open for the reply."""
+        self.has_abandoned_close = False
         """Whether the client disconnected while its closeSession request still waited to be submitted to the store.
 
         ZooKeeper's C client does not wait for the reply to closeSession.
         """
         self.is_closing = False
+        """Whether the connection is closed or being closed. No further request is processed or reply queued."""
         self.peer_host = ""
         self.peer_port = 0
         self.connected_ms = 0
@@ -196,9 +199,9 @@ class Connection(Watcher, SessionHolder):
         """Marks the connection as read-only, so that its writes are refused."""
         self.is_read_only = True
 
-    def leave(self) -> None:
+    def mark_close_requested(self) -> None:
         """Records that the client has asked to close its session."""
-        self.is_leaving = True
+        self.is_close_requested = True
 
     # asyncio.Protocol
 
@@ -213,19 +216,19 @@ class Connection(Watcher, SessionHolder):
         if self.is_closing or self._is_done_reading:
             return
         stream = self._stream
-        self.counts.note_bytes(len(data))
+        self.counts.record_bytes(len(data))
         try:
             frames = stream.receive_bytes(data)
             if frames:
-                self.counts.note_received(len(frames))
+                self.counts.record_received(len(frames))
                 # Only the first frame can have begun in an earlier read.
                 self._pass_on(frames, len(frames[0]) + len(data) + REQUEST_COST * len(frames))
             elif stream.four_letter_word is not None:
                 self._listener.four_letter_word_received(self, stream.four_letter_word, stream.mask)
         except ProtocolError as error:
-            self.end_violated(error)
+            self.close_for_error(error)
             return
-        self._end_input()
+        self._flush_and_throttle()
 
     def _pass_on(self, frames: list[bytes], cost: int) -> None:
         """Passes frames to the listener: at once if `cost` is small, otherwise through the backlog (invariant 4).
@@ -262,17 +265,17 @@ class Connection(Watcher, SessionHolder):
         try:
             self._pass_on_backlog()
         except ProtocolError as error:
-            self.end_violated(error)
+            self.close_for_error(error)
             return
         self.resume_if_drained()
-        self._end_input()
+        self._flush_and_throttle()
 
     def _check_next_length(self) -> None:
         """Raises ProtocolError if the next frame in the receive buffer has an invalid length prefix."""
         if self._stream.buffered_size() >= 4 and not self.is_closing:
             self._stream.take_frames()
 
-    def _end_input(self) -> None:
+    def _flush_and_throttle(self) -> None:
         """Sends the replies and watch events that the input caused. Stops reading if too many requests are waiting."""
         if self._dirty:
             self._listener.flush_dirty()
@@ -285,7 +288,7 @@ class Connection(Watcher, SessionHolder):
         return False
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.has_left = not self.is_closing and self.pipeline.waits_to_close
+        self.has_abandoned_close = not self.is_closing and self.pipeline.waits_to_close
         self.is_closing = True
         self.pipeline.clear()
         self.output.clear()
@@ -293,18 +296,18 @@ class Connection(Watcher, SessionHolder):
 
     def pause_writing(self) -> None:
         self._is_slice_over = False
-        self.is_peer_full = True
+        self.is_output_paused = True
         self.throttle()
 
     def resume_writing(self) -> None:
-        self.is_peer_full = False
+        self.is_output_paused = False
         self._listener.client_writable(self)
 
     def end_slice(self) -> None:
         """Sends the queued replies, and postpones this client's other requests so that other clients are served."""
         self.flush()
-        if not self.is_peer_full and not self.is_closing:
-            self.is_peer_full = True
+        if not self.is_output_paused and not self.is_closing:
+            self.is_output_paused = True
             self._is_slice_over = True
             current_slicer().defer(self._begin_slice)
 
@@ -336,9 +339,9 @@ class Connection(Watcher, SessionHolder):
             try:
                 self._pass_on(frames, sum([REQUEST_COST + len(frame) for frame in frames]))
             except ProtocolError as error:
-                self.end_violated(error)
+                self.close_for_error(error)
 
-    def end_violated(self, error: ProtocolError) -> None:
+    def close_for_error(self, error: ProtocolError) -> None:
         """Logs the protocol error and closes the connection."""
         event = "client_sent_away" if isinstance(error, ClientSentAway) else "client_protocol_violated"
         _log.info(event, peer=self.peer, session_id=hex_of(self.session_id), reason=str(error))
@@ -362,17 +365,17 @@ class Connection(Watcher, SessionHolder):
         if self.is_closing or transport.is_closing():
             output.clear()
             return
-        self.counts.note_sent(len(output))
+        self.counts.record_sent(len(output))
         if self._is_connect_answered:
-            self._response_sizes.note_frames(output)
+            self._response_sizes.record_frames(output)
         elif self.session is not None:
             # As in ZooKeeper, the connect response and the replies to four-letter words are not counted.
             self._is_connect_answered = True
-            self._response_sizes.note_frames(output[1:])
+            self._response_sizes.record_frames(output[1:])
         data = output[0] if len(output) == 1 else b"".join(output)
         transport.write(data)
         output.clear()
-        if self.is_peer_full and transport.get_write_buffer_size() > OUTPUT_BYTES_MAX:
+        if self.is_output_paused and transport.get_write_buffer_size() > OUTPUT_BYTES_MAX:
             _log.warning("client_output_overflowed", peer=self.peer, session_id=hex_of(self.session_id))
             self.abort()
 
@@ -392,7 +395,7 @@ class Connection(Watcher, SessionHolder):
         """Resumes reading the socket, unless too many requests are unanswered or the client is not reading replies."""
         if (
             self._is_throttled
-            and not self.is_peer_full
+            and not self.is_output_paused
             and not self._is_done_reading
             and self._backlog is None
             and self.pipeline.may_resume_reading()
@@ -415,7 +418,7 @@ class Connection(Watcher, SessionHolder):
         self.is_closing = True
         self.pipeline.clear()
 
-    def close_refused(self) -> None:
+    def half_close(self) -> None:
         """Sends the queued output and half-closes the socket. The socket is closed fully after `LINGER_S`.
 
         Use this method if the client may still be sending. Data that arrives at a closed socket causes a TCP reset, and

@@ -233,7 +233,7 @@ class Pipeline:
         """Subtracts one from the count of waiting writes, because the caller is about to submit one."""
         self.unplanned_count -= 1
 
-    def pass_barriers(self, decided: Pending) -> None:
+    def complete_earlier_syncs(self, decided: Pending) -> None:
         """Marks the sync requests that are queued ahead of the finished write `decided` as ready to be answered.
 
         The write was submitted after those requests. So the in-memory tree now has everything that was committed when

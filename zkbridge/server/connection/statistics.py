@@ -40,17 +40,17 @@ class ConnectionCounts:
         self.latency_max_ms = 0
         self.latency_total_ms = 0
 
-    def note_bytes(self, count: int) -> None:
+    def record_bytes(self, count: int) -> None:
         self.received_bytes += count
 
-    def note_received(self, count: int) -> None:
+    def record_received(self, count: int) -> None:
         """Counts received frames or four-letter words."""
         self.received_count += count
 
-    def note_sent(self, count: int) -> None:
+    def record_sent(self, count: int) -> None:
         self.sent_count += count
 
-    def note_answered(self, xid: int, opcode: int, zxid: int, now_ms: int) -> None:
+    def record_answered(self, xid: int, opcode: int, zxid: int, now_ms: int) -> None:
         """Records a request as the connection's last operation, which `cons` shows."""
         if xid >= 0:
             self.last_xid = xid  # As in ZooKeeper, special xids such as a ping's are not recorded.
@@ -58,12 +58,12 @@ class ConnectionCounts:
         self.last_zxid = zxid
         self.last_response_ms = now_ms
 
-    def note_applied(self, zxid: int, latency_ms: int) -> None:
+    def record_applied(self, zxid: int, latency_ms: int) -> None:
         """Records the zxid and latency of the reply to a write or a sync."""
         self.last_zxid = zxid
-        self.note_latency(latency_ms)
+        self.record_latency(latency_ms)
 
-    def note_latency(self, latency_ms: int) -> None:
+    def record_latency(self, latency_ms: int) -> None:
         """Records the latency of one request, or of a batch of fast reads."""
         self.last_latency_ms = latency_ms
         self.latency_total_ms += latency_ms

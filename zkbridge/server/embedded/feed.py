@@ -70,7 +70,7 @@ class EmbeddedFeed(RevisionFeed):
     def batch_applied(self) -> None:
         self._connections.flush_dirty()
         self._role.store_progressed()
-        self._note_decided()
+        self._wake_if_decided()
 
 
 class EmbeddedStoreListener(FencedStoreListener):
@@ -111,7 +111,7 @@ class EmbeddedStoreListener(FencedStoreListener):
         if reason is None:
             _log.warning("writes_resumed")
             self._role.store_writable()
-        elif not self._feed.is_ending:
+        elif not self._feed.is_shutting_down:
             hint = (
                 REMEDY_NO_SPACE
                 if reason == REFUSED_NO_SPACE

@@ -41,14 +41,15 @@ class EnsembleFeed(EmbeddedFeed):
     ) -> None:
         super().__init__(state, committer, tracker, parents, role)
         self._link: Final = link
-        self._own_head = encode_note_prefix(0)
+        self._own_note_prefix = encode_note_prefix(0)
+        """The first bytes of a transaction's metadata if this server forwarded the request."""
 
     def begin(self, member_id: int) -> None:
         """Sets this server's Raft member id, by which it recognizes the results of the requests that it forwarded.
 
         Call this method before the first request is forwarded.
         """
-        self._own_head = encode_note_prefix(member_id)
+        self._own_note_prefix = encode_note_prefix(member_id)
 
     def decision_applied(self, revision: int, events: list[StoreEvent], note: bytes) -> None:
         """Applies the leader's transaction for a forwarded request. If this server forwarded it, answers the client.
@@ -58,10 +59,11 @@ class EnsembleFeed(EmbeddedFeed):
         if self.held is not None:
             self.held.append(partial(self.decision_applied, revision, events, note))
             return
-        decision = decode_decision(note, events, self._keyspace, self._own_head)
+        decision = decode_decision(note, events, self._keyspace, self._own_note_prefix)
         outcome = decision.outcome
         if isinstance(outcome, Plan):
             self._apply(revision, outcome.changes)
+            # Only the opcodes of session changes and of pzxid updates are this low. One comparison is cheapest.
             if outcome.opcode <= opcodes.CREATE_SESSION:
                 self._tracker.changes_applied(outcome.changes)
                 self._parents.plan_seen(outcome)
@@ -81,7 +83,7 @@ class EnsembleFeed(EmbeddedFeed):
         """
         for watcher in self._watches.waiting_watchers():
             if isinstance(watcher, Connection):
-                watcher.close_refused()
+                watcher.half_close()
         self._link.lose_all()
         # The leader may have changed during the skipped revisions, and a leader writes the fence key only once.
         self._fence_seen(fence_value)

@@ -115,10 +115,10 @@ class _ForwardedWrite(ForwardedRequest):
             self._pending.mark_ready(encode_answer(outcome))
         else:
             self._pending.mark_refused(outcome.code, outcome.body, is_ready=True)
-        client.pipeline.pass_barriers(self._pending)
+        client.pipeline.complete_earlier_syncs(self._pending)
         self._owner.drain(client)
 
-    def returned(self) -> None:
+    def forwarding_cancelled(self) -> None:
         client = self._client
         self._reopen()
         if not client.is_closing:
@@ -174,12 +174,12 @@ class EnsembleSessionOpener(SessionOpener):
         else:
             self._link.send(_ForwardedOpening(self, applicant, session_id, timeout_ms, password))
 
-    def fetch(self, reconnecting: ReconnectingClient) -> None:
+    def move_here(self, reconnecting: ReconnectingClient) -> None:
         request = reconnecting.request
         record = self._overlay.replica.sessions.get(request.session_id)
         timeout_ms = self._table.negotiate(request.time_out)
         if self._permit.may_write:
-            self._local.fetch(reconnecting)
+            self._local.move_here(reconnecting)
         elif (
             record is not None
             and record.bridge == self._owners.own
@@ -221,7 +221,7 @@ class _ForwardedClose(ForwardedRequest):
         if isinstance(outcome, Answer):
             self.lost()  # The leader refused. The session may have moved to another server.
 
-    def returned(self) -> None:
+    def forwarding_cancelled(self) -> None:
         self.lost()
 
     def resubmit(self) -> None:
@@ -260,7 +260,7 @@ class _ForwardedOpening(ForwardedRequest):
         if isinstance(outcome, Answer):
             self._applicant.opening_failed(self._session_id)
 
-    def returned(self) -> None:
+    def forwarding_cancelled(self) -> None:
         pass
 
     def resubmit(self) -> None:
@@ -295,12 +295,12 @@ class _ForwardedMove(ForwardedRequest):
     def decided(self, outcome: Plan | Answer) -> None:
         self._reconnecting.attach_here()
 
-    def returned(self) -> None:
+    def forwarding_cancelled(self) -> None:
         pass
 
     def resubmit(self) -> None:
         if self.is_wanted:
-            self._opener.fetch(self._reconnecting)
+            self._opener.move_here(self._reconnecting)
 
     def lost(self) -> None:
         self._reconnecting.client.abort()

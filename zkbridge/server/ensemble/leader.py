@@ -19,7 +19,7 @@ from zkbridge.backend.interface import Backend
 from zkbridge.commit.bridge_messages import AttachSession, NumberedMessage, OpenSession, WriteRequest
 from zkbridge.commit.decisions import Answer, Origin, encode_answer_note, encode_plan_note
 from zkbridge.commit.ordered import OrderedCommitter
-from zkbridge.errors import SESSION_EXPIRED, SESSION_MOVED, SYSTEM_ERROR
+from zkbridge.errors import OK, SESSION_EXPIRED, SESSION_MOVED, SYSTEM_ERROR
 from zkbridge.keyspace.keys import Keyspace
 from zkbridge.plan.plan import (
     MUST_WAIT,
@@ -71,7 +71,7 @@ class _ForwardingServer:
         self.name: Final = bridge_name(member_id)
         self._last_number = 0
 
-    def take(self, number: int) -> bool:
+    def accept_number(self, number: int) -> bool:
         """Records the request number. Returns False if the request is a duplicate (invariant 1)."""
         if number <= self._last_number:
             return False
@@ -102,7 +102,8 @@ class ForwardedWrites(WriterTask):
         self._keyspace: Final = keyspace
         self._rules: Final = rules
         self._is_writer = False
-        self._early: list[tuple[int, NumberedMessage, int]] = []
+        self._before_take_over: list[tuple[int, NumberedMessage, int]] = []
+        """Requests that arrived before this new leader could write, as (member id, message, arrival time)."""
         self._servers: Final[dict[tuple[int, int], _ForwardingServer]] = {}
         self._last_server = _ForwardingServer(0, 0)
         """The server that sent the latest request. It is cached because the next request usually has the same sender.
@@ -117,14 +118,14 @@ class ForwardedWrites(WriterTask):
 
     def writer_began(self) -> None:
         self._is_writer = True
-        early, self._early = self._early, []
-        for member_id, message, received_ms in early:
+        requests, self._before_take_over = self._before_take_over, []
+        for member_id, message, received_ms in requests:
             self.receive(member_id, message, received_ms)
 
     def writer_ended(self) -> None:
         """Drops all queued requests. The servers that forwarded them send them again to the next leader."""
         self._is_writer = False
-        self._early.clear()
+        self._before_take_over.clear()
         self._servers.clear()
         self._last_server = _ForwardingServer(0, 0)
         self._contexts.clear()
@@ -141,14 +142,14 @@ class ForwardedWrites(WriterTask):
         A duplicate is ignored. The request also waits if this server has not finished taking over as the leader.
         """
         if not self._is_writer:
-            self._early.append((member_id, message, received_ms))
+            self._before_take_over.append((member_id, message, received_ms))
             return
-        bridge = self._last_server
-        if bridge.nonce != message.nonce or bridge.member_id != member_id:
-            bridge = self._last_server = self._server_of(member_id, message.nonce)
-        if not bridge.take(message.number):
+        server = self._last_server
+        if server.nonce != message.nonce or server.member_id != member_id:
+            server = self._last_server = self._server_of(member_id, message.nonce)
+        if not server.accept_number(message.number):
             return
-        request = _Request(self, bridge, message, received_ms)
+        request = _Request(self, server, message, received_ms)
         queue = self._queues.get(request.session_id) if self._queues else None
         if queue is not None:
             queue.waiting.append(request)  # invariant 2
@@ -156,10 +157,10 @@ class ForwardedWrites(WriterTask):
             self._queues[request.session_id] = _SessionQueue(request)
 
     def _server_of(self, member_id: int, nonce: int) -> _ForwardingServer:
-        bridge = self._servers.get((member_id, nonce))
-        if bridge is None:
-            bridge = self._servers[member_id, nonce] = _ForwardingServer(member_id, nonce)
-        return bridge
+        server = self._servers.get((member_id, nonce))
+        if server is None:
+            server = self._servers[member_id, nonce] = _ForwardingServer(member_id, nonce)
+        return server
 
     # Planning
 
@@ -172,7 +173,7 @@ class ForwardedWrites(WriterTask):
         if not committer.can_submit or committer.in_flight_count >= IN_FLIGHT_MAX:
             self.wait(request.session_id)
             return False
-        bridge = request.bridge
+        server = request.server
         message = request.message
         is_large = isinstance(message, WriteRequest) and len(message.frame) > SMALL_REQUEST_BYTES
         if (is_large or committer.in_flight_count >= SMALL_IN_FLIGHT_MAX) and not current_slicer().has_time():
@@ -180,7 +181,7 @@ class ForwardedWrites(WriterTask):
             return False
         outcome: Plan | Answer | int
         if isinstance(message, WriteRequest):
-            outcome = self._plan_write(message, bridge.name, request.received_ms)
+            outcome = self._plan_write(message, server.name, request.received_ms)
         elif isinstance(message, OpenSession):
             context = server_context(self._keyspace, wall_ms())
             if self._overlay.is_session_open(message.session_id):
@@ -188,17 +189,17 @@ class ForwardedWrites(WriterTask):
             else:
                 self._backend.grant_lease(message.session_id, lease_ttl_s(message.timeout_ms, LEASE_SLACK_MS))
                 outcome = plan_open_session(
-                    message.session_id, message.timeout_ms, message.password, self._overlay, context, bridge.name
+                    message.session_id, message.timeout_ms, message.password, self._overlay, context, server.name
                 )
         else:
             assert isinstance(message, AttachSession)
             context = server_context(self._keyspace, wall_ms())
             outcome = plan_attach_session(
-                message.session_id, message.password, message.timeout_ms, self._overlay, context, bridge.name
+                message.session_id, message.password, message.timeout_ms, self._overlay, context, server.name
             )
             if isinstance(outcome, Plan):
                 self._table.touch_by_id(message.session_id, monotonic_ms())
-        origin = Origin(bridge.member_id, message.nonce, message.number)
+        origin = Origin(server.member_id, message.nonce, message.number)
         if isinstance(outcome, Plan):
             plan = outcome
             plan.attach_note(encode_plan_note(origin, plan))
@@ -212,23 +213,23 @@ class ForwardedWrites(WriterTask):
         committer.submit(plan, request)
         return True
 
-    def _plan_write(self, message: WriteRequest, bridge: str, received_ms: int) -> Plan | Answer | int:
+    def _plan_write(self, message: WriteRequest, server_name: str, received_ms: int) -> Plan | Answer | int:
         session_id = message.session_id
         holder = self._overlay.session_holder(session_id)
         if holder is None:
             return SESSION_EXPIRED
-        if holder != bridge:
+        if holder != server_name:
             return SESSION_MOVED
-        credentials = self._rules.credentials_here(message.credentials)
+        credentials = self._rules.apply_sasl_rule(message.credentials)
         context = self._contexts.get(session_id)
         if context is None:
             context = self._new_context(session_id, credentials)
         context.credentials = credentials
         outcome = self._writes.plan(message.opcode, message.frame, context, received_ms)
         if isinstance(outcome, FailedMulti):
-            return Answer(0, outcome.encode())
+            return Answer(OK, outcome.encode())  # A failed multi has its errors in the body, not in the header.
         if isinstance(outcome, Plan) and not (outcome.puts or outcome.deletes):
-            return Answer(0, encode_answer(outcome))
+            return Answer(OK, encode_answer(outcome))
         return outcome
 
     def _new_context(self, session_id: int, credentials: Credentials) -> PlanContext:
@@ -302,13 +303,13 @@ class _Request(PendingWrite):
     Success needs no reply, because the forwarding server reads the result from the Raft log.
     """
 
-    __slots__ = ("_writes", "bridge", "message", "received_ms", "session_id")
+    __slots__ = ("_writes", "message", "received_ms", "server", "session_id")
 
     def __init__(
-        self, writes: ForwardedWrites, bridge: _ForwardingServer, message: NumberedMessage, received_ms: int
+        self, writes: ForwardedWrites, server: _ForwardingServer, message: NumberedMessage, received_ms: int
     ) -> None:
         self._writes: Final = writes
-        self.bridge: Final = bridge
+        self.server: Final = server
         self.message: Final = message
         self.received_ms: Final = received_ms
         self.session_id: Final = message.session_id

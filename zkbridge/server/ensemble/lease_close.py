@@ -50,7 +50,7 @@ class LeaseClosePolicy(ClosePolicy):
         self._parent_repair: Final = parent_repair
         self._revoked: Final[set[int]] = set()
 
-    def share_of(self, session_id: int) -> float:
+    def close_cost(self, session_id: int) -> float:
         """Returns the size of the session's ephemerals as a fraction of what one closeSession transaction may delete.
 
         Returns 0 in a cluster of one member, where a slow transaction cannot depose the leader.
@@ -65,7 +65,7 @@ class LeaseClosePolicy(ClosePolicy):
 
         Returns True in that case. The caller then retries the close after the revocation is applied.
         """
-        if self.share_of(session_id) <= 1 or not self._overlay.is_session_open(session_id):
+        if self.close_cost(session_id) <= 1 or not self._overlay.is_session_open(session_id):
             return False
         if session_id in self._revoked:  # invariant 2
             return False

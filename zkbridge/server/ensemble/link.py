@@ -6,7 +6,7 @@ Example: this server sends requests 7, 8 and 9 to leader A, which dies. The log 
 followed by leader B's write of the fence key. A can no longer commit request 9, so this server sends it to B.
 
 Invariants:
-1. Each request ends with one call of `decided`, `returned` or `lost`.
+1. Each request ends with one call of `decided`, `forwarding_cancelled` or `lost`.
 2. Once a new leader's write of the fence key is applied, no write of the former leader can succeed. So the requests
    without a result are sent again, in order.
 3. A leader accepts each request number once, so all requests without a result are sent again after a broken connection.
@@ -44,7 +44,7 @@ class ForwardedRequest(ABC):
 
     __slots__ = ("data", "number", "queued_ms", "was_sent")
 
-    def mark_requested(self, nonce: int, number: int, now_ms: int) -> None:
+    def assign_number(self, nonce: int, number: int, now_ms: int) -> None:
         """Numbers the request and encodes it for sending.
 
         `nonce` is random for each run of this process. It distinguishes requests that have the same number before and
@@ -73,7 +73,7 @@ class ForwardedRequest(ABC):
         """Called when this server has applied the request's result: a write (`Plan`) or a reply without a change."""
 
     @abstractmethod
-    def returned(self) -> None:
+    def forwarding_cancelled(self) -> None:
         """Called when this server has become the leader, and so has to execute the request itself.
 
         `WriterLink` calls this method on all requests without a result, and then calls `resubmit` on each.
@@ -92,7 +92,8 @@ class ForwardedRequest(ABC):
 class WriterLink(WriterTask):
     """The queue of the requests that this server forwards to the leader.
 
-    `writer_id` is the leader's Raft member id, or 0 until a leader is known.
+    `writer_id` is the leader's Raft member id, or 0 until a leader is known. `nonce` is random for each run of this
+    process, so that the result of a request from before a restart is not mistaken for that of a new request.
     """
 
     def __init__(self, ensemble: Ensemble, nonce: int) -> None:
@@ -120,7 +121,7 @@ class WriterLink(WriterTask):
         """Queues a request, to be sent at the end of this event-loop iteration or as soon as there is a leader."""
         self._flush_later(0.0)
         number = self._number = self._number + 1
-        request.mark_requested(self._nonce, number, self._batch_ms)
+        request.assign_number(self._nonce, number, self._batch_ms)
         self._undecided[number] = request
         self._unsent.append(request)
 
@@ -152,7 +153,7 @@ class WriterLink(WriterTask):
         self.writer_id = self._ensemble.member_id
         taken = self._take_all()
         for request in taken:
-            request.returned()
+            request.forwarding_cancelled()
         for request in taken:
             request.resubmit()
 

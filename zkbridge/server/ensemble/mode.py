@@ -182,4 +182,4 @@ class EnsembleMode(Mode):
         """At shutdown, answers the writes in flight. Gives up early if no quorum is left to commit those writes."""
         if not await unless_stranded(super().drain(timeout_s), self.ensemble):
             _log.warning("writes_left_undecided", count=self.committer.in_flight_count, reason="no quorum")
-            self.feed.ending()
+            self.feed.mark_shutting_down()

@@ -55,7 +55,7 @@ class PeerMessages(EnsembleListener):
                 if is_for_us:
                     self._forwarded.receive(member_id, message, now_ms)
             elif isinstance(message, SessionTouches):
-                self._touches.take(member_id, message)
+                self._touches.receive(member_id, message)
             elif isinstance(message, TouchesAcknowledged):
                 self._touches.acknowledged(message)
 

@@ -161,7 +161,7 @@ class Reconfiguration(Reconfigurer):
             request.owner.drain(client)
             client.flush()
             if pending.kind != REFUSED:
-                client.close_refused()  # Its next request has to go to a server that can answer it.
+                client.half_close()  # Its next request has to go to a server that can answer it.
 
     def _refuse(self, request: _Request, code: int, reason: str) -> None:
         _log.warning("reconfig_refused", peer=request.client.peer, code=code, reason=reason)
@@ -287,7 +287,7 @@ def _warn_of_client_ports(shown: Sequence[ServerLine], wanted: Sequence[ServerLi
 def _disconnect(client: Connection, refused: MembershipRefused) -> None:
     """Disconnects a client whose reconfig has an unknown outcome, as ZooKeeper does.
 
-    An error code would mean to the client that nothing has changed.
+    An error code would mean that nothing has changed.
     """
     _log.warning("reconfig_left_undecided", peer=client.peer, reason=str(refused))
     client.abort()

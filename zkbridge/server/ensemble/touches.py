@@ -68,7 +68,7 @@ class EnsembleTouchReporter(EmbeddedTouchReporter):
             session_id: since_ms for session_id, since_ms in self._unacknowledged.items() if since_ms > stamp
         }
 
-    def take(self, member_id: int, report: SessionTouches) -> None:
+    def receive(self, member_id: int, report: SessionTouches) -> None:
         """On the leader, restarts the timeouts of the sessions in a follower's report, and acknowledges the report."""
         if not self._is_writer:
             return

@@ -39,7 +39,7 @@ class ExternalRole(WriterRole):
         self._tracker.restart_timeouts()
 
     async def acquire(self) -> bool:
-        self._tracker.be(await self._backend.claim_name())
+        self._tracker.set_server_id(await self._backend.claim_name())
         self._begin()
         return True
 

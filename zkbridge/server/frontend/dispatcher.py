@@ -105,9 +105,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         self._update_latency_ms: Final = statistics.update_latency_ms
         self._refusal_reason: str | None = None
         self._has_large_reply = False
-        """Whether a large reply was built in this event-loop iteration. If so, further reads are checked for size
-        first.
-        """
+        """Whether this event-loop iteration has built a large reply. If so, further replies are estimated first."""
         self._is_receiving = True
         self._is_submitting = True
 
@@ -129,7 +127,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         pipeline = client.pipeline
         entries = pipeline.entries
         is_active = False
-        is_full = client.is_peer_full
+        is_paused = client.is_output_paused
         step_bytes = 0
         read_count = 0
         xid = opcode = 0
@@ -153,7 +151,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                 continue
             is_active = True
             may_be_long = opcode >= opcodes.MULTI_READ or self._has_large_reply
-            if entries or is_full or (may_be_long and self._must_wait(client, opcode, frame)):
+            if entries or is_paused or (may_be_long and self._must_wait(client, opcode, frame)):
                 pipeline.append(Pending(READ, xid, opcode, frame, client.credentials, now_ms))
                 continue
             read_count += 1
@@ -172,14 +170,14 @@ class Dispatcher(PipelineOwner, WriterTask):
                 output.append(self._reply_encoder.encode(frame, replica.zxid, answer))
                 step_bytes += len(answer)
                 if len(answer) > LARGE_REPLY_BYTES:
-                    self._note_large_reply()
+                    self._record_large_reply()
                 if step_bytes > OUTPUT_STEP_BYTES:  # invariant 4
                     client.end_slice()
                     step_bytes = 0
-                    is_full = client.is_peer_full
+                    is_paused = client.is_output_paused
                     if client.is_closing:
                         return
-        client.counts.note_answered(xid, opcode, replica.zxid, now_ms)
+        client.counts.record_answered(xid, opcode, replica.zxid, now_ms)
         if read_count:
             # Reading the clock would add a tenth to the time of a small read, only to measure 0.
             latency_ms = 0
@@ -189,7 +187,7 @@ class Dispatcher(PipelineOwner, WriterTask):
                 or (opcode >= opcodes.MULTI_READ and is_long_read(opcode))
             ):
                 latency_ms = monotonic_ms() - now_ms
-            client.counts.note_latency(latency_ms)
+            client.counts.record_latency(latency_ms)
             self._read_latency_ms.observe_many(latency_ms, read_count)
         if is_active and now_ms >= session.fresh_until_ms:
             self._tracker.touch(session, now_ms)
@@ -212,7 +210,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             else:
                 _log.info("client_sent_away", peer=client.peer, reason="it has no identity of enforce.auth.schemes")
                 client.output.append(encode_error(xid, _OUT_OF_ORDER_ZXID, SESSION_CLOSED_REQUIRE_AUTH))
-                client.close_refused()
+                client.half_close()
             if client.is_closing:
                 return
             if meets_enforced_schemes(client.credentials, self._auth_rules):
@@ -284,7 +282,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         if credentials is None:
             _log.info("client_auth_failed", peer=client.peer, scheme=packet.scheme)
             client.output.append(encode_error(xid, _OUT_OF_ORDER_ZXID, AUTH_FAILED))
-            client.close_refused()
+            client.half_close()
             return
         client.authenticated(credentials)
         client.output.append(encode_reply(xid, _OUT_OF_ORDER_ZXID, b""))
@@ -313,7 +311,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             return
         step_bytes = 0
         cost = 0
-        while entries and not client.is_closing and not client.is_peer_full:  # invariant 4
+        while entries and not client.is_closing and not client.is_output_paused:  # invariant 4
             head = entries[0]
             kind = head.kind
             if kind == READ:
@@ -350,6 +348,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         """
         self.drain(client)
         pipeline = client.pipeline
+        # On an external etcd, the handler itself submits the writes behind the oldest request.
         if not (pipeline.unplanned_count and self._write_handler.accepts_any_entry) or client.is_closing:
             return
         if pipeline.begin_drain():
@@ -378,7 +377,7 @@ class Dispatcher(PipelineOwner, WriterTask):
             client.abort()
             return 0
         latency_ms = monotonic_ms() - pending.received_ms
-        client.counts.note_latency(latency_ms)
+        client.counts.record_latency(latency_ms)
         self._read_latency_ms.observe(latency_ms)
         if isinstance(answer, int):
             client.send(encode_error(pending.xid, self._replica.zxid, answer))
@@ -391,7 +390,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         else:
             client.send(self._reply_encoder.encode(pending.frame, self._replica.zxid, answer))
             if len(answer) > LARGE_REPLY_BYTES:
-                self._note_large_reply()
+                self._record_large_reply()
         return len(answer)
 
     def _must_wait(self, client: Connection, opcode: int, frame: bytes) -> bool:
@@ -404,7 +403,7 @@ class Dispatcher(PipelineOwner, WriterTask):
         )
         return is_long and not client.has_time()
 
-    def _note_large_reply(self) -> None:
+    def _record_large_reply(self) -> None:
         if not self._has_large_reply:
             self._has_large_reply = True
             asyncio.get_running_loop().call_soon(self._forget_large_reply)
@@ -414,12 +413,12 @@ class Dispatcher(PipelineOwner, WriterTask):
 
     def _answer_refused(self, client: Connection, pending: Pending) -> None:
         latency_ms = monotonic_ms() - pending.received_ms
-        client.counts.note_latency(latency_ms)
+        client.counts.record_latency(latency_ms)
         self._update_latency_ms.observe(latency_ms)
         if pending.code == UNIMPLEMENTED and pending.opcode not in PLANNERS:
             client.send(encode_error(pending.xid, _UNKNOWN_OPCODE_ZXID, UNIMPLEMENTED))
-            client.close_refused()
-        elif pending.opcode == opcodes.CLOSE_SESSION and client.is_leaving:
+            client.half_close()
+        elif pending.opcode == opcodes.CLOSE_SESSION and client.is_close_requested:
             # If the session has meanwhile ended in another way, its close counts as a success.
             code = 0 if pending.code == SESSION_EXPIRED else pending.code
             client.send(encode_error(pending.xid, self._replica.zxid, code))
@@ -432,7 +431,7 @@ class Dispatcher(PipelineOwner, WriterTask):
     def _answer_ready(self, client: Connection, pending: Pending) -> None:
         client.send(encode_reply(pending.xid, self._replica.zxid, pending.body))
         latency_ms = monotonic_ms() - pending.received_ms
-        client.counts.note_applied(self._replica.zxid, latency_ms)
+        client.counts.record_applied(self._replica.zxid, latency_ms)
         if pending.kind == BARRIER:
             self._read_latency_ms.observe(latency_ms)  # as in ZooKeeper: a sync changes nothing
         else:

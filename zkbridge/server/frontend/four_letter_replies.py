@@ -29,7 +29,7 @@ class WordReplies:
     def resume(self, client: Connection) -> None:
         """Continues sending a long reply to the client, if one is unfinished."""
         pieces = self._listings.get(client)
-        while pieces is not None and not client.is_closing and not client.is_peer_full and client.has_time():
+        while pieces is not None and not client.is_closing and not client.is_output_paused and client.has_time():
             piece = next(pieces, None)
             if piece is None:
                 client.close()

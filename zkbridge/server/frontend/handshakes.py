@@ -67,5 +67,5 @@ class Handshakes:
             try:
                 self._take(client, frame)
             except ProtocolError as error:
-                client.end_violated(error)
+                client.close_for_error(error)
         self._connections.flush_dirty()

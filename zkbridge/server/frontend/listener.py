@@ -192,7 +192,7 @@ class Listener(ConnectionListener):
             return  # The mask has not arrived yet. A word that is not allowed is refused without it.
         # The word is counted and reading stops before the reply, since ZooKeeper's `srvr` and `stat` show that state.
         self._statistics.received_count += 1
-        client.counts.note_received(1)
+        client.counts.record_received(1)
         client.stop_reading()
         self._word_replies.send(client, self._four_letter.answer(word, mask, client.is_secure))
 

@@ -127,7 +127,7 @@ class ReadRequests:
         answer = reads.read_data(self._replica, path, credentials)
         if isinstance(answer, int):
             return answer
-        self._namespaces.note(path, len(answer) - COUNT_BYTES)
+        self._namespaces.record(path, len(answer) - COUNT_BYTES)
         if request.watch:
             self._watches.add_data(path, client)
         return answer
@@ -141,7 +141,7 @@ class ReadRequests:
             return BAD_ARGUMENTS
         answer = reads.read_exists(self._replica, path, credentials)
         if not isinstance(answer, int):
-            self._namespaces.note(path, len(answer))
+            self._namespaces.record(path, len(answer))
         if request.watch and (not isinstance(answer, int) or answer == NO_NODE):
             self._watches.add_data(path, client)
         return answer
@@ -154,7 +154,7 @@ class ReadRequests:
         answer = reads.read_children(self._replica, path, credentials)
         if isinstance(answer, int):
             return answer
-        self._namespaces.note(path, bytes_of_names(answer) + STAT_BYTES)
+        self._namespaces.record(path, bytes_of_names(answer) + STAT_BYTES)
         if request.watch:
             self._watches.add_child(path, client)
         return answer
@@ -167,7 +167,7 @@ class ReadRequests:
         answer = reads.read_children2(self._replica, path, credentials)
         if isinstance(answer, int):
             return answer
-        self._namespaces.note(path, bytes_of_names(answer))
+        self._namespaces.record(path, bytes_of_names(answer))
         if request.watch:
             self._watches.add_child(path, client)
         return answer
@@ -193,10 +193,10 @@ class ReadRequests:
             MultiRequest.decode(frame, _BODY)
             return RefusedAnswer(MARSHALLING_ERROR, reads.NO_RESULTS)
         code, body = reads.read_multi(self._replica, request, credentials)
-        self._note_multi(request, credentials)
+        self._record_multi(request, credentials)
         return body if code == OK else RefusedAnswer(code, body)
 
-    def _note_multi(self, request: MultiReadRequest, credentials: Credentials) -> None:
+    def _record_multi(self, request: MultiReadRequest, credentials: Credentials) -> None:
         """Adds each read of a multiRead to the statistics of its top-level znode.
 
         The znodes are looked up again, because the results are already encoded.
@@ -210,10 +210,10 @@ class ReadRequests:
                 continue
             if isinstance(operation, GetDataRequest):
                 data = znode.data
-                self._namespaces.note(path, STAT_BYTES + (0 if data is None else len(data)))
+                self._namespaces.record(path, STAT_BYTES + (0 if data is None else len(data)))
             else:
                 names = reads.read_children(self._replica, path, credentials)
-                self._namespaces.note(path, STAT_BYTES + (0 if isinstance(names, int) else bytes_of_names(names)))
+                self._namespaces.record(path, STAT_BYTES + (0 if isinstance(names, int) else bytes_of_names(names)))
 
     # The connection
 

@@ -65,7 +65,7 @@ class SaslHandler:
             if not self._keeps_refused:
                 code = SESSION_CLOSED_REQUIRE_AUTH if self._is_enforced else AUTH_FAILED
                 client.output.append(encode_refused_answer(xid, _ZXID, RefusedAnswer(code, answer)))
-                client.close_refused()
+                client.half_close()
                 return
         elif verdict.user is not None:
             client.authenticated(sasl_credentials(client.credentials, verdict.user, self._auth_rules))

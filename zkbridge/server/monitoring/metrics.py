@@ -100,12 +100,12 @@ class ServerMetrics:
         watches = self._watches
         for summary in (watches.created, watches.deleted, watches.changed, watches.children_changed):
             summary.reset()
-        self._note_start()
+        self._record_start()
         for summary in (self._opened, self._replayed, self._initialized):
             summary.reset()
         self._backend.reset_statistics()
 
-    def _note_start(self) -> None:
+    def _record_start(self) -> None:
         """Records the startup metrics once, as soon as the store reports how long it took to open."""
         store = self._backend.statistics()
         if store is not None and store.open_ms >= 0 and not self._opened.count:
@@ -215,7 +215,7 @@ class ServerMetrics:
         ]
         if store is None:
             return metrics
-        self._note_start()
+        self._record_start()
         metrics += [
             SummaryMetric(
                 "fsynctime", store.sync_ms, is_detailed=False, help_text="Milliseconds for writing and syncing the log."

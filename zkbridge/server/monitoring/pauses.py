@@ -14,7 +14,7 @@ SLEEP_MS: Final = 500
 """The sampling interval, equal to the default of ZooKeeper's `jvm.pause.sleep.time.ms`."""
 
 
-async def note_pauses(pauses_ms: Summary) -> None:
+async def record_pauses(pauses_ms: Summary) -> None:
     """Sleeps repeatedly, and records by how much each sleep overran."""
     while True:
         began_ms = monotonic_ms()

@@ -10,7 +10,7 @@ class ClosePolicy:
     `ensemble.lease_close` has the alternative.
     """
 
-    def share_of(self, session_id: int) -> float:
+    def close_cost(self, session_id: int) -> float:
         """Returns the cost of closing the session, as a fraction of the work allowed in one round of session expiry.
 
         The default is 0, so the number of closes in a round is not limited.

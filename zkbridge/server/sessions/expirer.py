@@ -53,7 +53,8 @@ class SessionExpirer(WriterTask):
         self._keyspace: Final = keyspace
         self._policy: Final = policy
         self.is_writer = False
-        self._unwritten: Final[dict[int, None]] = {}
+        self._to_close: Final[dict[int, None]] = {}
+        """The ids of the sessions that have to be closed, and whose close is not submitted to the store yet."""
         self.expired_count = 0
 
     # The role
@@ -64,16 +65,16 @@ class SessionExpirer(WriterTask):
 
     def writer_ended(self) -> None:
         self.is_writer = False
-        for session_id in list(self._unwritten):
+        for session_id in list(self._to_close):
             self._table.reopened(session_id, monotonic_ms())
-        self._unwritten.clear()
+        self._to_close.clear()
         self._policy.writer_ended()
 
     # Sessions
 
     def session_closed(self, session_id: int) -> None:
         """Forgets a session that has ended. If this server may write to the store, revokes the session's lease."""
-        self._unwritten.pop(session_id, None)
+        self._to_close.pop(session_id, None)
         self._policy.session_closed(session_id)
         if self.is_writer:
             self._backend.revoke_lease(session_id)  # invariant 1
@@ -91,12 +92,12 @@ class SessionExpirer(WriterTask):
         for session in self._table.expired(now_ms, self._backend.expiry_delay_ms()):
             if self._is_responsible(session.session_id):
                 self.expired_count += 1
-                self._unwritten[session.session_id] = None
+                self._to_close[session.session_id] = None
             else:
                 self._table.reopened(session.session_id, now_ms)
         planned_share = 0.0
-        for session_id in list(self._unwritten):
-            share = min(self._policy.share_of(session_id), 1.0)
+        for session_id in list(self._to_close):
+            share = min(self._policy.close_cost(session_id), 1.0)
             if planned_share + share <= 1:
                 planned_share += share
                 self.write_close(session_id)
@@ -109,17 +110,17 @@ class SessionExpirer(WriterTask):
     def write_close(self, session_id: int) -> None:
         """Submits the transaction that closes the session, if the session still has to be closed."""
         # This is checked for each close: a store that accepts no writes drops the first at once, and none may follow.
-        if session_id not in self._unwritten or not self._committer.can_submit:
+        if session_id not in self._to_close or not self._committer.can_submit:
             return
         if not self._is_responsible(session_id):  # invariant 2
-            del self._unwritten[session_id]
+            del self._to_close[session_id]
             self._table.reopened(session_id, monotonic_ms())
             return
         if self._policy.revoke_if_large(session_id):
             return
         plan = plan_close_session(session_id, self._overlay, server_context(self._keyspace, wall_ms()))
         if isinstance(plan, Plan):
-            del self._unwritten[session_id]
+            del self._to_close[session_id]
             self._committer.submit(plan, _Close(self, session_id))
         else:
             # Another plan in flight closes the session, but that plan may fail.
@@ -140,7 +141,7 @@ class SessionExpirer(WriterTask):
     def client_left(self, session_id: int) -> None:
         """Closes a session whose client sent closeSession and disconnected before the request was submitted."""
         if self.is_writer and self._table.closing(session_id) is not None:
-            self._unwritten[session_id] = None
+            self._to_close[session_id] = None
             self.write_close(session_id)
 
     def close_failed(self, plan: Plan) -> None:
@@ -151,7 +152,7 @@ class SessionExpirer(WriterTask):
         if plan.opcode != opcodes.CLOSE_SESSION or self._table.get(plan.session_id) is None:
             return
         if self.is_writer:
-            self._unwritten[plan.session_id] = None  # invariant 2
+            self._to_close[plan.session_id] = None  # invariant 2
         else:
             self._table.reopened(plan.session_id, monotonic_ms())
 

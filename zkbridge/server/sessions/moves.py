@@ -78,7 +78,7 @@ class SessionMoves:
         self._keyspace: Final = keyspace
         self._owners: Final = owners
 
-    def fetch(self, reconnecting: ReconnectingClient) -> None:
+    def move_here(self, reconnecting: ReconnectingClient) -> None:
         """Moves the client's session to this server if another server has it, and then answers the client."""
         record = self._overlay.replica.sessions.get(reconnecting.request.session_id)
         if record is not None and record.bridge == self._owners.own:

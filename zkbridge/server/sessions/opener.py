@@ -59,7 +59,7 @@ class SessionOpener(ABC):
         """Opens a new session that belongs to this server."""
 
     @abstractmethod
-    def fetch(self, reconnecting: ReconnectingClient) -> None:
+    def move_here(self, reconnecting: ReconnectingClient) -> None:
         """Moves a reconnecting client's session to this server. Answers the client once the result is applied."""
 
     def forward_close(self, session_id: int) -> None:  # noqa: B027  # only an ensemble has a writer elsewhere
@@ -106,8 +106,8 @@ class LocalSessionOpener(SessionOpener):
         self._backend.grant_lease(session_id, lease_ttl_s(timeout_ms, self._lease_slack_ms))
         self._committer.submit(plan, _Opening(applicant))
 
-    def fetch(self, reconnecting: ReconnectingClient) -> None:
-        self._moves.fetch(reconnecting)
+    def move_here(self, reconnecting: ReconnectingClient) -> None:
+        self._moves.move_here(reconnecting)
 
 
 @final

@@ -107,7 +107,7 @@ class SessionTracker(SessionApplicant):
                 raise ClientSentAway("no session can be opened while the store refuses writes")
             self._open(client, request)
         else:
-            self._opener.fetch(ReconnectingClient(self, client, request))
+            self._opener.move_here(ReconnectingClient(self, client, request))
 
     def _open(self, client: Connection, request: ConnectRequest) -> None:
         session_id = self._ids.next_id()
@@ -143,7 +143,7 @@ class SessionTracker(SessionApplicant):
                 self.log.disconnected(request.session_id, displaced.peer)
             self.log.reattach_refused(request.session_id, client.peer)
             client.send(encode_session_expired(with_read_only))
-            client.close_refused()
+            client.half_close()
             return
         if attachment.timeout_changed and self._committer.can_submit:
             # Best effort: if it can't be written, the session still has its old timeout after a restart.
@@ -159,7 +159,7 @@ class SessionTracker(SessionApplicant):
         # create of a lock's ephemeral.
         answer = _Reattachment(self, client, session, with_read_only)
         if client.is_read_only or self._committer.add_session_waiter(session.session_id, answer):
-            answer.leave()
+            answer.send()
 
     def answer_reconnect(self, client: Connection, session: Session, with_read_only: bool) -> None:
         """Sends the connect response to a reconnecting client, unless the client has disconnected meanwhile."""
@@ -186,7 +186,7 @@ class SessionTracker(SessionApplicant):
         )
         client.established()
 
-    def be(self, server_id: int) -> None:
+    def set_server_id(self, server_id: int) -> None:
         """Sets the server id that this server has claimed on an external etcd. New session ids begin with that byte."""
         self._owners.set_own_name(str(server_id))
         self._ids = SessionIds(server_id, wall_ms())
@@ -241,7 +241,7 @@ class SessionTracker(SessionApplicant):
         self._touches.forget(session_id)
         session = self._table.get(session_id)
         holder = None if session is None else session.take_holder()
-        if isinstance(holder, Connection) and not holder.is_leaving:
+        if isinstance(holder, Connection) and not holder.is_close_requested:
             self.log.disconnected(session_id, holder.peer)
             holder.abort()
 
@@ -257,7 +257,7 @@ class SessionTracker(SessionApplicant):
             self.log.closed(session_id, session.peer, _count_deleted(changes))
         holder = session.take_holder()
         # A client that sent closeSession gets its reply first. One whose session expired gets no packet.
-        if isinstance(holder, Connection) and not holder.is_leaving:
+        if isinstance(holder, Connection) and not holder.is_close_requested:
             holder.abort()
 
     # Liveness
@@ -276,7 +276,7 @@ class SessionTracker(SessionApplicant):
         session_id = client.session_id
         if session_id and self._table.detach(session_id, client):
             self.log.disconnected(session_id, client.peer)
-            if client.has_left:
+            if client.has_abandoned_close:
                 self._expirer.client_left(session_id)
                 self._opener.forward_close(session_id)
 
@@ -326,20 +326,20 @@ class _Reattachment(PendingWrite):
         self._session: Final = session
         self._with_read_only: Final = with_read_only
 
-    def leave(self) -> None:
+    def send(self) -> None:
         self._tracker.answer_reconnect(self._client, self._session, self._with_read_only)
 
     def applied(self, plan: Plan) -> None:
-        self.leave()
+        self.send()
 
     def refused(self, plan: Plan) -> None:
         pass
 
     def plan_again(self) -> None:
-        self.leave()
+        self.send()
 
     def dropped(self, plan: Plan, reason: str, had_no_effect: bool) -> None:
         if had_no_effect:
-            self.leave()
+            self.send()
         else:
             self._client.abort()  # The earlier write's outcome is unknown, so the client has to reconnect.

@@ -96,9 +96,9 @@ class WritePermit:
 
 @final
 class FencedRole(WriterRole):
-    """Gains the right to write for a new Raft leader, by putting the fence key, which names the one server that may.
+    """Makes the Raft leader the only server that may write, by writing the leader's id to an etcd key (the fence).
 
-    The `tasks` are notified in the given order when this server gains or loses that right.
+    The `tasks` are notified in the given order when this server gains or loses the right to write.
     """
 
     def __init__(
@@ -136,9 +136,9 @@ class FencedRole(WriterRole):
         return self._is_held or not self._permit.may_write
 
     def fence_applied(self, token: WriteToken, revision: int) -> None:
-        """Lets this server start writing, now that the store has applied its claim to be the only writing server.
+        """Lets this server start writing, now that the store has applied its write of the fence key.
 
-        The claim is a write of the fence key. It is abandoned if this server is no longer the leader.
+        The fence key names the one server that may write. If this server is no longer the leader, it does not start.
         """
         assert self._committer.fence_taken(token, revision), "a token that is not a plan must be a take-over"
         self._is_taking = False
@@ -152,13 +152,15 @@ class FencedRole(WriterRole):
             task.writer_began()
 
     def fence_dropped(self) -> None:
-        """Records that the store dropped this server's claim to be the only writing server. `acquire` then returns."""
+        """Records that this server's write of the fence key failed, so that the caller of `acquire` can retry.
+
+        The fence key names the one server that may write.
+        """
         self._is_taking = False
         self._is_known.set()
 
     def check_fence(self) -> None:
-        """Claims the right to write again if this leader has lost it, as it does when an etcd client puts the fence
-        key.
+        """Writes the fence key again if this leader has lost the right to write, for example to an etcd client.
 
         The fence key names the one server that may write.
         """
@@ -183,7 +185,7 @@ class FencedRole(WriterRole):
     def store_writable(self) -> None:
         """Resumes writing after the disk was full, and notifies each `WriterTask`.
 
-        If the store had dropped this leader's claim to the right to write, the claim is repeated.
+        First retries a failed write of the fence key, which names the one server that may write.
         """
         self.store_progressed()
         if self._is_held:
@@ -191,10 +193,10 @@ class FencedRole(WriterRole):
                 task.writes_resumed()
 
     def store_progressed(self) -> None:
-        """Claims the right to write again if this leader has lost that right, or its claim, to an overload of the
-        store.
+        """Writes the fence key again if an overloaded store has dropped writes and this leader may no longer write.
 
-        Called after each batch of applied revisions, because the store does not report the end of an overload.
+        The fence key names the one server that may write. This method is called after each batch of applied revisions,
+        because the store does not report the end of an overload.
         """
         self.check_fence()
         if self._take_over_count:
@@ -203,14 +205,18 @@ class FencedRole(WriterRole):
     # Changes of leader
 
     def is_under(self, fence_value: bytes) -> bool:
-        """Returns whether this server is the leader and `fence_value` is the value with which it claimed leadership.
+        """Returns whether this server is the leader and `fence_value` is the value that it last put in the fence key.
 
-        A follower sends this value with its forwarded requests, possibly before this server has applied the claim.
+        The fence key names the one server that may write. A follower sends the key's value with its forwarded requests,
+        possibly before the leader has applied that value.
         """
         return self._permit.may_write and fence_value == self._committer.fence_value
 
     def may_begin(self) -> None:
-        """Claims the right to write, because this server is the Raft leader and has applied all earlier log entries."""
+        """Begins to take over as the one server that may write to the store.
+
+        Called when this server is the Raft leader and has applied all earlier log entries.
+        """
         if not self._permit.may_write:
             self._permit.change(may_write=True)
             self.take_over()

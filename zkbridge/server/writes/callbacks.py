@@ -50,7 +50,7 @@ def mark_submitted(pending: Pending, client: Connection, table: SessionTable) ->
     """Marks a client's write as in flight. After a closeSession, the client's later requests are dropped."""
     pending.mark_submitted()
     if pending.opcode == opcodes.CLOSE_SESSION:
-        client.leave()
+        client.mark_close_requested()
         table.closing(client.session_id)
 
 
@@ -96,7 +96,7 @@ class ClientWrite(PendingWrite):
         client = self._client
         if not client.is_closing:
             self._pending.mark_ready(encode_answer(plan))
-            client.pipeline.pass_barriers(self._pending)
+            client.pipeline.complete_earlier_syncs(self._pending)
             self._owner.drain(client)
 
     def refused(self, plan: Plan) -> None:

@@ -87,7 +87,7 @@ class LocalWriteHandler(WriteHandler):
             self._answer_view(owner, client, pending, 0, outcome.encode())
         elif outcome == MUST_WAIT:
             if pending.opcode == opcodes.CLOSE_SESSION:
-                client.leave()  # The client gets a reply even if the session ends by its lease.
+                client.mark_close_requested()  # The client gets a reply even if the session ends by its lease.
             client.pipeline.plan_later(pending)
             if committer.in_flight_count:
                 if pending.begin_wait():

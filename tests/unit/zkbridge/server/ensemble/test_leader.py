@@ -44,10 +44,10 @@ def forwarded_writes(world: World) -> ForwardedWrites:
 def test_the_writers_any_sasl_user_setting_applies_to_forwarded_requests() -> None:
     """As in ZooKeeper, where the leader checks ACLs."""
     forwarded = Credentials((("ip", "::1"), ("sasl", "bob")), True)
-    assert RULES.credentials_here(forwarded) is forwarded
+    assert RULES.apply_sasl_rule(forwarded) is forwarded
     here = PlanRules(
         is_ttl_enabled=True, enforces_quota=False, acl_schemes=frozenset(), any_sasl_user="guests"
-    ).credentials_here(forwarded)
+    ).apply_sasl_rule(forwarded)
     assert (here.added, here.is_super, here.any_sasl_user) == (forwarded.added, True, "guests")
 
 

@@ -66,7 +66,7 @@ async def test_sessions_that_are_large_together_are_closed_one_per_check(
             await owner.answers(2)
         for session_id in writer.replica.sessions:
             writer.mode.tracker._table.closing(session_id)
-            writer.mode.expirer._unwritten[session_id] = None
+            writer.mode.expirer._to_close[session_id] = None
         for left in (2, 1, 0):
             writer.mode.expirer.expire(0)
             await until(lambda: not writer.committer.in_flight_count)

@@ -83,7 +83,7 @@ class Request(ForwardedRequest):
     def decided(self, outcome: Plan | Answer) -> None:
         self.ends.append("decided")
 
-    def returned(self) -> None:
+    def forwarding_cancelled(self) -> None:
         self.ends.append("returned")
 
     def resubmit(self) -> None: ...

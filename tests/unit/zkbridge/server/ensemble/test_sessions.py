@@ -146,7 +146,7 @@ async def test_a_reconnect_during_the_sessions_close_is_dropped_and_then_refused
         client = Client(three.bridges[three.others()[0]])
         await client.open()
         await until(lambda: client.session_id in writer.replica.sessions)
-        writer.mode.expirer._unwritten[client.session_id] = None
+        writer.mode.expirer._to_close[client.session_id] = None
         writer.mode.expirer.write_close(client.session_id)
         again = Client(writer)
         again.connect(client.session_id, client.password)
