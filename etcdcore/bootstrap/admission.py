@@ -1,12 +1,13 @@
-"""Assigns a member id to a joining member. A member that has served before and lost its data gets a new id.
+"""Assigns a member id to a joining member. A member that has run before and lost its data gets a new id.
 
-    remove the old id -> add a member with the same URLs and role -> publish its name
+    remove the old id -> add a member with the same URLs and role -> publish the member's name
 
 Invariants:
-1. A joining member gets an id only if it answers at that id's address. So the old process is gone, and a server of
-   another cluster that asks by mistake gets nothing.
-2. An id that has served is never assigned again, because its votes and its log are lost.
-3. Each step is skipped if the member table shows it as done, so any member can finish what another has begun.
+1. A joining member gets an id only if it answers at that id's peer URL. This shows that the old process is gone, and a
+   server of another cluster that asks by mistake gets no id.
+2. The id of a member that has run before is never assigned again, because that member's votes and log are lost.
+3. Each step is skipped if the stored members show it as done, so any member can finish a replacement that another
+   member has begun.
 """
 
 import asyncio
@@ -28,7 +29,7 @@ _log = get_logger()
 
 @final
 class Admission:
-    """Serves MEMBER_ID_PATH on a running member that has a roster."""
+    """Runs on a member of a running cluster, and answers joining members' requests for a member id."""
 
     def __init__(self, member: Member, roster: Roster, dialer: Dialer) -> None:
         self._member: Final = member
@@ -37,7 +38,11 @@ class Admission:
         self._replacing: Final = asyncio.Lock()
 
     async def assign_member_id(self, request: Fields) -> Fields:
-        """Returns the id for the requesting member, replacing its previous id if it names one. Raises Refused."""
+        """Returns a member id for the joining member that sent `request`. Raises Refused.
+
+        If the request names an id whose data was lost, that id is first removed from the cluster and a new one is
+        added.
+        """
         name, nonce = str(request["name"]), str(request["nonce"])
         previous = None if request["former"] is None else decode_known_member(request["former"])
         member_id = None
@@ -56,9 +61,11 @@ class Admission:
         return {"member_id": member_id}
 
     async def _unused_id(self, name: str, nonce: str) -> int | None:
-        unused = [one for one in self._member.admin.members() if one.name in (name, "") and not one.client_urls]  # I2
+        unused = [
+            one for one in self._member.admin.members() if one.name in (name, "") and not one.client_urls
+        ]  # invariant 2
         for one in unused:
-            if await self._answers_at(self._roster.urls_of(one.name, one.peer_urls), nonce):  # I1
+            if await self._answers_at(self._roster.urls_of(one.name, one.peer_urls), nonce):  # invariant 1
                 return one.member_id
         return None
 
@@ -71,7 +78,7 @@ class Admission:
             return  # The previous id belongs to another cluster.
         template = old or previous
         urls = self._roster.urls_of(template.name, template.peer_urls)
-        if not await self._answers_at(urls, nonce):  # I1
+        if not await self._answers_at(urls, nonce):  # invariant 1
             raise Refused(
                 f"the server that asks does not answer at {','.join(urls)}, where {template.name} is expected"
             )
@@ -83,7 +90,8 @@ class Admission:
         new = next((one for one in admin.members() if one.peer_urls == template.peer_urls or one.name == name), None)
         if new is None:
             new = await admin.add_server(template.peer_urls, template.is_learner, int(time.time()))
-        # The others need the name to find the member in their rosters. One of two voters cannot commit it alone.
+        # The other members need the name to find the new member in their configuration. In a cluster of two voters,
+        # this member cannot commit the name alone.
         if not new.name and (new.is_learner or len(admin.state.members.voters()) > 2):
             await admin.decide(member_attributes(new.member_id, name, ()))
 

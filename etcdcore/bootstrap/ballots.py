@@ -1,7 +1,7 @@
-"""Single-decree Paxos, by which empty members agree on the initial members. Source: Lamport, Paxos Made Simple.
+"""Single-decree Paxos, by which members without data agree on the member list of a new cluster.
 
-Nothing is kept on disk, so a member that restarts can let a second list be chosen. That loses no data: the two clusters
-refuse each other, and only one of them can have a majority.
+Nothing is kept on disk, so after a member restarts, a second list may be chosen. That loses no data: the two resulting
+clusters refuse each other's connections, and only one of them can have a majority. Source: Lamport, Paxos Made Simple.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -11,13 +11,13 @@ from typing import final
 from etcdcore.config.initial_cluster import InitialMember
 
 Ballot = tuple[int, str]
-"""A Paxos ballot: the round number and the proposing process's nonce."""
+"""A Paxos ballot: the round number, and a random string that identifies the proposing process."""
 InitialMembers = tuple[InitialMember, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """An acceptor's state: its highest promised ballot, and the last ballot and members that it accepted."""
+    """A Paxos acceptor's state: the highest ballot promised, and the last accepted ballot with its member list."""
 
     promised: Ballot = (0, "")
     accepted: Ballot = (0, "")
@@ -26,14 +26,17 @@ class Vote:
 
 @final
 class Voter:
-    """The Paxos acceptor and proposer of one empty member."""
+    """One member's Paxos acceptor and proposer, for choosing the member list of a new cluster."""
 
     def __init__(self) -> None:
         self._vote = Vote()
         self._round = 0
 
     def vote(self, ballot: Ballot, members: InitialMembers) -> Vote:
-        """Accepts `members` unless a higher ballot was promised. Empty `members` only asks for the promise."""
+        """Handles a Paxos request and returns the acceptor's state. A ballot below the promised one changes nothing.
+
+        With empty `members` the request is a prepare. Otherwise it asks to accept that member list.
+        """
         last = self._vote
         if ballot >= last.promised:
             self._vote = Vote(ballot, ballot, members) if members else Vote(ballot, last.accepted, last.members)
@@ -46,7 +49,10 @@ class Voter:
         majority: int,
         poll: Callable[[Ballot, InitialMembers], Awaitable[Sequence[Vote]]],
     ) -> InitialMembers:
-        """Runs one ballot and returns the chosen members, or () if it failed. `poll` asks all reachable voters."""
+        """Runs one Paxos ballot and returns the chosen member list, or () if the ballot reached no majority.
+
+        `poll` sends a request to all reachable voters and returns their replies.
+        """
         self._round = max(self._round, self._vote.promised[0]) + 1
         ballot = (self._round, nonce)
         votes = await poll(ballot, ())

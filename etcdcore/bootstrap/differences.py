@@ -1,4 +1,4 @@
-"""Compares a roster with the members that a data directory has stored."""
+"""Compares the configured member list (the roster) with the members stored in a data directory."""
 
 from collections.abc import Sequence
 
@@ -7,7 +7,7 @@ from etcdcore.config.initial_cluster import Roster
 
 
 def roster_differences(roster: Roster, stored: Sequence[ClusterMember], own_id: int) -> list[str]:
-    """Returns a sentence for each difference between the roster and the stored members."""
+    """Returns a sentence for each difference between the configured members (`roster`) and the stored members."""
     if len(stored) == 1 and not roster.others:
         return []  # A single member takes its name and address from the roster.
     found = []

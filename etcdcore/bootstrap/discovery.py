@@ -1,7 +1,7 @@
 """etcd's v3 discovery: the members of a new cluster find each other through another etcd, the discovery cluster.
 
-The token's creator stores the cluster's size there. Each member adds its name and peer URLs and waits for the others.
-The keys are below `/_etcd/registry/<token>`:
+An operator first stores the new cluster's size there, under a discovery token. Each member then adds its name and peer
+URLs and waits for the other members. The keys are below `/_etcd/registry/<token>`:
 
     _config/size          the number of members, in decimal
     members/<member id>   name=peer URL, with commas between several; the id is in hex
@@ -48,7 +48,7 @@ class DiscoveryRefused(Exception):
 
 
 def parse_size(text: str) -> int:
-    """Parses the value of the size key. Raises DiscoveryRefused."""
+    """Parses the expected cluster size, as stored in the discovery key `_config/size`. Raises DiscoveryRefused."""
     size = int(text) if re.fullmatch(r"[+-]?[0-9]+", text) else 0
     if not 0 < size <= _SIZE_MAX:
         raise DiscoveryRefused("discovery: size key is bad")
@@ -141,7 +141,7 @@ class _Registration:
         await self._read_cluster(client)
 
     async def _read_cluster(self, client: Client) -> str:
-        """Returns the cluster if it is complete, else "". Raises DiscoveryRefused."""
+        """Returns the value for --initial-cluster, or "" until all members have registered. Raises DiscoveryRefused."""
         found = (await client.get(self._size_key)).kvs
         if not found:
             raise DiscoveryRefused(
@@ -183,8 +183,10 @@ class _Connector:
         return self._client(self._asked.endpoints, self._tls)
 
     async def _connect_unverified(self, context: ssl.SSLContext) -> Client:
-        """Connects without verifying the server. grpcio always verifies, so this trusts the certificate that it
-        presents.
+        """Connects to the discovery cluster without verifying the server's TLS certificate.
+
+        grpcio cannot skip verification. So this method first fetches the server's certificate, and then makes grpcio
+        trust that certificate.
         """
         cause: Exception = OSError("no endpoint")
         for endpoint in self._asked.endpoints:

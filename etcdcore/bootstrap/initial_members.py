@@ -1,4 +1,4 @@
-"""Forms a new cluster from a roster: empty members find each other, and a majority agrees on the initial members."""
+"""Forms a new cluster: the configured members find each other, and a majority agrees on the initial member list."""
 
 import asyncio
 import secrets
@@ -25,7 +25,7 @@ from etcdcore.transport.dialer import Dialer
 
 @dataclass(frozen=True, slots=True)
 class _EmptyVoter:
-    """Another voter of the roster that is running and also has no data."""
+    """Another configured voter that is running and, like this member, has no data yet."""
 
     url: str
     nonce: str
@@ -34,13 +34,13 @@ class _EmptyVoter:
 
 @final
 class ClusterFormation(HttpHandler):
-    """Serves the peer port of a member without data, and runs its part in forming a new cluster."""
+    """Forms a new cluster with the other members that have no data, and answers their HTTP requests."""
 
     def __init__(self, roster: Roster, token: str, dialer: Dialer, may_bootstrap: bool) -> None:
         self.nonce: Final = secrets.token_hex(16)
-        """Distinguishes this process from any other with the same name."""
+        """A random string that distinguishes this process from any other process with the same member name."""
         self.may_bootstrap = may_bootstrap
-        """False once the cluster is known to exist."""
+        """Whether this member may form a new cluster. It becomes False once the cluster is known to exist."""
         self._roster: Final = roster
         self._token: Final = token
         self._dialer: Final = dialer
@@ -66,7 +66,10 @@ class ClusterFormation(HttpHandler):
         return {"promised": vote.promised, "accepted": vote.accepted, "founders": [asdict(one) for one in vote.members]}
 
     async def discover_voters(self) -> None:
-        """Polls the roster's other voters and records those that run without data and agree with this roster."""
+        """Polls the other configured voters, to find those that can form a new cluster with this member.
+
+        Such a voter is running, has no data, and is configured with the same voters and the same cluster token.
+        """
         if self.may_bootstrap:
             async with asyncio.TaskGroup() as group:
                 for one in self._roster.others:
@@ -90,7 +93,7 @@ class ClusterFormation(HttpHandler):
         return self._roster.voter_names
 
     async def agree(self) -> InitialMembers:
-        """Runs one ballot and returns the initial members that a majority has agreed on. Raises Refused."""
+        """Runs one Paxos ballot and returns the member list that a majority has agreed on. Raises Refused."""
         own_name, majority = self._roster.own_name, len(self._voters) // 2 + 1
         if not self.may_bootstrap or own_name not in self._voters:
             raise Refused("no member of the cluster answers")

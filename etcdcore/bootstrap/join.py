@@ -1,14 +1,18 @@
-"""Bootstraps a member without data from a roster. It listens on its peer port meanwhile, but takes no part in Raft.
+"""Brings a member without data into a cluster, given the configured list of all members (the roster).
 
-    no cluster is running                 it forms one with a majority of empty members
-    the cluster lists it, never started   it takes the listed id
-    its listed id has served before       it asks the others to replace that id
-    the cluster does not list it          it waits until an operator adds it
+Meanwhile the member listens on its peer port, but takes no part in Raft.
+
+    situation                               the member
+    no cluster is running                   forms a cluster with a majority of members that also have no data
+    the member is listed and never ran      takes the listed id
+    the member is listed and ran before     asks the cluster to replace the listed id
+    the cluster does not list the member    waits until an operator adds it
 
 Invariants:
 1. A member never forms a cluster without a majority, nor after it has seen the cluster running.
-2. It takes no id that any member has reported as having served.
-3. It sends no request before it has locked its data directory and found it empty, because a removal is permanent.
+2. A member never takes an id that any peer has reported as used before.
+3. A member sends no request before it has locked its data directory and found the directory empty, because a request
+   can remove the member's old id permanently.
 """
 
 import asyncio
@@ -50,29 +54,36 @@ from etcdcore.transport.hello import PREFACE, refuse_certificate
 _log = get_logger()
 
 PAUSE_S: Final = (0.05, 1.0)
-"""The first and the longest pause between two attempts. Each is shortened at random, so that ballots do not collide."""
+"""The first and the longest pause between two attempts to form or join a cluster.
+
+Each pause is shortened at random, so that the Paxos ballots of different members do not keep colliding.
+"""
 PAUSE_GROWTH: Final = 1.2
 MEMBER_ID_TIMEOUT_S: Final = 60.0
-"""The timeout of a request for a member id. The other member may have to commit several entries first."""
+"""The timeout of a request for a member id. The answering member may first have to commit several log entries."""
 
 
 def roster_of(config: ServerConfig, learners: frozenset[str], is_own_url_guessed: bool = False) -> Roster:
-    """Builds a roster from --initial-cluster, in which the named `learners` have no vote. Raises ConfigError."""
+    """Builds the configured member list from --initial-cluster. Members named in `learners` get no vote.
+
+    Raises ConfigError.
+    """
     listed = parse_initial_cluster(config.initial_cluster)
     members = tuple(replace(one, is_learner=one.name in learners) for one in listed)
     return Roster(config.name, members, is_own_url_guessed)
 
 
 async def find_place(config: ServerConfig, roster: Roster) -> MemberConfig:
-    """Returns the member's settings. Without data, it first waits until it has formed or joined a cluster.
+    """Returns the settings with which to open this member.
 
-    Raises ConfigError, OSError or StorageError.
+    If the member has no data yet, this first waits until the member has formed or joined a cluster. Raises ConfigError,
+    OSError or StorageError.
     """
     if has_log(config) or not roster.others:
         return config.member()
     check_initial_members(config, roster.members)
     with closing(DataDir.open(config.data_path)) as data_dir:
-        _check_empty(data_dir)  # I3
+        _check_empty(data_dir)  # invariant 3
         return await _listen_and_wait(config, roster)
 
 
@@ -105,7 +116,7 @@ async def _listen_and_wait(config: ServerConfig, roster: Roster) -> MemberConfig
 
 @final
 class _NoRaft:
-    """Closes the Raft connections of running members while this one is bootstrapping. They retry."""
+    """Closes incoming Raft connections while this member has not joined the cluster yet. The peers will reconnect."""
 
     @property
     def preface(self) -> bytes:
@@ -155,7 +166,7 @@ class _JoiningMember:
             return None
 
     async def _join(self, running: dict[str, JoinedCluster]) -> MemberConfig | None:
-        self.formation.may_bootstrap = False  # I1
+        self.formation.may_bootstrap = False  # invariant 1
         for cluster in running.values():
             self._served_ids.update(one.member_id for one in cluster.members if one.client_urls)
         for url, cluster in running.items():
@@ -165,12 +176,12 @@ class _JoiningMember:
                 self._log_refusal(refused)
                 continue
             # A newly created id appears only in the member list of the next attempt.
-            if member_id in {one.member_id for one in cluster.members} - self._served_ids:  # I2
+            if member_id in {one.member_id for one in cluster.members} - self._served_ids:  # invariant 2
                 return self._settings(replace(cluster, member_id=member_id))
         return None
 
     async def _ask_id(self, url: str, cluster: JoinedCluster) -> int:
-        """Returns this member's id, from the cluster's list or by asking the member at `url`. Raises Refused."""
+        """Returns this member's id, from the cluster's member list or by asking the peer at `url`. Raises Refused."""
         name = self._roster.own_name
         by_url = [one for one in cluster.members if set(one.peer_urls) == set(self._roster.urls_of(name))]
         listed = next(iter([one for one in cluster.members if one.name == name] + by_url), None)
@@ -192,9 +203,10 @@ class _JoiningMember:
             _log.warning("member_data_lost", member_id=f"{listed.member_id:x}", cure="it asks the others for a new id")
 
     def _settings(self, cluster: JoinedCluster) -> MemberConfig:
-        """Returns the settings of an initial member if the membership is still the initial one, else of a joining one.
+        """Returns the settings with which this member enters the running `cluster`.
 
-        A joining member needs a snapshot before it can follow the log.
+        If the membership has not changed since the cluster was formed, this member starts as one of the initial members
+        and can replay the log from the start. Otherwise it starts as a joining member, which first needs a snapshot.
         """
         initial_members = tuple(InitialMember(one.name, one.peer_urls, one.is_learner) for one in cluster.members)
         ids = {one.name: derive_member_id(one.peer_urls, self._config.cluster_token) for one in initial_members}

@@ -1,4 +1,7 @@
-"""The requests of a bootstrap from a roster. Each is a POST of a JSON object to the peer port, answered by another."""
+"""The HTTP requests by which members without data form or join a cluster.
+
+Each request is a POST to a peer port. Both the request and the response are JSON objects.
+"""
 
 import json
 from collections.abc import Awaitable, Callable, Mapping
@@ -10,9 +13,12 @@ from etcdcore.transport.dialer import Dialer
 from etcdcore.transport.pages import ANSWER_TIMEOUT_S, PeerRequestFailed, request_peer
 
 IDENTITY_PATH: Final = "/roster/newcomer"
-"""The route on which a member without data returns its name, nonce, cluster token and roster."""
+"""The route on which a member without data identifies itself.
+
+The response has the member's name, a random id of its process, its cluster token and its configured member list.
+"""
 BALLOT_PATH: Final = "/roster/ballot"
-"""The route on which a member without data votes on the initial members."""
+"""The route on which a member without data votes on the member list of a new cluster."""
 MEMBER_ID_PATH: Final = "/roster/place"
 """The route on which a running member assigns an id to a joining member."""
 QUESTION_BYTES_MAX: Final = 1 << 20
@@ -39,7 +45,10 @@ async def ask(dialer: Dialer, url: str, path: str, question: Fields, timeout_s: 
 
 
 async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fields]]) -> HttpResponse:
-    """Serves one request: passes its JSON object to `decide`, and returns the result or the raised refusal as JSON."""
+    """Serves one HTTP request by passing its JSON body to `decide`.
+
+    The response is the JSON object that `decide` returns, or else the text of the Refused that `decide` raises.
+    """
     body = bytearray()
     async for piece in request.body:
         body += piece
@@ -55,12 +64,12 @@ async def answer(request: HttpRequest, decide: Callable[[Fields], Awaitable[Fiel
 
 
 def decode_initial_member(fields: Fields) -> InitialMember:
-    """Decodes an `InitialMember` from its `asdict` form. Raises one of MALFORMED."""
+    """Decodes an `InitialMember` from parsed JSON. Bad input raises an exception listed in MALFORMED."""
     salt = int(fields["salt"]) % (1 << SALT_BITS) if "salt" in fields else 0
     return InitialMember(str(fields["name"]), tuple(map(str, fields["peer_urls"])), bool(fields["is_learner"]), salt)
 
 
 def decode_known_member(fields: Fields) -> KnownMember:
-    """Decodes a `KnownMember` from its `asdict` form, without the client URLs. Raises one of MALFORMED."""
+    """Decodes a `KnownMember`, without client URLs, from parsed JSON. Bad input raises an error in MALFORMED."""
     initial = decode_initial_member(fields)
     return KnownMember(int(fields["member_id"]), initial.name, initial.peer_urls, (), initial.is_learner)

@@ -18,7 +18,11 @@ FILE_NAME: Final = "former-place"
 
 
 def read_previous_member(data_path: Path) -> KnownMember | None:
-    """Returns the recorded member, or None. A torn file is ignored, since no request precedes a complete one."""
+    """Returns the id, URLs and role that this member had before it lost its data, or None if none are recorded.
+
+    A partly written file is ignored. That is safe, because the removal of the old id is requested only after the file
+    is complete.
+    """
     try:
         return decode_known_member(json.loads((data_path / FILE_NAME).read_bytes()))
     except (FileNotFoundError, *MALFORMED):
@@ -26,7 +30,7 @@ def read_previous_member(data_path: Path) -> KnownMember | None:
 
 
 def write_previous_member(data_path: Path, member: KnownMember) -> None:
-    """Writes the file and returns once it is durable. Raises OSError."""
+    """Durably records the id, URLs and role that this member had before it lost its data. Raises OSError."""
     make_private_directory(data_path)
     replace_file(OsFileOps(), data_path / FILE_NAME, json.dumps(asdict(member)).encode())
 

@@ -1,10 +1,11 @@
 """Bootstraps a member from etcd's `--initial-cluster` and `--initial-cluster-state` flags.
 
     new        the listed members form a cluster; all derive the same ids from the same flags
-    existing   `member add` has added this member; it asks the others for its id and the cluster's
+    existing   `member add` has added this member, which asks its peers for its member id and the cluster id
 
-An initial member that lost its data directory would return under its old id, without its votes and its log. So it first
-asks the others whether that id has already served. Source: etcd server/etcdserver/bootstrap.go, cluster_util.go.
+An initial member that lost its data directory would return under its old id, without its votes and its log. So with
+`new`, a member first asks its peers whether its id has been used before. Source: etcd server/etcdserver/bootstrap.go,
+cluster_util.go.
 """
 
 import asyncio
@@ -43,7 +44,10 @@ def has_log(config: ServerConfig) -> bool:
 
 
 def member_settings(of_flags: MemberConfig, settings: MemberConfig) -> MemberConfig:
-    """Returns `settings` with the cluster fields of `of_flags`, for programs that configure the store themselves."""
+    """Returns `settings` with the name, peer URLs, Raft timing and bootstrap fields copied from `of_flags`.
+
+    This serves programs that take the cluster's setup from etcd's flags, but configure the store themselves.
+    """
     return replace(
         settings,
         name=of_flags.name,
@@ -58,12 +62,18 @@ def member_settings(of_flags: MemberConfig, settings: MemberConfig) -> MemberCon
 
 
 async def own_settings(config: ServerConfig) -> MemberConfig:
-    """Returns the member's settings from the flags, and bootstraps it first if it has no log. Raises ConfigError."""
+    """Returns the member's settings from etcd's flags. Raises ConfigError.
+
+    A member that has no log yet first queries its peers (see `begin`).
+    """
     return config.member() if has_log(config) else await begin(config)
 
 
 async def begin(config: ServerConfig) -> MemberConfig:
-    """Returns the settings of a member that has no log yet, after asking its peers. Raises ConfigError."""
+    """Returns the settings for a member's first start. Raises ConfigError.
+
+    The peers are queried first: for the ids of an existing cluster, or to check that a new member's id is unused.
+    """
     initial_members = parse_initial_cluster(config.initial_cluster)
     own = check_initial_members(config, initial_members)
     others = [one for one in initial_members if one.name != config.name]
@@ -85,7 +95,10 @@ async def begin(config: ServerConfig) -> MemberConfig:
 def _join(
     config: ServerConfig, initial_members: Sequence[InitialMember], own: InitialMember, known: Sequence[JoinedCluster]
 ) -> JoinedCluster:
-    """Returns the first reported cluster whose peer URLs match the flag, with this member's id. Raises ConfigError."""
+    """Returns the existing cluster to join, with this member's id filled in. Raises ConfigError.
+
+    `known` holds the peers' reports. The first report whose peer URLs match --initial-cluster is used.
+    """
     if not known:
         raise ConfigError(
             "no peer returned the cluster's member list; "
@@ -105,7 +118,10 @@ def _join(
 
 
 async def _ask(config: ServerConfig, others: Sequence[InitialMember]) -> list[JoinedCluster]:
-    """Returns the cluster as each reachable peer reports it. Raises ConfigError if our TLS files are unusable."""
+    """Returns the cluster id and member list that each reachable peer reports.
+
+    Raises ConfigError if this member's TLS files are unusable.
+    """
     return list((await ask_others(Dialer(peer_tls_of(config)), others, set())).values())
 
 
@@ -114,7 +130,7 @@ async def ask_others(
 ) -> dict[str, JoinedCluster]:
     """Fetches `/members` from all URLs of `others`, and returns the reported cluster for each URL that answered.
 
-    A failure is logged only if its URL is not yet in `logged_urls`, so that a caller that polls logs it once.
+    A failure is logged only if its URL is not yet in `logged_urls`. A caller that polls thus logs each URL once.
     """
     async with asyncio.TaskGroup() as group:
         urls = [url for one in others for url in one.peer_urls]

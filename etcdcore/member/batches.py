@@ -1,7 +1,7 @@
-"""Packs commands that arrived together into log entries.
+"""Packs commands that arrived together into batches. Each batch becomes one Raft log entry.
 
-A batch is the payload of its entry, so the proposing member need not decode the entry again. It also holds the
-proposals that wait for the entry to be applied.
+The `Batch` object stays attached to its entry, so the proposing member need not decode the entry again. The object also
+holds the callbacks that wait for the commands' results.
 """
 
 from collections.abc import Sequence
@@ -32,7 +32,10 @@ class BatchNumbering:
 
 @final
 class Batch:
-    """The commands of one log entry, each with its proposal. Answered proposals are cleared from `proposals`."""
+    """The commands of one log entry, with the callback (`Proposal`) that waits for the result of each command.
+
+    A callback is cleared from `proposals` once it has its result.
+    """
 
     __slots__ = ("commands", "data", "is_leader_only", "proposals", "proposed_s", "was_sent")
 
@@ -41,7 +44,7 @@ class Batch:
         self.proposals = proposals
         self.data: Final = data
         self.proposed_s = 0.0
-        """The time at which the batch was packed, on the driver's clock."""
+        """The time at which the batch was created, on the member's monotonic clock."""
         self.is_leader_only = False
         self.was_sent = False
         """True if a leader may have the batch in its log and may still commit it."""
@@ -54,7 +57,10 @@ def pack_batches(
     commands_max: int,
     numbering: BatchNumbering,
 ) -> list[Batch]:
-    """Packs the commands, in order, into as few batches as both limits allow. An oversized command gets its own."""
+    """Packs the commands, in order, into as few batches as both limits allow.
+
+    A command larger than `bytes_max` gets a batch of its own.
+    """
     batches: list[Batch] = []
     parts: list[bytes] = [b""]
     start = 0

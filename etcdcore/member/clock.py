@@ -8,7 +8,10 @@ from etcdcore.member.ports import Clock
 
 @final
 class MonotonicClock(Clock):
-    """The system's monotonic clock. The loop's own clock stands still within an iteration, so it cannot time one."""
+    """The system's monotonic clock.
+
+    The event loop's own clock stands still during an iteration, so it cannot measure work within an iteration.
+    """
 
     __slots__ = ()
 
@@ -20,10 +23,10 @@ class MonotonicClock(Clock):
 class Interval:
     """A timer that is due once per period.
 
-    Periods missed in a stall count as one. No peer's message could be received meanwhile, so several ticks in a row
-    would depose a healthy leader.
+    Periods that are missed while the process is blocked count as one. A blocked process receives no messages from
+    peers, so several Raft ticks in a row would depose a healthy leader.
 
-    Example, period 0.1 s: due at 0.05 no, 0.10 yes, 0.19 no, 0.20 yes, 0.95 (a stall) yes, 1.04 no, 1.05 yes.
+    Example, period 0.1 s: due at 0.05 no, 0.10 yes, 0.19 no, 0.20 yes, 0.95 (after a pause) yes, 1.04 no, 1.05 yes.
     """
 
     __slots__ = ("_next_s", "_period_s")

@@ -1,4 +1,7 @@
-"""Delivers the transport's events to the member, on its loop. The opposite direction is `ports.PeersPort`."""
+"""Delivers what the transport receives from peers to the member, on the member's event loop.
+
+Outgoing messages use `ports.PeersPort`.
+"""
 
 from collections.abc import Sequence
 from typing import Final, final
@@ -14,7 +17,7 @@ from etcdcore.types import MemberId
 
 @final
 class PeerInbox:
-    """Receives messages and data from peers (`member.inbox`). An exception while handling them fails the member."""
+    """Receives messages and application data from peers. An exception while handling them stops the member."""
 
     __slots__ = ("_calls", "_contact", "_driver", "_lifecycle", "_work")
 
@@ -28,7 +31,10 @@ class PeerInbox:
         self._work: Final = work
 
     def messages_received(self, messages: Sequence[Message]) -> None:
-        """Dispatches peers' messages to Raft or to the leader calls. They may be out of order, late or repeated."""
+        """Dispatches peers' messages, which may be out of order, late or repeated.
+
+        Lease and membership requests and their responses go to `LeaderCalls`. All other messages go to the Raft driver.
+        """
         if not self._lifecycle.is_running:
             return
         try:
@@ -53,7 +59,10 @@ class PeerInbox:
             self._driver.snapshot_sent(member_id, is_delivered)
 
     def data_received(self, member_id: MemberId, data: bytes) -> None:
-        """Passes a peer's application data to the listeners. Between two `peer_lost` it arrives in order and once."""
+        """Passes a peer's application data to the member's listeners.
+
+        Data arrives in order and without duplicates, and any loss is reported through `peer_lost`.
+        """
         if not self._lifecycle.is_running:
             return
         try:
@@ -63,7 +72,10 @@ class PeerInbox:
             self._work.fail(error)
 
     def peer_lost(self, member_id: MemberId) -> None:
-        """Notifies the listeners that data to and from the member may be lost, before any data of a new connection."""
+        """Notifies the listeners that application data to or from the peer may have been lost.
+
+        The transport calls this before it delivers any data from a new connection.
+        """
         if not self._lifecycle.is_running:
             return
         try:

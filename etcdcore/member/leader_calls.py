@@ -1,10 +1,12 @@
-"""Calls from a member to its leader: lease renewals, remaining lease times and membership changes.
+"""Remote calls from a member to its leader: lease renewals, remaining lease times and membership changes.
+
+The calls use these fields of a Raft `Message`:
 
     call      MSG_CALL            index: the call's number   context: kind u8 | body
     response  MSG_CALL_RESPONSE   index: the same number     context: status u8 | body, or the error's class name
 
-`commit` carries the sender's applied index. The leader answers only after it has applied as much as the caller, since
-the caller may already know a lease that the leader does not.
+The field `commit` carries the sender's applied index. The leader answers only after it has applied as much as the
+caller, since the caller may already know a lease that the leader does not.
 
 Messages may be lost, so a call is repeated to the current leader until it is answered. A membership change has its own
 number, by which the leader recognizes a repeat (`admin.membership_changes`).
@@ -12,8 +14,9 @@ number, by which the leader recognizes a repeat (`admin.membership_changes`).
 Invariants:
 1. Each call ends exactly once: by the leader's response, by timeout, or when the member stops.
 2. A leader makes membership changes one at a time, from a bounded queue.
-3. A leader that was paused, is in a grace period, or does not know a lease answers about that lease only after a read
-   barrier. For that it sends its own clients' calls to itself.
+3. A leader confirms its leadership with a ReadIndex before it answers about a lease, in three cases: its process was
+   paused, members are applying a slow entry (`driver.grace`), or the lease is unknown. In these cases the leader also
+   routes its own clients' lease requests through a call to itself.
 """
 
 import asyncio
@@ -44,22 +47,31 @@ from etcdcore.types import LogIndex, MemberId
 
 # Kinds of calls, each with the layout of its request and its response.
 RENEW: Final = 1
-"""Renews leases: ids i64... -> granted seconds i64..., 0 for a missing lease, -1 for one that is being revoked."""
+"""The call that renews leases. The request is a list of i64 lease ids.
+
+The response has an i64 for each lease: the granted seconds, 0 if the lease is missing, or -1 if it is being revoked.
+"""
 LEASE_TIMES: Final = 2
-"""Reads the times of leases: ids i64... -> (seconds left i64, seconds granted i64)..."""
+"""The call that reads lease TTLs. The request is a list of i64 lease ids.
+
+The response has two i64 for each lease: the remaining seconds and the granted seconds.
+"""
 CHANGE: Final = 3
-"""Makes a membership change: an encoded MemberChange -> an empty body."""
+"""The call that makes a membership change. The request is an encoded MemberChange, and the response is empty."""
 
 REPEAT_TICKS: Final = 5
 PENDING_CALLS_MAX: Final = 65_536
 """The limit on one member's unanswered calls."""
 CHANGES_WAITING_MAX: Final = 64
 PAUSE_TICKS: Final = 3
-"""A member that has missed this many ticks was paused, and another may lead now. Source: etcd's ensureLeadership."""
-CONFIRM_ELECTIONS: Final = 3
-"""After a pause, lease calls need a read barrier for this many election timeouts.
+"""A leader that has missed this many ticks assumes that its process was paused and that it may have been deposed.
 
-Raft deposes a leader without a quorum within two.
+Source: etcd's ensureLeadership.
+"""
+CONFIRM_ELECTIONS: Final = 3
+"""For this many election timeouts after its process was paused, a leader does a ReadIndex before each lease response.
+
+Raft deposes a leader without a quorum within two election timeouts.
 """
 
 _DONE: Final = 0
@@ -88,7 +100,7 @@ class MembershipHandler(ABC):
 
     @abstractmethod
     async def make_change(self, encoded: bytes) -> None:
-        """Makes an encoded MemberChange that the calling member has checked. Raises CoreError."""
+        """Carries out an encoded MemberChange that the requesting member has already validated. Raises CoreError."""
 
 
 @final
@@ -104,7 +116,10 @@ class _Call:
 
 @final
 class LeaderCalls:
-    """Sends this member's calls to the leader, and answers calls while it leads. Used on the member's loop."""
+    """Sends lease and membership requests to the leader, and answers such requests while this member leads.
+
+    Use it only on the member's event loop.
+    """
 
     __slots__ = (
         "_asked",
@@ -124,7 +139,10 @@ class LeaderCalls:
     )
 
     def __init__(self, driver: Driver, peers: PeersPort, config: MemberConfig, first_number: int) -> None:
-        """`first_number` must differ for each start, so that a late response cannot match a new call."""
+        """Calls are numbered from `first_number`, which must differ for each start of the member.
+
+        Otherwise a late response to the previous process could match a new call.
+        """
         self._driver: Final = driver
         self._peers: Final = peers
         self._ticks_max: Final = int(config.request_timeout_s * 1000) // config.tick_ms
@@ -133,12 +151,12 @@ class LeaderCalls:
         self._ticked_at_ms = driver.now_ms()
         self._confirm_until_tick = 0
         self._confirming_count = 0
-        """The number of calls that wait for a read barrier."""
+        """The number of lease calls that wait for a ReadIndex to confirm this member's leadership."""
         self._number = first_number
         self._tick = 0
         self._asked: Final[dict[int, _Call]] = {}
         self._early: list[Message] = []
-        """Calls and responses that are held until this member has applied as much as their sender."""
+        """Received calls and responses that wait until this member's applied index has reached their sender's."""
         self._changes: Final[asyncio.Queue[Message]] = asyncio.Queue(CHANGES_WAITING_MAX)
         self._making: Final[set[int]] = set()
         """The numbers of the membership calls that are queued or in progress."""
@@ -146,7 +164,7 @@ class LeaderCalls:
     # --- calling ---
 
     def ask(self, kind: int, body: bytes, reply: Reply) -> int:
-        """Sends a call to the leader as soon as there is one. Returns the call's number."""
+        """Sends a call to the leader, or queues the call until a leader is known. Returns the call's number."""
         number = self.new_number()
         if len(self._asked) >= PENDING_CALLS_MAX:
             asyncio.get_running_loop().call_soon(reply.refused, TooManyRequests())
@@ -157,7 +175,10 @@ class LeaderCalls:
         return number
 
     def probe(self, member_ids: list[MemberId]) -> None:
-        """Prompts these members to reply, with a LEASE_TIMES call for no lease. Members of every release answer it."""
+        """Sends each of these members a request whose only purpose is to get a response.
+
+        The request is a LEASE_TIMES call without lease ids, which members of every release answer.
+        """
         if member_ids:
             raft, context = self._driver.raft, bytes((LEASE_TIMES,))
             self._peers.send([Message(MSG_CALL, one, raft.member_id, raft.term, context=context) for one in member_ids])
@@ -217,7 +238,11 @@ class LeaderCalls:
     # --- answering ---
 
     def is_sure_of(self, lease_id: int) -> bool:
-        """Returns whether this member may answer about the lease at once (I3). Otherwise the caller must use `ask`."""
+        """Returns whether this member may answer a request about the lease from its local state.
+
+        That requires a leader that knows the lease and has no reason to doubt its leadership. Otherwise the caller must
+        send the request through `ask`.
+        """
         driver = self._driver
         if driver.raft.lone_read_index() != NO_INDEX:
             return True
@@ -244,7 +269,7 @@ class LeaderCalls:
             self._changes.put_nowait(message)
 
     def progressed(self) -> None:
-        """Retries the messages that were held until more entries are applied here."""
+        """Retries the received messages that were waiting for this member to apply more log entries."""
         if self._early:
             early, self._early = self._early, []
             for message in early:
@@ -273,7 +298,10 @@ class LeaderCalls:
             self._driver.read_index(_Confirmation(self, call))
 
     def barrier_ended(self, call: Message, is_reached: bool) -> None:
-        """Answers a lease call after its read barrier. If that failed, the caller will repeat the call."""
+        """Answers a lease call once the ReadIndex that confirms this member's leadership has ended.
+
+        If the ReadIndex failed (`is_reached` is False), no response is sent and the calling member repeats the call.
+        """
         self._confirming_count -= 1
         if is_reached and self._driver.raft.is_leader:
             self._answer_leases(call)
@@ -320,7 +348,7 @@ class LeaderCalls:
 
 @final
 class _Confirmation(Proposal):
-    """The read barrier that a lease call waits for."""
+    """The callback of the ReadIndex by which a leader confirms its leadership before it answers a lease call."""
 
     __slots__ = ("_calls", "_question")
 

@@ -19,7 +19,7 @@ class LifecycleState(Enum):
     STOPPING = "stopping"
     """The member is shutting down. It still applies the commands in flight."""
     FAILED = "failed"
-    """The member writes nothing more and has dropped everything in flight."""
+    """The member has stopped after an error. It writes nothing more and has failed all pending requests."""
     CLOSED = "closed"
 
 
@@ -34,14 +34,14 @@ TRANSITIONS: Final = {
 
 @final
 class Lifecycle:
-    """The lifecycle state of one member, with two derived flags that every request checks."""
+    """The lifecycle state of one member. `accepts_requests` and `is_running` cache what every request checks."""
 
     __slots__ = ("accepts_requests", "is_running", "state")
 
     def __init__(self) -> None:
         self.state = LifecycleState.OPENED
         self.accepts_requests = True
-        """Whether new read barriers are accepted."""
+        """Whether new linearizable reads are accepted."""
         self.is_running = True
         """Whether the member still processes messages and entries."""
 

@@ -11,10 +11,10 @@ from etcdcore.types import KeyEvent, MemberId, Term
 
 
 def adapt_listener(listener: RevisionListener) -> RevisionListener:
-    """Returns the listener, or an adapter if the apply loop cannot call it directly.
+    """Returns the listener, wrapped in an adapter if its `revision_applied` has no parameter named `note`.
 
-    The compiled build passes `note` by keyword to a subclass that is not compiled, so an override that gives the
-    parameter another name needs the adapter as well.
+    Code compiled with mypyc passes `note` by keyword to a subclass that is not compiled. So an override needs the
+    adapter not only if it omits that parameter, but also if it renames the parameter.
     """
     method: Callable[..., None] = listener.revision_applied
     try:
@@ -34,7 +34,10 @@ def adapt_listener(listener: RevisionListener) -> RevisionListener:
 
 @final
 class ListenerAdapter(RevisionListener):
-    """Forwards every call to `listener`. It passes the note by position, or leaves it out."""
+    """Forwards every call to `listener`.
+
+    The `note` argument of `revision_applied` is passed by position if `takes_note`, and is otherwise omitted.
+    """
 
     __slots__ = ("_revision_applied", "_takes_note", "listener")
 

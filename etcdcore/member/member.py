@@ -1,9 +1,9 @@
-"""`Member`: runs one Raft member's driver on an asyncio loop, and is the facade through which services use it.
+"""`Member`: runs one Raft member on an asyncio event loop, and is the API through which services use that member.
 
 Invariants:
-1. Only the loop touches the driver, the store and the lessor. Other threads write the log and sync the engine.
+1. Only the event loop touches Raft, the store and the lessor. Other threads write the log and sync the storage engine.
 2. After a failure nothing more is written. The member stops, `serve` raises, and a restart recovers from the log.
-3. The log is truncated only below the index up to which the engine is synced.
+3. The log is truncated only below the index up to which the storage engine is synced to disk.
 """
 
 import asyncio
@@ -62,7 +62,7 @@ _log = get_logger()
 
 @final
 class NoPeers(PeersPort):
-    """The peers port of a member without a transport. It reports every peer as unreachable."""
+    """The stand-in transport of a member that has no network. It reports every peer as unreachable."""
 
     def __init__(self, member: "Member") -> None:
         self._member: Final = member
@@ -86,7 +86,7 @@ class NoPeers(PeersPort):
 
 @final
 class MemberHost(Host):
-    """Implements the driver's `Host` port on the member and its event loop."""
+    """Schedules the Raft driver's work on the member's event loop, and passes the driver's events to the member."""
 
     def __init__(self, member: "Member") -> None:
         self._member: Final = member
@@ -129,8 +129,8 @@ class Member(TaskOwner):
 
     Call `open`, run `serve` in a task, await `wait_writable`, and finally call `stop`, which ends `serve`.
 
-    A snapshot or a failed commit of the engine replaces `store`, `lessor`, `admin_state` and `permissions`. Read these
-    properties each time; do not keep their values.
+    Installing a snapshot, or a failed commit of the storage engine, replaces the objects `store`, `lessor`,
+    `admin_state` and `permissions`. Read these properties each time; do not keep their values.
     """
 
     def __init__(
@@ -164,7 +164,7 @@ class Member(TaskOwner):
         self._peers = connect(self)
         self._end_requested: Final = asyncio.Event()
         self.progressed: Final = asyncio.Event()
-        """Set whenever entries are applied or the leader changes. A waiter clears it."""
+        """Set whenever entries are applied or the leader changes. A task clears the event before waiting for it."""
         self._settled: Final = asyncio.Event()
         """Set while writes can proceed, and after the member has stopped for good."""
         self._ended: Final = asyncio.Event()
@@ -181,21 +181,21 @@ class Member(TaskOwner):
             rng.getrandbits(64),
         )
         self.leader_calls: Final = LeaderCalls(self._driver, self._peers, config, rng.getrandbits(62))
-        """Sends lease calls and membership changes to the leader."""
+        """Sends lease requests and membership changes to the leader."""
         self._submissions = self._driver.submissions
         self._contact = MajorityContact(parts.identity.member_id, self._driver.membership, self._peers)
         self._shutdown: Final = Shutdown(
             config, self._driver, self._peers, self._contact, self._lifecycle, self.progressed
         )
         self.inbox: Final = PeerInbox(self._driver, self.leader_calls, self._contact, self._lifecycle, self)
-        """Receives the transport's events."""
+        """Receives messages and application data from the peers."""
         self._checkpoints: Final = Checkpoints(config, parts, self._state, self._driver.log_writes.growth)
         self.snapshots: Final = Snapshots(self, self._driver, parts, self._checkpoints, self.open_view)
-        """The source and the sink of the snapshots that the transport carries."""
+        """Creates snapshots for other members, and receives and installs the leader's snapshot."""
         self.changes: Final = MembershipChanges(
             self._driver, self.leader_calls, config.strict_reconfig_check, config.request_timeout_s
         )
-        """Runs membership changes through the leader."""
+        """Carries out membership changes, and forwards them to the leader if this member is a follower."""
         self.admin: Final = Administration(self._driver, self._peers, self.changes, config, self.rewrite_engine)
         """Serves operators' requests."""
         self.authentication: Final = Authentication(self.admin, config)
@@ -213,9 +213,9 @@ class Member(TaskOwner):
     ) -> "Member":
         """Locks the data directory, reads the log and opens the store. This call blocks.
 
-        `connect` creates the transport, which reports to `inbox`. It is called while the member is still being built,
-        so it may only store the reference. `file_ops`, `engine` and `rng` let tests inject faults. Raises StorageError
-        (for a locked, corrupted or unusable directory) or EngineError.
+        `connect` creates the transport to the peers. It receives a member that is not fully constructed yet, so it may
+        only store that reference. `file_ops`, `engine` and `rng` let tests inject faults. Raises StorageError (for a
+        locked, corrupted or unusable directory) or EngineError.
         """
         parts = open_parts(config, file_ops, engine)
         try:
@@ -253,7 +253,7 @@ class Member(TaskOwner):
             raise self._failure
 
     async def wait_writable(self) -> None:
-        """Waits until commands are accepted and a leader can take them. Raises ServerStopped if the member stops."""
+        """Waits until the member accepts commands and knows a leader. Raises ServerStopped if the member stops."""
         write_state = self._driver.write_state
         while not write_state.is_open:
             if write_state.is_stopped:
@@ -266,7 +266,10 @@ class Member(TaskOwner):
         return self._driver.write_state.is_full
 
     def note_refusal(self) -> None:
-        """Handles a change of the write state: logs a full or recovered disk, and wakes `wait_writable`."""
+        """Called when the member begins or ceases to accept writes.
+
+        Logs that the disk is full or has space again, and wakes the tasks in `wait_writable`.
+        """
         write_state = self._driver.write_state
         if write_state.is_full != self._is_full_logged and not write_state.is_stopped:
             self._is_full_logged = write_state.is_full
@@ -281,7 +284,7 @@ class Member(TaskOwner):
             self._settled.clear()
 
     async def stop(self) -> None:
-        """Stops the member: transfers leadership, applies the commands in flight, takes a checkpoint and closes."""
+        """Stops the member: transfers leadership, waits for pending commands, syncs the store and closes the files."""
         if self._lifecycle.state is LifecycleState.SERVING:
             self._lifecycle.move(LifecycleState.STOPPING)
             await self._shutdown.hand_over_once()
@@ -295,11 +298,11 @@ class Member(TaskOwner):
         await self._ended.wait()
 
     async def hand_over(self) -> None:
-        """Transfers leadership to the most up-to-date follower, if this member leads. It still accepts requests."""
+        """Transfers leadership to the most up-to-date follower, if this member leads. The member keeps serving."""
         await self._shutdown.hand_over()
 
     def time_out_reads(self) -> None:
-        """Fails the waiting read barriers and leader calls with RequestTimedOut. Used during shutdown."""
+        """Transfers leadership to the most up-to-date follower, if this member leads. This member keeps running."""
         self._driver.drop_reads(RequestTimedOut())
         self.leader_calls.drop_all(RequestTimedOut())
 
@@ -321,7 +324,10 @@ class Member(TaskOwner):
             self._ended.set()
 
     async def _checkpoint_last(self, has_served: bool) -> None:
-        """Takes the final checkpoint. A failure is recorded, leaves the log intact and does not prevent closing."""
+        """Syncs the store and truncates the log for the last time before the member closes.
+
+        An error is kept for `serve` to raise. The log then stays intact, and the member still closes.
+        """
         try:
             await self._checkpoints.wait_idle()
             if self._failure is None and has_served:
@@ -330,7 +336,7 @@ class Member(TaskOwner):
             self._failure = self._failure or error
 
     def fail(self, error: BaseException) -> None:
-        """Stops the member after an unexpected error and drops everything in flight. Only the first call counts."""
+        """Stops the member after an unexpected error, and fails all pending requests. Later calls do nothing."""
         if not self._lifecycle.is_running:
             return
         self._failure = error
@@ -341,9 +347,10 @@ class Member(TaskOwner):
         self._end_requested.set()
 
     async def rewrite_engine(self) -> None:
-        """Defragments the engine. Reads continue; commands are logged and applied afterwards.
+        """Defragments the storage engine's file.
 
-        Raises NoSpace or ServerStopped.
+        Reads continue meanwhile. Commands are written to the log, and applied after the defragmentation. Raises NoSpace
+        or ServerStopped.
         """
         try:
             await self._checkpoints.rewrite()
@@ -384,7 +391,7 @@ class Member(TaskOwner):
 
     @property
     def is_alone(self) -> bool:
-        """Whether the cluster has no other member, not even a learner. The bridge checks this for each write."""
+        """Whether the cluster has no other member, not even a learner. It is cheap enough to check for each write."""
         conf_state = self._driver.membership.conf_state
         return len(conf_state.voters) == 1 and not conf_state.learners and not conf_state.voters_outgoing
 
@@ -398,21 +405,22 @@ class Member(TaskOwner):
         return self._raft.leader_id != NO_MEMBER
 
     def expiry_delay_ms(self) -> int:
-        """Returns how far the clock by which leases expire lags behind.
+        """Returns how far the clock by which leases expire lags behind real time.
 
-        It is above 0 only in the grace period after a long apply step. A program that expires its own sessions
-        subtracts it from its clock.
+        The result is 0, except during a grace period after a log entry took so long to apply that renewals were
+        delayed. A program that expires its own sessions should subtract the result from its clock.
         """
         return self._driver.grace.expiry_delay_ms(self._driver.now_ms())
 
     def cut_off_ms(self) -> int:
-        """Returns the time since the last contact with a leader or a majority, counted in whole ticks."""
+        """Returns the milliseconds since the last contact with a leader or a majority, to the precision of a tick."""
         return self._contact.silent_ticks() * self._config.tick_ms
 
     def is_stranded(self) -> bool:
-        """Returns whether waiting for requests is futile: all committed entries are applied and no quorum is left.
+        """Returns whether pending requests cannot complete: all committed entries are applied, and the quorum is lost.
 
-        The quorum is gone when too few voters are connected, or no majority was reached for an election timeout.
+        The quorum counts as lost if too few voters are connected, or if no majority was reached for an election
+        timeout.
         """
         return self._shutdown.is_stranded()
 
@@ -430,12 +438,12 @@ class Member(TaskOwner):
 
     @property
     def admin_state(self) -> AdminState:
-        """The auth data, alarms and members as applied here. Do not keep the object: it may be replaced."""
+        """This member's applied auth data, alarms and membership. Do not keep the object: it may be replaced."""
         return self._state.applier.admin
 
     @property
     def permissions(self) -> Permissions:
-        """The users' permissions as applied here. Do not keep the object: it may be replaced."""
+        """The users' permissions in this member's applied state. Do not keep the object: it may be replaced."""
         return self._state.applier.permissions
 
     @property
@@ -448,7 +456,7 @@ class Member(TaskOwner):
         return self._raft.known_commit_index
 
     def store_bytes(self) -> tuple[int, int]:
-        """Returns the size of the engine's file and the bytes in use, as of the engine's last commit."""
+        """Returns the size of the storage engine's file and the bytes in use, as of the engine's last commit."""
         return self._state.size()
 
     @property
@@ -466,7 +474,7 @@ class Member(TaskOwner):
 
     @property
     def pending_count(self) -> int:
-        """The number of commands that were proposed here and are not applied yet."""
+        """The number of commands that this member has proposed and not yet applied."""
         return self._submissions.in_flight.count
 
     @property
@@ -475,7 +483,7 @@ class Member(TaskOwner):
 
     @property
     def log_writer(self) -> WalWriter:
-        """The log's writer, for its statistics. It exists only after `serve` has started."""
+        """The writer of the write-ahead log, exposed for its statistics. It exists only after `serve` has started."""
         return self._wal.writer
 
     @property
@@ -484,21 +492,25 @@ class Member(TaskOwner):
 
     @property
     def store(self) -> Store:
-        """The MVCC store. Do not keep the object: a snapshot or a failed commit replaces it."""
+        """The MVCC store. Do not keep the object: a snapshot or a failed commit of the storage engine replaces it."""
         return self._state.store
 
     @property
     def lessor(self) -> Lessor:
-        """The lease table. Do not keep the object: a snapshot or a failed commit replaces it."""
+        """The lease table. Do not keep the object: a snapshot or a failed commit of the storage engine replaces it."""
         return self._state.lessor
 
     @property
     def watch_hub(self) -> WatchHub:
-        """The hub of watchers. A service that opens streams on it must feed it the revisions and run its catch-up."""
+        """The registry of etcd watchers on this member's store.
+
+        A service that opens watch streams must itself pass each new revision to the registry, and run the catch-up of
+        watchers that are behind.
+        """
         return self._state.watch_hub
 
     def revision(self) -> int:
-        """Returns the last revision applied here."""
+        """Returns the last revision that this member has applied."""
         return self._state.store.current_revision
 
     def compacted_revision(self) -> int:
@@ -511,11 +523,14 @@ class Member(TaskOwner):
         self._submissions.submit(command, proposal, leader_only)
 
     def set_reluctant(self, is_reluctant: bool) -> None:
-        """Sets whether this member prefers that another one leads. See `RawNode.set_reluctant`."""
+        """Sets whether this member avoids becoming the leader. See `RawNode.set_reluctant`."""
         self._raft.set_reluctant(is_reluctant)
 
     def send_peer_data(self, member_id: MemberId, data: bytes) -> bool:
-        """Sends data to another member's listeners. Returns False if it is disconnected or its queue is full."""
+        """Sends application data to another member's listeners.
+
+        Returns False if that member is disconnected or the send queue is full.
+        """
         return self._peers.send_data(member_id, data)
 
     def is_connected(self, member_id: MemberId) -> bool:
@@ -523,11 +538,14 @@ class Member(TaskOwner):
         return member_id == self.member_id or self._peers.is_connected(member_id)
 
     def overdue(self, age_s: float) -> list[Proposal | None]:
-        """Returns the proposals that have waited longer than `age_s`. See `Submissions.overdue`."""
+        """Returns the callbacks of the commands that were submitted more than `age_s` ago and are not yet applied."""
         return self._submissions.overdue(age_s)
 
     def read_index(self, proposal: Proposal) -> None:
-        """Starts a read barrier. `proposal` receives the revision once everything committed by now is applied here."""
+        """Starts a linearizable read (Raft's ReadIndex).
+
+        `proposal` receives the store's revision once this member has applied every entry that is committed by now.
+        """
         self._driver.read_index(proposal)
 
     def is_current(self) -> bool:
@@ -535,21 +553,25 @@ class Member(TaskOwner):
         return self._driver.is_current()
 
     def range(self, request: Range) -> RangeResult | CoreError:
-        """Reads a range from the state applied here, without contacting the leader (etcd's serializable read)."""
+        """Reads a range from this member's store, without contacting the leader (etcd's serializable read)."""
         return read_range(self._state.store, request)
 
     def when_compacted(self, proposal: Proposal) -> None:
-        """Answers `proposal` with the current revision once the running compaction has finished."""
+        """Calls `proposal.applied` with the current revision once the running compaction has finished."""
         self._periodic.when_compacted(proposal)
 
     def read_page(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue] | CoreError:
-        """Returns the first `limit` pairs of a key range at a revision. Unlike `range`, it does not count the rest."""
+        """Returns the first `limit` pairs of a key range at a revision. Unlike `range`, it does not count all keys."""
         store = self._state.store
         error = store.check_revision(revision)
         return store.page(key, range_end, revision, limit) if error is None else error
 
     def open_view(self) -> StateView | CoreError:
-        """Commits the engine and opens a read-only view of the applied state, for a copy. Close it promptly."""
+        """Opens a read-only, point-in-time view of the store, for a snapshot or a backup.
+
+        The storage engine's open transaction is committed first. Close the view promptly, because the engine's file
+        grows while a view is open.
+        """
         if not self._lifecycle.is_running:
             return ServerStopped()
         if not self._state.commit():
@@ -588,7 +610,7 @@ class Member(TaskOwner):
         del listeners[subscribed.index(listener)]
 
     def subscribe_order(self, listener: OrderListener) -> None:
-        """Adds a listener for the commands that this member orders as the leader."""
+        """Adds a listener that is called, while this member leads, for each command that is not `leader_only`."""
         self._submissions.subscribe(listener)
 
     def written_intervals(self, command: Command) -> list[tuple[bytes, bytes]]:
@@ -598,7 +620,7 @@ class Member(TaskOwner):
     def propose_conf_change(self, change: ConfChangeV2, proposal: Proposal) -> None:
         """Deprecated. Proposes a membership change on the leader, without the checks that `admin` makes.
 
-        Raises ProposalDropped or ConfChangeRefused; the proposal is not called then.
+        Raises ProposalDropped or ConfChangeRefused, in which case `proposal` is never called.
         """
         warn_deprecated("Member.propose_conf_change is deprecated; use Member.admin.add_member or remove_member")
         self._driver.propose_conf_change(change, proposal)
@@ -616,11 +638,11 @@ class Member(TaskOwner):
             self._loop.call_soon(turn)
 
     def flush_turn(self) -> None:
-        """Calls `Driver.run_flush`. An exception fails the member."""
+        """Passes the queued commands and linearizable reads to Raft. An exception stops the member."""
         self._guard(self._driver.run_flush)
 
     def apply_turn(self) -> None:
-        """Calls `Driver.run_apply`. An exception fails the member."""
+        """Processes Raft's output and applies committed entries. An exception stops the member."""
         self._guard(self._driver.run_apply)
 
     def _guard(self, work: Callable[[], None]) -> None:
@@ -654,7 +676,8 @@ class Member(TaskOwner):
     def tick(self) -> None:
         self._driver.tick()
         if not self.is_alone:
-            # A restart applies the log up to the commit index in it. Without a quorum no leader supplies a later one.
+            # Write the commit index to disk. A restart applies the log only up to the stored commit index, and without
+            # a quorum no leader supplies a later one.
             self._wal.writer.flush_if_idle()
         self.leader_calls.tick()
         self.leader_calls.probe(sorted({*self._contact.tick(), *self._driver.grace.awaited}))
@@ -662,7 +685,7 @@ class Member(TaskOwner):
             self._log_leader_change()
 
     def _log_leader_change(self) -> None:
-        """Logs a change of leader in etcd's wording. A single member always leads, so it logs nothing."""
+        """Logs a change of leader in etcd's wording. Nothing is logged in a cluster of one member."""
         before, self._leader_logged = self._leader_logged, self._raft.leader_id
         if self.is_alone:
             return

@@ -1,8 +1,10 @@
-"""A member's periodic work: ticks, engine commits, lease expiry, retention, compaction and checkpoints.
+"""A member's periodic work: Raft ticks, storage commits, lease expiry, compaction and checkpoints.
+
+A checkpoint syncs the storage engine to disk and then truncates the log.
 
 Invariants:
-1. All of it runs on the member's loop, in steps of a few milliseconds. Disk syncs are awaited.
-2. An exception ends its task and fails the member.
+1. All this work runs on the member's event loop, in steps of a few milliseconds. Disk syncs are awaited.
+2. An exception ends its task and stops the member.
 """
 
 import asyncio
@@ -31,24 +33,25 @@ from etcdcore.storage.space import is_store_low_on_space
 EXPIRED_LEASES_MAX: Final = 500
 """The limit on the leases that expire in one tick, as in etcd."""
 CHECKPOINT_PAUSE_S: Final = 0.1
-"""The interval at which the member checks whether a checkpoint is due."""
+"""The interval at which the member checks whether to sync the store and truncate the log (a checkpoint)."""
 HASH_PAUSE_MAX_S: Final = 0.1
-"""The longest pause between two steps of a compaction's hash.
+"""The longest pause between two steps of hashing the history for a compaction.
 
-etcd hashes while it removes, so our extra pass must not wait for a long `--compaction-sleep-interval` too.
+etcd hashes and removes records in one pass. Hashing is a separate pass in this store, so a long
+`--compaction-sleep-interval` would otherwise delay a compaction twice.
 """
 STEP_PIECE: Final = 100
 """The number of records that a compaction processes between two checks of the clock."""
 HASH_PIECE: Final = 1000
 """The number of records that a compaction hashes between two checks of the clock. Hashing is cheaper than removing."""
 MAINTENANCE_INTERVAL_S: Final = 1.0
-"""The interval at which retention is checked and the commit of a full engine is retried."""
+"""The interval at which automatic compaction is considered, and a commit that failed on a full disk is retried."""
 LOW_SPACE_WARNING_S: Final = 600.0
-"""The shortest interval between two warnings that history is compacted early."""
+"""The shortest interval between two warnings that history is compacted early because disk space is low."""
 LOW_SPACE_WAIT_S: Final = 1.0
-"""The longest time that a checkpoint waits for an early compaction."""
+"""The longest time that a sync of the store waits for a compaction that was started because disk space is low."""
 LOW_SPACE_POLL_S: Final = 0.005
-"""The interval at which a waiting checkpoint checks whether the early compaction has finished."""
+"""The interval at which the member checks whether a compaction that was started for low disk space has finished."""
 
 _log = get_logger()
 
@@ -66,11 +69,11 @@ class TaskOwner(ABC):
 
     @abstractmethod
     def commit(self) -> None:
-        """Commits the engine's open batch."""
+        """Commits the storage engine's open transaction."""
 
     @abstractmethod
     async def cut_log(self) -> None:
-        """Takes a checkpoint: syncs the engine and truncates the log below the synced index."""
+        """Takes a checkpoint: syncs the storage engine to disk and truncates the log below the synced index."""
 
     @abstractmethod
     def fail(self, error: BaseException) -> None:
@@ -79,7 +82,7 @@ class TaskOwner(ABC):
 
 @final
 class PeriodicTasks:
-    """The member's three periodic tasks: the clock, checkpoints and compaction."""
+    """The member's three background tasks: short timed jobs, syncing the store to truncate the log, and compaction."""
 
     def __init__(
         self,
@@ -102,12 +105,12 @@ class PeriodicTasks:
         )
         self._is_compaction_urgent: Final = asyncio.Event()
         self._waiting: list[Proposal] = []
-        """The proposals that wait for the running compaction to finish."""
+        """The callbacks that wait for the running compaction to finish."""
         self._pace: Final = CompactionPace(config.compaction_pause_s)
         self._slice_began_s = 0.0
 
     async def serve_clock(self) -> None:
-        """Runs the short timed jobs: ticks, lease expiry, engine commits and retention."""
+        """Runs the short timed jobs: Raft ticks, lease expiry, storage commits and proposing automatic compactions."""
         loop = asyncio.get_running_loop()
         tick_s, commit_s = self._config.tick_ms / 1000, self._config.commit_interval_ms / 1000
         ticks = Interval(tick_s, loop.time())
@@ -126,17 +129,20 @@ class PeriodicTasks:
                     self._work.commit()
                 if maintenance.is_due(now_s):
                     self._retain(int(now_s * 1000))
-            except Exception as error:  # I2
+            except Exception as error:  # invariant 2
                 self._work.fail(error)
                 return
 
     async def serve_checkpoints(self) -> None:
-        """Takes a checkpoint whenever one is due. On a small volume it throttles writes that outrun the checkpoints."""
+        """Syncs the store and truncates the log (a checkpoint) whenever that is due.
+
+        If the disk is small, this task also throttles writes, so that the log cannot fill the disk between checkpoints.
+        """
         loop = asyncio.get_running_loop()
         pause_s = min(CHECKPOINT_PAUSE_S, self._config.checkpoint_interval_s)
         while True:
             if self._checkpoints.credit_bytes:
-                self._driver.submissions.grant(self._checkpoints.credit_bytes)
+                self._driver.submissions.set_credit(self._checkpoints.credit_bytes)
             await asyncio.sleep(pause_s)
             if not self._checkpoints.is_due(loop.time()):
                 continue
@@ -144,12 +150,12 @@ class PeriodicTasks:
                 if self._config.compact_when_cramped:
                     await self._compact_if_space_is_low()
                 await self._work.cut_log()
-            except Exception as error:  # I2
+            except Exception as error:  # invariant 2
                 self._work.fail(error)
                 return
 
     async def serve_compaction(self) -> None:
-        """Runs compactions in short, paced steps, so that they do not delay requests."""
+        """Runs compactions in short steps with pauses between them, so that client requests are not delayed."""
         loop = asyncio.get_running_loop()
         while True:
             await self._pause_compaction()
@@ -164,7 +170,7 @@ class PeriodicTasks:
                 removed = run.removed_count
                 try:
                     pause_s = await self._step_compaction(run)
-                except Exception as error:  # I2
+                except Exception as error:  # invariant 2
                     self._work.fail(error)
                     return
                 counts.compacted_keys += run.removed_count - removed
@@ -203,9 +209,9 @@ class PeriodicTasks:
         return state.store.compaction is run and not is_held
 
     async def _yield_after_slice(self) -> bool:
-        """Yields to the loop if a step has used up its slice (I1), and returns whether it did.
+        """Yields to the event loop if the compaction has run for SLICE_S without a break. Returns whether it yielded.
 
-        The store may have changed afterwards.
+        Other tasks may have changed the store by then.
         """
         if perf_counter() - self._slice_began_s < SLICE_S:
             return False
@@ -214,9 +220,10 @@ class PeriodicTasks:
         return True
 
     async def _hash_before(self, revision: int, compacted_before: int) -> None:
-        """Computes a compaction's hash before its records are removed, even if a later compaction supersedes it.
+        """Hashes the history for the compaction at `revision`, before any record is removed.
 
-        A compaction that began before the store was opened gets no hash, since it would differ from the other members'.
+        The hash is computed even if a later compaction has superseded this one. A compaction that began before the
+        store was opened gets no hash, because the result would differ from the other members' hashes.
         """
         store = self._state.store
         hashing = HashRun(store, revision, compacted_before)
@@ -256,7 +263,10 @@ class PeriodicTasks:
             return
 
     def when_compacted(self, proposal: Proposal) -> None:
-        """Answers `proposal` with the current revision once no compaction is running, and hurries the running one."""
+        """Calls `proposal.applied` with the current revision once no compaction is running.
+
+        A running compaction is no longer throttled while a caller waits for it.
+        """
         self._waiting.append(proposal)
         self._is_compaction_urgent.set()
 
@@ -279,14 +289,14 @@ class PeriodicTasks:
             handled.update(listener.leases_expired(expired))
         for lease_id in expired:
             if lease_id not in handled:
-                # A new leader resets every lease to its full TTL, so this revocation must not reach one.
+                # A new leader resets every lease to its full TTL, so this revocation must not be sent to a new leader.
                 self._driver.submit(LeaseRevoke(lease_id), None, leader_only=True)
 
     async def _compact_if_space_is_low(self) -> None:
-        """Compacts the older half of the history if the store is about to fill the volume.
+        """Compacts the older half of the history if the store is about to fill the disk.
 
-        A follower only hurries its running compaction. This runs before a checkpoint, because only a checkpoint makes
-        the freed pages reusable.
+        Only the leader proposes the compaction. A follower just finishes any compaction that is already running. Call
+        this before syncing the store, because freed pages become reusable only after a sync.
         """
         state, loop = self._state, asyncio.get_running_loop()
         self._work.commit()

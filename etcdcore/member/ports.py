@@ -1,6 +1,7 @@
-"""The interfaces through which the driver acts: log, peers, clock and host. The member and simulators implement them.
+"""The interfaces through which the Raft driver does all I/O: log, peers, clock and scheduling.
 
-Every call returns at once. Slow work reports its completion later, by calling the driver.
+The member and the simulators implement these interfaces. Every call returns at once. Slow work reports its completion
+later, by calling the driver.
 """
 
 from abc import ABC, abstractmethod
@@ -15,17 +16,24 @@ from etcdcore.types import LogIndex, MemberId
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class LogPort(ABC):
-    """The write-ahead log. It calls `Driver.durable` with increasing tokens as the writes become durable."""
+    """The write-ahead log.
+
+    The caller gives each write an increasing sequence number, `token`. The log passes that number to `Driver.durable`
+    once the write is durable.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def append(self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, token: int) -> None:
-        """Queues entries and hard state. Without `must_sync` they may wait for the next write that has it."""
+        """Queues entries and hard state for writing. Without `must_sync` they may wait for a later write that syncs."""
 
     @abstractmethod
     def append_snapshot(self, meta: SnapshotMeta, is_installed: bool, token: int) -> None:
-        """Queues a snapshot marker. `is_installed` means that the snapshot is the leader's and replaces the log."""
+        """Queues a record of a snapshot's position.
+
+        `is_installed` means that the snapshot came from the leader and replaces the log.
+        """
 
     @abstractmethod
     def release_before(self, index: LogIndex) -> None:
@@ -34,7 +42,10 @@ class LogPort(ABC):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PeersPort(ABC):
-    """The transport to the other members. Messages may be lost, late or repeated; they arrive at `Driver.step`."""
+    """The transport to the other members. Messages may be lost, late or repeated.
+
+    The receiving member passes each message to `Driver.step`.
+    """
 
     __slots__ = ()
 
@@ -74,13 +85,13 @@ class Clock(ABC):
         """Returns the seconds since an arbitrary fixed moment."""
 
     def now_ms(self) -> int:
-        """Returns `now_s` in whole milliseconds, the unit of leases and tokens."""
+        """Returns `now_s` in whole milliseconds, the unit in which leases and auth tokens expire."""
         return int(self.now_s() * 1000)
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Host(ABC):
-    """The driver's owner, which schedules its work and receives its notifications.
+    """The owner of a Raft `Driver`. It schedules the driver's work and receives the driver's notifications.
 
     The driver repeats `want_flush` or `want_apply` only after the requested call has run.
     """
@@ -101,7 +112,7 @@ class Host(ABC):
 
     @abstractmethod
     def refusal_changed(self) -> None:
-        """Called when `WriteState.refusal` changed, or commands began or ceased to wait for a leader."""
+        """Called when the member begins or ceases to refuse commands, or to hold them for lack of a leader."""
 
     @abstractmethod
     def apply_was_slow(self, index: LogIndex, took_s: float) -> None:
@@ -109,7 +120,7 @@ class Host(ABC):
 
     @abstractmethod
     def committed(self) -> None:
-        """Called after each attempt to commit the engine's batch."""
+        """Called after each attempt to commit the storage engine's open transaction."""
 
     @abstractmethod
     def has_snapshot(self, snapshot: Snapshot) -> bool:
@@ -117,8 +128,11 @@ class Host(ABC):
 
     @abstractmethod
     def install_snapshot(self, snapshot: Snapshot) -> None:
-        """Starts replacing the applied state with the snapshot's. The host calls `Driver.snapshot_installed` later."""
+        """Starts replacing the store with the snapshot's contents, and calls `Driver.snapshot_installed` when done."""
 
     @abstractmethod
     def membership_changed(self, change: bytes, error: CoreError | None) -> None:
-        """Called when a membership change was applied, or refused with `error`. `change` is empty after a snapshot."""
+        """Called when a membership change was applied, or was refused with `error`.
+
+        `change` is the encoded MemberChange. It is empty if a snapshot has replaced the membership.
+        """

@@ -1,4 +1,4 @@
-"""The callback interfaces that a member's user implements, to learn each command's outcome and each revision."""
+"""The callback interfaces through which a program that uses a `Member` learns of command results and revisions."""
 
 from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING
@@ -15,80 +15,89 @@ if TYPE_CHECKING:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Proposal(ABC):
-    """Receives the outcome of one command or read barrier.
+    """The callback that receives the outcome of one command or linearizable read.
 
-    Exactly one of `applied` and `dropped` is called, on the member's loop. It must not raise or await.
+    Exactly one of `applied` and `dropped` is called, on the member's event loop. Neither may raise or await.
     """
 
     __slots__ = ()
 
     def knows_changes(self) -> bool:
-        """Returns whether the proposer can derive the command's changes from its result, and so needs no events.
+        """Returns True if the submitter already knows which keys the command changes, and so needs no key events.
 
-        If no listener wants them either, no events are built. The result of a successful transaction of plain puts and
-        deletes is just the revision.
+        The member then builds no events, unless a listener wants them. The result of a successful transaction of plain
+        puts and deletes is then just the revision.
         """
         return False
 
     def wants_pairs(self) -> bool:
-        """Returns whether the result must hold the key-value pairs of ranges and of `prev_kv`.
+        """Returns whether the command's result must include the key-value pairs that ranges and `prev_kv` ask for.
 
-        They are read while the command is applied, in one step and without a size limit.
+        Those pairs are read while the command is applied, without a break and without a size limit.
         """
         return True
 
     def is_brief(self) -> bool:
-        """Deprecated: override `knows_changes`. If true, and if no listener wants its events, a successful transaction
-        of plain puts and deletes is answered by `written` instead of `applied`.
+        """Deprecated: override `knows_changes` instead.
+
+        Returning True makes a successful transaction of plain puts and deletes call `written` instead of `applied`,
+        provided that no listener wants the transaction's key events.
         """
         return False
 
     def written(self, revision: int) -> None:
-        """Deprecated: see `is_brief`. Receives the store's revision after the transaction."""
+        """Deprecated. Receives a transaction's revision, in place of `applied`, if `is_brief` returns True."""
         self.applied(revision)
 
     @abstractmethod
     def applied(self, result: "Outcome | int") -> None:
-        """Receives the result of the applied command, or the revision of a read barrier.
+        """Receives the result of the applied command, or the revision at which a linearizable read may be served.
 
-        A CoreError here is the command's regular answer (an unknown lease, for example), not a failure of the member.
+        A `result` that is a CoreError is the command's regular answer (an unknown lease, for example), not a failure of
+        the member.
         """
 
     @abstractmethod
     def dropped(self, error: CoreError, is_decided: bool) -> None:
-        """Reports that the command was not applied here.
+        """Called when this member gives up on the command without having applied it.
 
-        If `is_decided`, no member will ever apply it. Otherwise its outcome is unknown.
+        If `is_decided`, no member will ever apply the command. Otherwise the command's outcome is unknown.
         """
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class OrderListener(ABC):
-    """Lets a user whose `leader_only` commands depend on each other learn which other commands come between them."""
+    """Receives, on the leader, the commands of other submitters at the moment when their log order is fixed.
+
+    A program whose `leader_only` commands build on each other learns in this way which commands come between them.
+    """
 
     __slots__ = ()
 
     @abstractmethod
     def command_ordered(self, command: "Command") -> None:
-        """Called on the leader for each command that is not `leader_only`, whichever member received it.
+        """Called on the leader for each command that is not `leader_only`, whichever member received the command.
 
-        The command will be applied after everything submitted here so far, and before everything submitted later.
+        The command will be applied after everything submitted on the leader so far, and before everything submitted
+        there later.
         """
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class RevisionListener(ABC):
-    """Receives the store's revisions and the member's events, by direct calls. An exception stops the member.
+    """Receives the store's revisions and the member's events. An exception in a callback stops the member.
 
-    All members report the same revisions and notes, in log order. The other events are local to each member.
+    All members report the same revisions and transaction metadata (`Txn.note`), in log order. The other events are
+    local to each member.
     """
 
     __slots__ = ()
 
     def wants_known_changes(self) -> bool:
-        """Returns whether this listener needs the events of commands whose proposals know their changes.
+        """Returns whether this listener needs key events even for commands whose submitter needs none.
 
-        It is asked before each log entry. After False it may still receive them, if another listener wants them.
+        See `Proposal.knows_changes`. The member asks before each log entry. A listener that returns False still
+        receives the events if another listener wants them.
         """
         return self.wants_brief()
 
@@ -100,13 +109,17 @@ class RevisionListener(ABC):
     def revision_applied(
         self, revision: int, events: list[KeyEvent], proposal: Proposal | None, note: bytes = b""
     ) -> None:
-        """Called for every revision, in order and before `proposal.applied`. `proposal` is its local cause, if any.
+        """Called for every revision, in order, before the submitter of the command receives the result.
 
-        `note` is the note of a successful transaction, else empty. An override without this parameter is deprecated.
+        `proposal` is the submitter's callback if the command was submitted on this member. `note` is the metadata
+        attached to a successful transaction, else empty. An override without the `note` parameter is deprecated.
         """
 
     def note_applied(self, revision: int, note: bytes, proposal: Proposal | None) -> None:
-        """Called when a transaction with a note succeeded without changing a key. `revision` is the current one."""
+        """Called when a transaction with attached metadata (`note`) succeeded without changing any key.
+
+        `revision` is the store's current revision.
+        """
         return
 
     def leadership_changed(self, leader_id: MemberId, term: Term, is_writer: bool) -> None:
@@ -121,20 +134,29 @@ class RevisionListener(ABC):
         return
 
     def peer_data_received(self, member_id: MemberId, data: bytes) -> None:
-        """Receives data from a peer's `Member.send_peer_data`. Between two `peer_lost` it arrives in order and once."""
+        """Receives the data that a peer passed to `Member.send_peer_data`.
+
+        Data arrives in order and without duplicates, and any loss is reported through `peer_lost`.
+        """
         return
 
     def peer_lost(self, member_id: MemberId) -> None:
-        """Called when data in flight to or from the member is lost. Both sides get this call before any more data."""
+        """Called when application data to or from the peer may have been lost, because a connection broke.
+
+        Both members get this call before they receive any more data from each other.
+        """
         return
 
     @abstractmethod
     def batch_applied(self) -> None:
-        """Called at the end of a slice of applied entries, so that the listener can flush its output."""
+        """Called after a run of log entries has been applied, so that the listener can flush its output."""
 
     @abstractmethod
     def leases_expired(self, lease_ids: list[int]) -> list[int]:
-        """Called on the leader with expired leases. Returns those that it handles; the member revokes the rest."""
+        """Called on the leader when leases have expired.
+
+        Returns the ids of the leases that the listener will revoke itself. The member revokes the others.
+        """
 
     @abstractmethod
     def write_state_changed(self, error: CoreError | None) -> None:
@@ -142,4 +164,4 @@ class RevisionListener(ABC):
 
     @abstractmethod
     def member_failed(self, error: BaseException) -> None:
-        """Called when the member has failed for good. Everything in flight has already been dropped."""
+        """Called when the member has stopped permanently after an error. All pending requests have already failed."""

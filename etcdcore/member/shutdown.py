@@ -1,7 +1,7 @@
-"""The waits of a member that shuts down: for the leadership transfer, and for the commands in flight.
+"""The steps of a graceful shutdown: transferring leadership, and waiting for pending commands to be applied.
 
 Invariants:
-1. No wait outlasts the quorum. When all members stop at once, the last ones do not wait for the others.
+1. Waiting ends when the quorum is lost. So if all members stop at once, the last ones do not wait for the others.
 2. A leadership transfer takes one election timeout at most, and a shutdown tries it once per term.
 """
 
@@ -19,14 +19,17 @@ from etcdcore.raft.messages import NO_MEMBER
 _log = get_logger()
 
 STOP_DRAIN_S: Final = 5.0
-"""The time allowed for the commands in flight to be applied. After it their outcome is unknown."""
+"""How long a stopping member waits for its pending commands. The remaining ones fail with an unknown outcome."""
 POLL_S: Final = 0.01
-"""The polling interval of the waits. A lost connection or a lost election sets no event."""
+"""The interval at which a stopping member rechecks its state, since no event signals a lost connection or election."""
 
 
 @final
 class Shutdown:
-    """Transfers leadership and drains the commands in flight. The member sets `progressed` to wake its waits."""
+    """Transfers leadership and waits for pending commands when a member stops.
+
+    The member sets the event `progressed` whenever a wait may be over.
+    """
 
     def __init__(
         self,
@@ -46,7 +49,7 @@ class Shutdown:
         self._tried_term = 0
 
     async def hand_over(self) -> None:
-        """Transfers leadership, if this member leads. If the transfer fails, the others elect a leader themselves."""
+        """Transfers leadership, if this member leads. If the transfer fails, the peers later hold an election."""
         raft = self._driver.raft
         if not self._driver.raft.is_leader:
             return
@@ -66,9 +69,10 @@ class Shutdown:
         _log.info("leadership transfer finished", **own, **{"new-leader-member-id": f"{raft.leader_id:x}"})
 
     async def hand_over_once(self) -> None:
-        """Like `hand_over`, unless that has failed in this term (I2).
+        """Transfers leadership if this member leads, unless a transfer was already tried in this term.
 
-        It first finishes an election that this member has begun, so that its voters are not left without a leader.
+        If this member is a candidate, it first finishes the election, so that the members that voted for it are not
+        left without a leader.
         """
         deadline_s = self._election_deadline_s()
         while self._driver.raft.is_candidate:
@@ -78,7 +82,7 @@ class Shutdown:
             await self.hand_over()
 
     async def drain(self) -> None:
-        """Waits until the commands in flight are applied. The caller drops the rest as undecided."""
+        """Waits up to STOP_DRAIN_S for the pending commands to be applied. The caller fails those that remain."""
         driver = self._driver
         deadline_s = asyncio.get_running_loop().time() + STOP_DRAIN_S
         while not driver.submissions.is_idle and not driver.write_state.is_full:
@@ -96,8 +100,11 @@ class Shutdown:
         return asyncio.get_running_loop().time() + config.tick_ms * config.election_ticks / 1000
 
     async def _wait_progress(self, deadline_s: float) -> bool:
-        """Waits until something may have changed. Returns False at once if waiting is futile or the time is over."""
-        if not self._lifecycle.is_running or self.is_stranded():  # I1
+        """Waits for the member's next event, or for POLL_S, and returns True.
+
+        Returns False at once if the deadline has passed, the member has stopped or the quorum is lost.
+        """
+        if not self._lifecycle.is_running or self.is_stranded():  # invariant 1
             return False
         if asyncio.get_running_loop().time() >= deadline_s:
             return False

@@ -1,20 +1,21 @@
 """Provides snapshots for other members, and receives and installs the leader's snapshot.
 
-    leader:    open_source -> a copy of the state, shared by all receivers -> read at each receiver's speed
-    receiver:  open_sink -> pieces -> a successor engine -> loaded into memory -> Raft's message -> `install`
+    leader:    open_source -> a file with a copy of the state, shared by all receivers -> read at each one's speed
+    receiver:  open_sink -> the stream -> a new storage engine -> loaded into memory -> Raft's message -> `install`
 
-The steps of an installation, and what recovery does after a crash that follows each:
+The steps of an installation, and what recovery does after a crash that follows each step:
 
-    1. the successor is complete and durable       keeps the old state and removes the successor
-    2. the log has the snapshot's marker           replaces the engine with the successor
-    3. the successor replaces the engine           opens the snapshot's state
-    4. the next checkpoint truncates the log       the same
+    1. the new engine is complete and durable      keeps the old engine and removes the new one
+    2. the log records the snapshot                replaces the old engine with the new one
+    3. the new engine replaces the old one         opens the new engine
+    4. the next checkpoint truncates the log       opens the new engine
 
 Invariants:
-1. At most one snapshot is being received, and at most COPIES_MAX copies exist for sending.
-2. The leader keeps the log after a copy's index while the copy is in use, up to RETAINED_BYTES_MAX. Beyond that the
-   receiver needs a new snapshot.
-3. Copies and partial receptions that are unused for KEPT_S are removed. Leftovers of a crash are removed at the start.
+1. At most one snapshot is being received, and at most COPIES_MAX snapshot files exist for sending.
+2. While a snapshot file is in use, the leader keeps the log after that snapshot's index, up to RETAINED_BYTES_MAX.
+   Beyond that limit the receiver needs a new snapshot.
+3. Outgoing and partly received snapshots are deleted once unused for KEPT_S. Files left by a crash are deleted at
+   startup.
 """
 
 import asyncio
@@ -40,15 +41,27 @@ from etcdcore.storage.file_ops import FileOps
 from etcdcore.types import LogIndex, MemberId
 
 COPIES_MAX: Final = 2
-"""Allows one old copy that a slow member still reads, and one current copy. Each needs disk space."""
+"""The limit on snapshot files for sending: an old one that a slow member still reads, and a current one.
+
+Each file needs disk space.
+"""
 KEPT_S: Final = 30.0
-"""How long an unused copy or partial reception is kept. etcd keeps its log this long after sending a snapshot."""
+"""How long an unused outgoing or partly received snapshot is kept.
+
+etcd keeps its log equally long after sending a snapshot.
+"""
 RETAINED_BYTES_MAX: Final = 256 << 20
 """The limit on the log that the leader keeps in memory for members that are receiving a snapshot."""
 COPY_GROWTH_BYTES_MAX: Final = RETAINED_BYTES_MAX // 2
-"""The log may grow by this much while a copy is made. The other half of the limit is left for the transfer."""
+"""The log may grow by this much while a snapshot file is written.
+
+The other half of RETAINED_BYTES_MAX is left for the time in which the file is sent.
+"""
 RETRY_S: Final = 3.0
-"""The pause after a failed transfer, since the receiver's disk may be full. Raft would retry with every heartbeat."""
+"""The pause before a failed snapshot transfer is retried, since the receiver's disk may be full.
+
+Without the pause, Raft would retry with every heartbeat.
+"""
 CLEANUP_INTERVAL_S: Final = 1.0
 _COPY_PREFIX: Final = "outgoing-"
 _NAME_BYTES: Final = 8
@@ -58,10 +71,10 @@ _log = get_logger()
 
 @final
 class CopySource(SnapshotSource):
-    """One receiver's handle on a shared copy of the state."""
+    """Reads a snapshot file for one receiving member. Several receivers may share the file."""
 
     def __init__(self, copy: StateCopy, message: Message, broken_s: dict[MemberId, float]) -> None:
-        """If the source is closed before the end of the copy, it records the time in `broken_s`."""
+        """Closing this reader before the end of the file records the time in `broken_s`, under the receiver's id."""
         self._copy: StateCopy | None = copy
         self._message: Final = message
         self._broken_s: Final = broken_s
@@ -92,7 +105,10 @@ class CopySource(SnapshotSource):
 
 @final
 class ReceptionSink(SnapshotSink):
-    """One connection's handle on the snapshot being received. A later connection supersedes it."""
+    """Writes the bytes from one connection into the snapshot being received.
+
+    Writing fails once a later connection has taken over the snapshot.
+    """
 
     def __init__(self, snapshots: "Snapshots", reception: Reception) -> None:
         self._snapshots: Final = snapshots
@@ -122,7 +138,7 @@ class ReceptionSink(SnapshotSink):
 
 @final
 class Snapshots(SnapshotPort):
-    """Manages one member's outgoing and incoming snapshots. Used on the member's loop while `serve` runs."""
+    """Manages one member's outgoing and incoming snapshots. Use it on the member's event loop while `serve` runs."""
 
     def __init__(
         self,
@@ -132,7 +148,7 @@ class Snapshots(SnapshotPort):
         checkpoints: Checkpoints,
         open_view: Callable[[], StateView | CoreError],
     ) -> None:
-        """Removes the copies that a crash has left behind. Raises OSError."""
+        """Deletes the outgoing snapshot files that a crash has left behind. Raises OSError."""
         self._work: Final = work
         self._driver: Final = driver
         self._state: Final[AppliedState] = driver.state
@@ -144,16 +160,17 @@ class Snapshots(SnapshotPort):
         self._copies: Final[list[StateCopy]] = []
         self._copy_count = 0
         self._is_slot_needed = False
-        """True if a new copy is needed but COPIES_MAX is reached. The next copy without a reader is then removed."""
+        """True if a new snapshot file is needed but COPIES_MAX exist. The next file without a reader is then deleted.
+        """
         self._broken_s: Final[dict[MemberId, float]] = {}
-        """For each member, the time at which its last transfer broke off or could not start."""
+        """For each member, the time at which the last snapshot transfer to that member failed or could not start."""
         self.sink: ReceptionSink | None = None
         self._reception: Reception | None = None
         self._loading: asyncio.Task[None] | None = None
         self._loaded: LoadedState | None = None
-        """The state of `_reception`, once it is loaded into memory."""
+        """The state of the received snapshot, once it is loaded into memory."""
         self._is_discarding = False
-        """True while a thread removes leftover engines. No reception may start meanwhile."""
+        """True while a thread deletes unused storage engine files. No new snapshot may be received meanwhile."""
         for name in self._ops.list_names(parts.data_dir.snapshot_path):
             if name.startswith(_COPY_PREFIX):
                 self._ops.unlink(parts.data_dir.snapshot_path / name)
@@ -189,7 +206,11 @@ class Snapshots(SnapshotPort):
         return CopySource(copy, travelling, self._broken_s)
 
     def _find_copy(self, message: Message) -> StateCopy | None:
-        """Returns a copy whose configuration includes the receiver and from whose index the log continues, or None."""
+        """Returns an existing snapshot file that can be sent to the message's target, or None.
+
+        The snapshot's configuration must include the target, and the log must still hold all entries after the
+        snapshot.
+        """
         for copy in reversed(self._copies):
             conf_state = copy.meta.conf_state
             members = (*conf_state.voters, *conf_state.learners, *conf_state.voters_outgoing)
@@ -219,10 +240,13 @@ class Snapshots(SnapshotPort):
         return copy
 
     def retained_index(self) -> LogIndex | None:
-        """Returns the index after which receivers of snapshots still need the log in memory, or None."""
+        """Returns the index after which log entries must stay in memory for members that are receiving a snapshot.
+
+        Returns None if no such member needs any entries.
+        """
         needed: LogIndex | None = None
         for copy in self._copies:
-            if not copy.is_usable or copy.pace.growth_bytes() > RETAINED_BYTES_MAX:  # I2
+            if not copy.is_usable or copy.pace.growth_bytes() > RETAINED_BYTES_MAX:  # invariant 2
                 continue
             if needed is None or copy.meta.index < needed:
                 needed = copy.meta.index
@@ -255,7 +279,10 @@ class Snapshots(SnapshotPort):
         return self.sink
 
     async def finish(self, reception: Reception) -> None:
-        """Syncs and loads the received snapshot. The work survives a cancellation, for the next connection to use."""
+        """Syncs the received snapshot to disk and loads it into memory.
+
+        If the caller is cancelled, the work continues, and the sender's next connection uses the result.
+        """
         if self._loaded is not None:
             return
         if self._loading is None:
@@ -266,7 +293,7 @@ class Snapshots(SnapshotPort):
         reception.check()
 
     async def _load(self, reception: Reception) -> None:
-        """Loads the received engine in a thread. A failure is recorded in `reception`, for the sender."""
+        """Loads a received snapshot into memory, in a thread. An error is recorded in `reception`, for the sender."""
         try:
             await reception.finish()
             engine = self._state.engine.open_successor()
@@ -295,7 +322,7 @@ class Snapshots(SnapshotPort):
 
     @property
     def is_installing(self) -> bool:
-        """Whether Raft has accepted a snapshot that is not installed yet. Its files must not be removed meanwhile."""
+        """Whether Raft has accepted a snapshot that is not installed yet. That snapshot's files must not be deleted."""
         return self._driver.raft.is_installing
 
     @property
@@ -304,7 +331,7 @@ class Snapshots(SnapshotPort):
         return self._loading is not None or self._loaded is not None
 
     def install(self, snapshot: Snapshot) -> None:
-        """Starts installing a snapshot whose marker is in the log. Calls `Driver.snapshot_installed` when done."""
+        """Starts installing a snapshot that the log already records. Calls `Driver.snapshot_installed` when done."""
         assert self._tasks is not None and self.has_snapshot(snapshot)
         self._tasks.create_task(self._install(snapshot), name="snapshot_install")
 
@@ -341,7 +368,7 @@ class Snapshots(SnapshotPort):
             await self._discard()
 
     async def _discard(self) -> None:
-        """Deletes the files of replaced engines and of snapshots that were not installed."""
+        """Deletes the storage engine files that a snapshot has replaced, and those of snapshots never installed."""
         self._is_discarding = True
         try:
             await asyncio.get_running_loop().run_in_executor(None, self._state.engine.remove_leftovers)
@@ -349,7 +376,10 @@ class Snapshots(SnapshotPort):
             self._is_discarding = False
 
     async def _end_reception(self) -> None:
-        """Abandons the reception but keeps its files, which recovery needs if the log already has the marker."""
+        """Stops receiving the current snapshot.
+
+        The files are kept, because recovery needs them if the log already records the snapshot.
+        """
         reception, self._reception = self._reception, None
         self._drop_loaded()
         if reception is not None:

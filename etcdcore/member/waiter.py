@@ -1,4 +1,4 @@
-"""Adapts a `Proposal` to a future."""
+"""Lets a coroutine await the outcome of a command, which the member reports through a `Proposal` callback."""
 
 import asyncio
 from typing import Final, final
@@ -10,7 +10,7 @@ from etcdcore.member.proposals import Proposal
 
 @final
 class Waiter(Proposal):
-    """A `Proposal` whose outcome can be awaited, for callers off the hot path."""
+    """A callback for a command's outcome that resolves a future, for callers off the hot path."""
 
     __slots__ = ("future",)
 
@@ -26,7 +26,7 @@ class Waiter(Proposal):
             self.future.set_result(error)
 
     async def result(self) -> Outcome | int:
-        """Waits for the result. Raises the command's error, or the reason why it was dropped."""
+        """Waits for the command's result. Raises the command's error, or the reason why the command was not applied."""
         result = await self.future
         if isinstance(result, CoreError):
             raise result

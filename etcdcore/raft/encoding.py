@@ -86,8 +86,8 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 
 
 def encode_message(message: Message) -> bytes:
-    """Layout: kind u8 | flags u8 | target, sender, term, log_term, index, commit, reject_hint u64 |
-    context length u32 | entry count u32 | context | entries | snapshot, if flags say so.
+    """Layout: kind u8 | flags u8 | target, sender, term, log_term, index, commit, reject_hint u64 | context length u32
+    | entry count u32 | context | entries | snapshot (only if its flag is set).
     """
     head = encode_message_head(message)
     snapshot = b"" if message.snapshot is None else encode_snapshot(message.snapshot)
@@ -95,7 +95,10 @@ def encode_message(message: Message) -> bytes:
 
 
 def encode_message_head(message: Message) -> bytes:
-    """Encodes the part of a message before its entries, so that messages to several members can share the entries."""
+    """Encodes the part of a message that precedes its entries.
+
+    The entries are encoded separately, so that messages to several members can share those bytes.
+    """
     flags = 0
     if message.reject:
         flags |= _FLAG_REJECT
@@ -234,7 +237,7 @@ def _encode_ids(ids: tuple[MemberId, ...]) -> bytes:
 
 @final
 class _Reader:
-    """A cursor over bytes that refuses to read past their end (I2)."""
+    """A cursor over bytes that raises DecodeError instead of reading past their end."""
 
     __slots__ = ("_data", "_position")
 
@@ -275,7 +278,10 @@ class _Reader:
         return self._data[start : start + length]
 
     def take_count(self, item_bytes: int) -> int:
-        """Reads an item count and checks that the input has that many items left, which bounds the caller's loop."""
+        """Reads the length of a list, and checks that enough input remains for that many items of `item_bytes` each.
+
+        A corrupt length thus cannot make the caller loop for long.
+        """
         count = self.take_u32()
         self.check_available(count * item_bytes)
         return count

@@ -13,7 +13,10 @@ from etcdcore.types import LogIndex, MemberId
 
 
 class Follower(Replicator):
-    """The part of `Machine` that handles appends and snapshots. `Machine` checks their term first."""
+    """The base class of `Machine` that handles a leader's appends and snapshots.
+
+    `Machine` checks a message's term before it calls these methods.
+    """
 
     __slots__ = ()
 
@@ -22,7 +25,7 @@ class Follower(Replicator):
         if not self.tracker.progress:
             # This member has just joined and does not know the configuration that the log's changes start from. So it
             # needs a snapshot, even if the leader's log reaches back to the first entry. etcd instead puts the first
-            # configuration into the log, as changes.
+            # configuration into the log, as changes. `reject` together with `force` requests the snapshot.
             self.after_persist.append(
                 Message(
                     MSG_APPEND_RESPONSE,
@@ -36,7 +39,8 @@ class Follower(Replicator):
             )
             return
         if message.index < log.committed:
-            # The append is stale. Everything up to the commit index matches any leader's log.
+            # The append is stale. Everything up to the commit index matches any leader's log. Here and below, `reject`
+            # on an append means that the leader needs no response on success.
             if not message.reject:
                 self._answer_append(message.sender, log.committed)
             return
@@ -69,7 +73,11 @@ class Follower(Replicator):
             self._answer_append(message.sender, self.log.committed)
 
     def _restore(self, message: Message) -> bool:
-        """Replaces the log with the message's snapshot. Returns False if it is unneeded or omits this member."""
+        """Replaces the log with the snapshot in `message`, and returns True.
+
+        Returns False instead if the log already covers the snapshot, or if this member is not in the snapshot's
+        configuration.
+        """
         snapshot = message.snapshot
         assert snapshot is not None
         meta = snapshot.meta

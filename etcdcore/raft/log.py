@@ -1,8 +1,9 @@
-"""Raft's view of the log: the storage, the unstable tail, and the commit and applied indexes.
+"""Raft's view of the log: the stored entries, the tail that is not durable yet, and the commit and applied indexes.
 
 Invariants:
 1. applied <= applying <= committed <= last index. Only the last index can decrease.
-2. An entry is handed out for applying only once it is durable here, so the store is never ahead of the log on disk.
+2. An entry is handed out for applying only once it is durable on this member, so the store is never ahead of the log on
+   disk.
 3. Terms never decrease along the log.
 """
 
@@ -16,7 +17,7 @@ from etcdcore.raft.unstable import Unstable
 from etcdcore.types import LogIndex, Term
 
 COMMITTED_BYTES_MAX: Final = 8 << 20
-"""The limit on the committed entries in one Ready, so that applying them never blocks the loop for long."""
+"""The limit on the bytes of committed entries in one Ready, so that applying them does not block the event loop."""
 
 SCAN_BYTES_MAX: Final = 1 << 20
 
@@ -83,7 +84,7 @@ class RaftLog:
         return self.term(index)
 
     def is_match(self, index: LogIndex, term: Term) -> bool:
-        """Returns whether the log has an entry with this index and term. The empty position (0, 0) counts as one."""
+        """Returns whether the log has an entry with this index and term. The initial position (0, 0) matches too."""
         if index > self.last_index() or index + 1 < self.first_index():
             return False
         return self.term(index) == term
@@ -120,9 +121,10 @@ class RaftLog:
         self.unstable.append_one(entry)
 
     def maybe_append(self, index: LogIndex, log_term: Term, commit: LogIndex, entries: list[Entry]) -> LogIndex:
-        """Appends the leader's entries after (index, log_term). Returns their last index, or NO_MATCH for a mismatch.
+        """Appends the leader's entries if this log has the preceding entry, (index, log_term).
 
-        Entries that are already present are kept: a late, shorter append must not truncate the log. Raft paper §5.3.
+        Returns the index of the last of `entries`, or NO_MATCH if the preceding entry is missing. Entries that are
+        already present are kept: a late, shorter append must not truncate the log. Raft paper §5.3.
         """
         if not self.is_match(index, log_term):
             return NO_MATCH
@@ -136,9 +138,10 @@ class RaftLog:
         return last_new
 
     def find_conflict_by_term(self, index: LogIndex, term: Term) -> tuple[LogIndex, Term]:
-        """Returns the last position at or before `index` whose term is at most `term`: the logs may agree there.
+        """Returns the index and term of the last entry at or before `index` whose term is at most `term`.
 
-        This skips whole terms of a conflicting log in one round trip. The returned term is 0 if it is unknown here.
+        That is the last entry at which the leader's and the follower's logs may agree, so whole conflicting terms are
+        skipped in one round trip. The returned term is 0 if the entry is compacted.
         """
         at: int = min(index, self.last_index())
         first = self.first_index()
@@ -160,13 +163,13 @@ class RaftLog:
     # --- commit, apply ---
 
     def commit_to(self, index: LogIndex) -> None:
-        """Raises the commit index to `index`. A lower index is ignored (I1)."""
+        """Advances the commit index to `index`. A lower index is ignored."""
         if index > self.committed:
-            assert index <= self.last_index(), f"commit {index}, the log ends at {self.last_index()}"  # I1
+            assert index <= self.last_index(), f"commit {index}, the log ends at {self.last_index()}"  # invariant 1
             self.committed = index
 
     def applicable_index(self) -> LogIndex:
-        """Returns the last index that is both committed and durable, and so may be applied (I2)."""
+        """Returns the last index that is both committed and durable, and so may be applied."""
         if self.unstable.snapshot is not None:
             return self.applying
         return LogIndex(min(self.committed, self.unstable.offset - 1))
@@ -189,7 +192,7 @@ class RaftLog:
             return
         if self.unstable.snapshot is not None:
             self.unstable.snapshot_applied(index)
-        assert index <= self.committed, f"applied {index}, committed {self.committed}"  # I1
+        assert index <= self.committed, f"applied {index}, committed {self.committed}"  # invariant 1
         self.applied = index
         if index > self.applying:
             self.applying = index
@@ -208,13 +211,13 @@ class RaftLog:
         return False
 
     def check_invariants(self) -> None:
-        """Asserts I1 to I3."""
+        """Asserts that the indexes are ordered, only durable entries are applied, and terms never decrease."""
         self.unstable.check_invariants()
-        assert self.applied <= self.applying <= self.committed <= self.last_index()  # I1
-        assert self.unstable.snapshot is not None or self.applying < self.unstable.offset  # I2
+        assert self.applied <= self.applying <= self.committed <= self.last_index()  # invariant 1
+        assert self.unstable.snapshot is not None or self.applying < self.unstable.offset  # invariant 2
         term: int = self.term_or_zero(LogIndex(self.unstable.offset - 1))
         for entry in self.unstable.entries:
-            assert entry.term >= term  # I3
+            assert entry.term >= term  # invariant 3
             term = entry.term
 
     def _first_conflict(self, entries: list[Entry]) -> int:

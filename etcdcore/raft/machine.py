@@ -60,7 +60,7 @@ CAMPAIGN_TRANSFER: Final = 2
 class Machine(Follower):
     """The Raft state machine of one member. Its outputs accumulate until the next Ready.
 
-    It has a method for each role transition and each kind of message, because all of them change the same few fields.
+    One class handles every role and every kind of message, because all handlers change the same few fields.
     """
 
     __slots__ = ("_election_timeout", "is_reluctant")
@@ -68,6 +68,7 @@ class Machine(Follower):
     def __init__(self, config: RaftConfig, storage: Storage, rng: Random) -> None:
         super().__init__(config, storage, rng)
         self._election_timeout = config.election_ticks
+        # This member prefers not to become the leader. See `RawNode.set_reluctant`.
         self.is_reluctant = False
         self._become_follower(self.term, NO_MEMBER)
 
@@ -89,7 +90,10 @@ class Machine(Follower):
                 self.leader_id = NO_MEMBER
 
     def excuse_silence(self, member_id: MemberId) -> None:
-        """Counts the member as active, for the election timer and for check-quorum. This confirms no read."""
+        """Treats another member as recently active, although no message has come from it.
+
+        This affects the election timer and check-quorum only. It never counts toward a ReadIndex quorum.
+        """
         if self.role == ROLE_LEADER:
             progress = self.tracker.progress.get(member_id)
             if progress is not None:
@@ -98,7 +102,11 @@ class Machine(Follower):
             self.election_elapsed = 0
 
     def _defers_campaign(self) -> bool:
-        """Returns whether a reluctant member that has lost its leader still waits for the others to campaign first."""
+        """Returns whether this member delays its election so that another member can win first.
+
+        Only a member that avoids leadership (`is_reluctant`) does so, until two election timeouts after its leader fell
+        silent.
+        """
         is_early = self.election_elapsed < 2 * self.config.election_ticks
         return self.is_reluctant and self.leader_id != NO_MEMBER and is_early
 
@@ -122,7 +130,7 @@ class Machine(Follower):
     # --- campaigns ---
 
     def campaign(self) -> None:
-        """Starts an election, if this member is eligible."""
+        """Starts an election, unless this member leads, is no voter, or has an unapplied snapshot or conf change."""
         if self._can_campaign():
             self._campaign(CAMPAIGN_PRE_ELECTION if self.config.pre_vote else CAMPAIGN_ELECTION)
 
@@ -173,7 +181,7 @@ class Machine(Follower):
     # --- roles ---
 
     def _reset(self, term: Term) -> None:
-        assert term >= self.term, f"term goes back from {self.term} to {term}"  # I1
+        assert term >= self.term, f"term goes back from {self.term} to {term}"  # invariant 1
         if term != self.term:
             self.term = term
             self.vote = NO_MEMBER
@@ -250,10 +258,11 @@ class Machine(Follower):
             self.read_states.append(ReadState(message.index, message.context))
 
     def _learn_commit(self, message: Message) -> None:
-        """Advances the commit index to that in a vote rejection, if this log has the same entry.
+        """Adopts the commit index carried by a vote rejection, if this log has the same entry at that index.
 
-        Without this, voters that have not learned that a member's removal is committed would need that member's vote.
-        It cannot grant it if it was the leader and has the longer log. A leader's commit index never moves this way.
+        This resolves a deadlock after a leader has removed itself. Voters that have not learned that the removal is
+        committed still need the old leader's vote, and the old leader refuses to vote for their shorter logs. A leader
+        never advances its commit index this way.
         """
         if (
             message.kind in (MSG_VOTE_RESPONSE, MSG_PRE_VOTE_RESPONSE)
@@ -278,11 +287,15 @@ class Machine(Follower):
         )
 
     def _accept_higher_term(self, message: Message) -> bool:
-        """Adopts a higher term if the message proves that the term has begun. Returns False to ignore the message."""
+        """Handles a message with a higher term, and returns False if the message must be ignored.
+
+        This member becomes a follower in that term, except for a pre-vote request or grant, whose term has not begun. A
+        vote or pre-vote request is ignored while the leader is active, unless it belongs to a leadership transfer.
+        """
         kind = message.kind
         if kind in (MSG_VOTE, MSG_PRE_VOTE):
             if self._is_leader_alive() and not message.force:
-                return False  # I3
+                return False  # invariant 3
             if kind == MSG_VOTE:
                 self._become_follower(message.term, NO_MEMBER)
             return True
@@ -311,14 +324,17 @@ class Machine(Follower):
             self.before_persist.append(self._refuse_vote(MSG_PRE_VOTE_RESPONSE, message.sender))
 
     def _on_vote_request(self, message: Message) -> None:
-        """Grants or rejects a vote or pre-vote. A learner answers too, since it may not have seen its promotion yet."""
+        """Grants or rejects a vote or pre-vote.
+
+        A learner answers too, because it may have been promoted to a voter without knowing it yet.
+        """
         is_pre_vote = message.kind == MSG_PRE_VOTE
         can_vote = (
             self.vote == message.sender
             or (self.vote == NO_MEMBER and self.leader_id == NO_MEMBER)
             or (is_pre_vote and message.term > self.term)
         )
-        is_granted = can_vote and self.log.is_up_to_date(message.index, message.log_term)  # I2
+        is_granted = can_vote and self.log.is_up_to_date(message.index, message.log_term)  # invariant 2
         if is_pre_vote:
             # A grant carries the requested term; a rejection carries this member's own.
             if is_granted and not self._wins_tie(message):
@@ -334,10 +350,11 @@ class Machine(Follower):
             self.after_persist.append(self._refuse_vote(MSG_VOTE_RESPONSE, message.sender))
 
     def _wins_tie(self, message: Message) -> bool:
-        """Returns whether this member wins a tie with a pre-candidate: same tick, same log, and a lower id here.
+        """Returns whether to reject a pre-vote request because this member campaigns too and has priority.
 
-        In etcd both would get their pre-votes and then vote for themselves. With the third member down, that costs
-        another election timeout. Here the lower id goes first, and the other is held back for one tick at most.
+        This member has priority if its own pre-vote began in the current tick, both logs end at the same entry, and its
+        id is lower. The rival is delayed by one tick at most. In etcd both members would win their pre-votes and then
+        vote for themselves, which costs another election timeout if the third member is down.
         """
         return (
             self.role == ROLE_PRE_CANDIDATE
@@ -394,7 +411,7 @@ class Machine(Follower):
                     message.sender,
                     self.member_id,
                     self.term,
-                    reject=self.is_reluctant,
+                    reject=self.is_reluctant,  # On a heartbeat response, this flag means "prefer another leader".
                     context=message.context,
                 )
             )
@@ -402,7 +419,10 @@ class Machine(Follower):
             self._on_snapshot(message)
 
     def _check_nothing_lost(self, acknowledged: LogIndex) -> None:
-        """Raises LogLost if the log ends before a heartbeat's commit index, which this member has acknowledged."""
+        """Raises LogLost if this member's log has lost entries that the member had acknowledged to the leader.
+
+        `acknowledged` is a heartbeat's commit index, which never exceeds the index that this member has acknowledged.
+        """
         if acknowledged > self.log.last_index():
             raise LogLost(
                 f"this member has acknowledged the log up to {acknowledged}, but has it up to {self.log.last_index()}: "
@@ -413,7 +433,7 @@ class Machine(Follower):
     # --- calls from the driver ---
 
     def apply_conf_change(self, change: ConfChangeV2) -> ConfState:
-        """Applies a committed membership change. Raises ConfChangeRefused, on all members alike, if it is invalid."""
+        """Applies a committed membership change. An invalid change raises ConfChangeRefused, on every member."""
         config = apply_change(self.tracker.config, change)
         self.tracker.switch(config, self.log.last_index())
         if self.role == ROLE_LEADER:
@@ -432,8 +452,9 @@ class Machine(Follower):
     def _maybe_hand_over(self) -> None:
         """Transfers leadership to the most up-to-date voter if this leader is no longer a voter.
 
-        It cannot just step down. The others may not know yet that its removal is committed. They would then need its
-        vote, which it cannot grant to a shorter log. Raft thesis §4.2.2.
+        Stepping down would not be enough. The other members may not know yet that the leader's removal is committed.
+        They would then still need the old leader's vote, which a candidate with a shorter log cannot get. Raft thesis
+        §4.2.2.
         """
         config = self.tracker.config
         if config.is_voter(self.member_id) or self.transfer_target != NO_MEMBER:
@@ -452,7 +473,10 @@ class Machine(Follower):
             self.maybe_leave_joint()
 
     def read_index(self, context: bytes) -> None:
-        """Requests a ReadState. Without a leader the request is dropped, so the caller must retry."""
+        """Starts a ReadIndex request, whose result appears as a ReadState in a later Ready.
+
+        Without a leader the request is dropped, so the caller must retry.
+        """
         if self.role == ROLE_LEADER:
             self.add_read(ReadRequest(self.member_id, context))
         elif self.leader_id != NO_MEMBER:
@@ -477,12 +501,12 @@ class Machine(Follower):
         self.tracker.check_invariants()
         if self.role == ROLE_LEADER:
             assert self.leader_id == self.member_id
-            assert self.vote == self.member_id  # I1
+            assert self.vote == self.member_id  # invariant 1
             assert self.term_start < self.log.first_index() or self.log.term(self.term_start) == self.term
             for progress in self.tracker.progress.values():
                 assert progress.match <= self.log.last_index()
             own = self.tracker.progress.get(self.member_id)
-            assert own is None or own.match <= self.log.stable_index()  # Replicator I3
+            assert own is None or own.match <= self.log.stable_index()  # invariant 3 of `replicator`
         else:
             assert self.leader_id != self.member_id
             assert self.transfer_target == NO_MEMBER

@@ -3,11 +3,12 @@
 Example: voters 1 2 3. Removing 3, adding voter 4 and demoting 2 in one change needs a joint configuration:
 
     enter: voters 1 4, outgoing 1 2 3, learners_next 2     every decision needs a majority of {1 4} and of {1 2 3}
-    leave: voters 1 4, learners 2                          by an empty change, which with auto_leave the leader proposes
+    leave: voters 1 4, learners 2                          by an empty change; with auto_leave the leader proposes it
 
 Invariants:
-1. There is at least one voter. No member is both a learner and a voter of either half.
-2. learners_next are voters of the outgoing half. Outside a joint configuration it is empty and auto_leave is false.
+1. There is at least one voter. No member is both a learner and a voter, whether incoming or outgoing.
+2. Every member of learners_next is an outgoing voter. Outside a joint configuration, learners_next is empty and
+   auto_leave is false.
 """
 
 from typing import Final, final
@@ -67,12 +68,15 @@ class Configuration:
         return ConfState(self.voters, self.learners, self.voters_outgoing, self.learners_next, self.auto_leave)
 
     def check_invariants(self) -> None:
-        """Asserts I1 and I2. A joining member's configuration is empty."""
+        """Asserts that no voter is a learner, and that only a joint configuration has `learners_next` or `auto_leave`.
+
+        An empty configuration is allowed, because a joining member starts with one.
+        """
         voters = set(self.voters) | set(self.voters_outgoing)
-        assert not voters & set(self.learners)  # I1
-        assert set(self.learners_next) <= set(self.voters_outgoing)  # I2
+        assert not voters & set(self.learners)  # invariant 1
+        assert set(self.learners_next) <= set(self.voters_outgoing)  # invariant 2
         assert not set(self.learners_next) & set(self.voters)
-        assert self.is_joint() or (not self.learners_next and not self.auto_leave)  # I2
+        assert self.is_joint() or (not self.learners_next and not self.auto_leave)  # invariant 2
 
 
 def configuration_from(state: ConfState) -> Configuration:
@@ -140,7 +144,8 @@ def _change_members(current: Configuration, changes: tuple[ConfChange, ...], out
         elif change.kind == CHANGE_ADD_LEARNER:
             voters.discard(member_id)
             if member_id in outgoing:
-                # It still votes in the outgoing half, so it becomes a learner only when that half is left (I1).
+                # The member is still an outgoing voter, so it becomes a learner only when the joint configuration is
+                # left (invariant 1).
                 learners_next.add(member_id)
             else:
                 learners.add(member_id)
@@ -149,5 +154,5 @@ def _change_members(current: Configuration, changes: tuple[ConfChange, ...], out
             learners.discard(member_id)
             learners_next.discard(member_id)
     if not voters:
-        raise ConfChangeRefused("the change removes the last voter")  # I1
+        raise ConfChangeRefused("the change removes the last voter")  # invariant 1
     return Configuration(voters, outgoing, learners, learners_next, False)

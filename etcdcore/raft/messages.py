@@ -62,18 +62,20 @@ CHANGE_ADD_LEARNER: Final = 3
 
 # How a ConfChangeV2 passes from the old configuration to the new one.
 TRANSITION_AUTO: Final = 0
-"""Uses a simple change for at most one step, and otherwise a joint configuration with auto-leave."""
+"""Applies a change of one member directly. A larger change uses a joint configuration that is left automatically."""
 TRANSITION_JOINT_IMPLICIT: Final = 1
-"""Enters a joint configuration, which the leader leaves as soon as it is applied."""
+"""Enters a joint configuration, and the leader proposes to leave it as soon as the change is applied."""
 TRANSITION_JOINT_EXPLICIT: Final = 2
 """Enters a joint configuration, which lasts until the caller proposes an empty ConfChangeV2."""
 
 
 @final
 class Entry:
-    """One log entry. `payload` is the proposer's decoded command kept beside `data`: never encoded, not compared.
+    """One log entry.
 
-    The applier may set `payload` to None once done with it, as the log may hold the entry for long afterwards.
+    `payload` is an optional decoded form of `data`, which saves the proposing member from decoding the entry again. It
+    is never encoded or compared. The code that applies the entry may set `payload` to None, because the log may hold
+    the entry for long afterwards.
     """
 
     __slots__ = ("data", "index", "kind", "payload", "term")
@@ -171,7 +173,7 @@ class ConfState:
 
 @final
 class ConfChange:
-    """One step of a ConfChangeV2. Member id 0 makes it a no-op, which is how the driver cancels an invalid change."""
+    """One step of a ConfChangeV2, for one member. With member id 0 it is a no-op, which replaces an invalid change."""
 
     __slots__ = ("kind", "member_id")
 
@@ -248,7 +250,10 @@ class SnapshotMeta:
 
 @final
 class Snapshot:
-    """A snapshot as Raft sees it. `data` is opaque; a member streams the state separately and puts only a name here."""
+    """A snapshot as Raft sees it.
+
+    `data` is opaque to Raft. A member stores only the snapshot's name in `data`, and streams the state separately.
+    """
 
     __slots__ = ("data", "meta")
 
@@ -270,19 +275,19 @@ class Snapshot:
 class Message:
     """One message between two members. The meaning of the fields depends on `kind`:
 
-    - append: `index` and `log_term` of the entry before `entries`, and `commit`. With `reject` the follower responds
-      only if it refuses; members of earlier releases ignore that flag.
+    - append: `index` and `log_term` identify the entry before `entries`, and `commit` is the leader's commit index. On
+      an append, `reject` means that no response is needed on success; members of earlier releases respond anyway.
     - append_response: `index` is the last matching index. With `reject` it is the refused index, and (`reject_hint`,
-      `log_term`) is where to probe next. `force` requests a snapshot.
+      `log_term`) is where to probe next. `reject` together with `force` requests a snapshot.
     - heartbeat: `commit` is capped at the target's match index, and `index` is the leader's full commit index (0 from
-      earlier releases). `context` names the read round.
-    - heartbeat_response: `context`, and `reject` if the sender is reluctant to lead.
-    - vote, pre_vote: `index` and `log_term` of the candidate's last entry, and `force` in a leadership transfer. A
-      rejection has `commit` and `log_term` of the voter's last committed entry.
-    - read_index and its response: `context`, and the read `index`.
+      earlier releases). `context` identifies the ReadIndex round that the heartbeat confirms.
+    - heartbeat_response: `context` is echoed. `reject` means that the sender prefers not to become the leader.
+    - vote, pre_vote: `index` and `log_term` identify the candidate's last entry, and `force` marks a leadership
+      transfer. In a rejection, `commit` and `log_term` identify the voter's last committed entry.
+    - read_index and its response: `context` identifies the request, and `index` is the read index.
     - transfer_leader: `index` is the id of the new leader.
-    - forward: `context` names a stream of batches, and `index` counts those before `entries`. In the response, `index`
-      counts those that the leader has.
+    - forward: `entries` are a follower's command batches for the leader. `context` identifies their sequence, and
+      `index` counts the earlier batches in it. In the response, `index` counts the batches that the leader has.
     """
 
     __slots__ = (

@@ -22,8 +22,9 @@ SNAPSHOT: Final = 2
 STATE_NAMES: Final = ("probe", "replicate", "snapshot")
 
 INFLIGHT_BYTES_MAX: Final = 16 << 20
-"""The limit on unacknowledged bytes per member; the last append may exceed it. It fills 1 Gbit/s at a 130 ms round
-trip.
+"""The limit on unacknowledged bytes that the leader sends to one member. The last append may exceed the limit.
+
+A window of this size fills a 1 Gbit/s link with a round trip of 130 ms.
 """
 
 
@@ -53,6 +54,7 @@ class Progress:
         self.is_learner = is_learner
         # A new member gets one election timeout to respond before it counts as inactive.
         self.is_recently_active = True
+        # The member prefers not to become the leader, so a leadership transfer chooses it last.
         self.is_reluctant = False
         self.is_sending_paused = False
         self.inflight_max: Final = inflight_max
@@ -61,7 +63,7 @@ class Progress:
         self._inflight_bytes = 0
 
     def become_probe(self) -> None:
-        """Enters PROBE at the match index, or after the snapshot that was just sent."""
+        """Enters the PROBE state. Probing starts after the match index, or after the snapshot that was just sent."""
         pending = self.pending_snapshot if self.state == SNAPSHOT else NO_INDEX
         self._reset(PROBE)
         self.next = LogIndex(max(self.match, pending) + 1)
@@ -107,14 +109,18 @@ class Progress:
         return True
 
     def free_up_to(self, index: LogIndex) -> None:
-        """Frees the window of the appends that are acknowledged up to `index`."""
+        """Removes the appends that are acknowledged up to `index` from the flow-control window."""
         inflight = self._inflight
         while inflight and inflight[0][0] <= index:
             self._inflight_bytes -= inflight.popleft()[1]
         self.is_sending_paused = False
 
     def maybe_back_up(self, rejected: LogIndex, hint: LogIndex) -> bool:
-        """Lowers `next` after the member rejected an append after `rejected`. Returns False for a stale rejection."""
+        """Lowers the `next` index after the member has rejected an append. Returns False if the rejection is stale.
+
+        `rejected` is the index that preceded the append's entries. `hint` is the last index at which the logs may
+        match.
+        """
         if self.state == REPLICATE:
             if rejected <= self.match:
                 return False
@@ -127,10 +133,10 @@ class Progress:
         return True
 
     def check_invariants(self) -> None:
-        """Asserts I1 and I2."""
-        assert self.match < self.next, f"match {self.match}, next {self.next}"  # I1
-        assert self.state == REPLICATE or not self._inflight  # I2
-        assert len(self._inflight) <= self.inflight_max  # I2
+        """Asserts that match < next, and that appends are in flight only in REPLICATE and within the window."""
+        assert self.match < self.next, f"match {self.match}, next {self.next}"  # invariant 1
+        assert self.state == REPLICATE or not self._inflight  # invariant 2
+        assert len(self._inflight) <= self.inflight_max  # invariant 2
         assert self.state == SNAPSHOT or self.pending_snapshot == 0
 
     def _reset(self, state: int) -> None:

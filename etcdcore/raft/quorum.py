@@ -13,7 +13,7 @@ VOTE_LOST: Final = 1
 VOTE_WON: Final = 2
 
 EVERYTHING: Final = LogIndex(1 << 63)
-"""The match index of an empty set of voters, which is above every real index."""
+"""The index that an empty set of voters counts as having stored. It is above every real index."""
 
 
 def majority_match(voters: tuple[MemberId, ...], progress: dict[MemberId, Progress]) -> LogIndex:
@@ -52,7 +52,10 @@ def majority_vote(voters: tuple[MemberId, ...], votes: dict[MemberId, bool]) -> 
 
 
 def joint_vote(incoming: tuple[MemberId, ...], outgoing: tuple[MemberId, ...], votes: dict[MemberId, bool]) -> int:
-    """Returns the vote's result in a joint configuration: won if both halves are won, lost if either is lost."""
+    """Returns an election's result in a joint configuration.
+
+    The election is won if both sets of voters grant a majority, and lost if either set can no longer do so.
+    """
     first = majority_vote(incoming, votes)
     second = majority_vote(outgoing, votes)
     if first == second:

@@ -1,15 +1,16 @@
-"""The facade of the Raft package: `RawNode` takes the inputs, and each `Ready` lists the work that results.
+"""The public interface of the Raft package: `RawNode` takes the inputs, and each `Ready` lists the resulting work.
 
 For each Ready the caller does the following, in this order:
-1. Install `snapshot` durably and restart the storage after it. Then call `persisted` with its position, and `applied`,
-   before anything else of this Ready or the next.
+1. Install `snapshot` durably, and reset the storage to start after the snapshot. Then call `persisted` and `applied`
+   with the snapshot's position, before doing anything else for this Ready or the next.
 2. Add `entries` and `hard_state` to the storage in memory, before any other call.
 3. Send `messages_before_persist`, in parallel with the disk write.
 4. Write the entries and the hard state to disk, with a sync if `must_sync`. Then call `persisted` with the last entry's
-   index and term. Writes may overlap with later Readys if they complete, and are reported, in order.
+   index and term. The writes of several Readys may overlap, but must complete and be reported in order.
 5. Send `messages_after_persist` once this and every earlier Ready is durable.
-6. Apply `committed_entries`, then call `applied` with the last index. For a conf change call `apply_conf_change`,
-   unless the change is invalid, which all members must judge alike. Serve each read state once its index is applied.
+6. Apply `committed_entries`, then call `applied` with the last index. For each valid membership change call
+   `apply_conf_change`; all members must agree on which changes are valid. Serve each read state once its index is
+   applied.
 
 The invariants are those of `machine` and `log`. A Ready never repeats the contents of an earlier one.
 """
@@ -58,7 +59,10 @@ class SoftState:
 
 @final
 class Ready:
-    """The work that the caller must do now, in the order that the module's docstring gives. Any field may be empty."""
+    """The work that Raft hands to its caller: what to persist, send and apply. Any field may be empty.
+
+    The module's docstring gives the order of the steps.
+    """
 
     __slots__ = (
         "committed_entries",
@@ -182,28 +186,38 @@ class RawNode:
         self._machine.tick()
 
     def step(self, message: Message) -> None:
-        """Processes a peer's message, which may be out of order, late or repeated. Ignores one for another member."""
+        """Processes a peer's message, which may be out of order, late or repeated.
+
+        A message that is addressed to another member is ignored.
+        """
         if message.target == self._machine.member_id:
             self._machine.step(message)
 
     def propose(self, data: bytes, payload: object | None = None) -> LogIndex:
-        """Appends a command and returns its index. It takes effect if the entry committed there has the current term.
+        """Appends a command to the leader's log and returns its index. Raises ProposalDropped.
 
-        `payload` is returned with the committed entry on this member. It is None in the rare case that a second leader
-        has overwritten the entry here and a third has restored it. Raises ProposalDropped.
+        The command takes effect only if the entry that is eventually committed at that index has the current term. On
+        this member, the committed entry carries `payload`. The payload is lost in the rare case that one later leader
+        overwrites the entry and another restores it.
         """
         return self._machine.propose(data, payload)
 
     def propose_conf_change(self, change: ConfChangeV2) -> LogIndex:
-        """Appends a membership change. Raises ProposalDropped, or ConfChangeRefused if invalid or concurrent."""
+        """Appends a membership change to the leader's log and returns its index.
+
+        Raises ProposalDropped, or ConfChangeRefused if the change is invalid or another change is pending.
+        """
         return self._machine.propose_conf_change(change)
 
     def apply_conf_change(self, change: ConfChangeV2) -> ConfState:
-        """Applies a committed membership change. Call it before `applied` covers the change's entry."""
+        """Applies a committed membership change. Call this before reporting the change's entry through `applied`."""
         return self._machine.apply_conf_change(change)
 
     def read_index(self, context: bytes) -> None:
-        """Requests a ReadState with this context. None arrives if a message is lost or the leader changes."""
+        """Starts a ReadIndex request. A later Ready returns the result as a ReadState with the same `context`.
+
+        No result arrives if a message is lost or the leader changes.
+        """
         self._machine.read_index(context)
 
     def lone_read_index(self) -> LogIndex:
@@ -220,14 +234,18 @@ class RawNode:
         return self._machine.role == ROLE_CANDIDATE
 
     def set_reluctant(self, is_reluctant: bool) -> None:
-        """Sets whether this member is reluctant to lead. It votes, but campaigns last and is chosen last."""
+        """Sets whether this member avoids becoming the leader.
+
+        Such a member still votes. But it starts an election later than the other members, and `successor` on the leader
+        prefers other voters.
+        """
         self._machine.is_reluctant = is_reluctant
 
     def successor(self, excluded: Sequence[MemberId] = ()) -> MemberId:
         """Returns the best target for `transfer_leadership`.
 
-        Recently active voters come first, then those that are not reluctant, then the longest log. Returns NO_MEMBER if
-        this member does not lead or all other voters are excluded.
+        Voters are ranked by recent activity, then by willingness to lead (see `set_reluctant`), then by log length.
+        Returns NO_MEMBER if this member does not lead or all other voters are excluded.
         """
         machine = self._machine
         best = NO_MEMBER
@@ -246,7 +264,10 @@ class RawNode:
         self._machine.campaign()
 
     def excuse_silence(self, member_id: MemberId) -> None:
-        """Treats a silent member as busy, not dead: its silence so far starts no election and deposes no leader."""
+        """Treats another member as recently active, because it is known to be busy rather than dead.
+
+        That member's silence so far then causes no election, and does not make a leader step down.
+        """
         self._machine.excuse_silence(member_id)
 
     def report_unreachable(self, member_id: MemberId) -> None:
@@ -276,7 +297,7 @@ class RawNode:
         )
 
     def ready(self) -> Ready:
-        """Returns all pending work. The caller must do all of it."""
+        """Returns everything that is waiting to be persisted, sent or applied. The caller must do all of that work."""
         machine = self._machine
         log = machine.log
         machine.flush_appends()
@@ -312,9 +333,10 @@ class RawNode:
         self._machine.applied(index)
 
     def take_snapshot_request(self) -> bool:
-        """Returns and clears the flag that a member needs a newer snapshot than the storage has.
+        """Returns whether some follower needs a newer snapshot than the storage has, and clears that request.
 
-        The caller then creates one at the applied index. Heartbeat responses set the flag again until it has done so.
+        On True, the caller creates a snapshot at the applied index. Until that snapshot exists, each heartbeat response
+        from the follower renews the request.
         """
         is_wanted = self._machine.is_snapshot_wanted
         self._machine.is_snapshot_wanted = False
@@ -348,7 +370,7 @@ class RawNode:
 
     @property
     def known_commit_index(self) -> LogIndex:
-        """The highest index known to be committed. This member's log may end long before it."""
+        """The highest index known to be committed in the cluster. This member's own log may be much shorter."""
         machine = self._machine
         return max(machine.leader_commit, machine.log.committed)
 

@@ -1,16 +1,18 @@
-"""Linearizable reads without log entries: ReadIndex in rounds. Raft thesis §6.4.
+"""Linearizable reads without log entries (ReadIndex). Raft thesis §6.4.
 
-A read may be served at the current commit index once a quorum has confirmed the leader after the read arrived. All
-reads that arrive during one round of heartbeats share the next round.
+A read may be served at the current commit index once a quorum has confirmed the leader after the read arrived. The
+leader gets that confirmation with a round of heartbeats. All reads that arrive during one round share the next round.
 
 Example: read a starts round 1; reads b and c wait. A quorum acknowledges round 1: a is answered, and round 2 starts for
 b and c.
 
-A follower's request counts as its acknowledgement, so three voters need no round for it (`Replicator.add_read`).
+A follower's request is itself a confirmation by that follower. So with three voters, a follower's read needs no round
+(`Replicator.add_read`).
 
 Invariants:
-1. A read never joins a round that started before it arrived.
-2. A round's index is the commit index at its start. It starts only once an entry of the leader's term is committed.
+1. A read never joins a round that started before the read arrived.
+2. A round's read index is the commit index at the round's start. A round starts only once an entry of the leader's term
+   is committed.
 """
 
 import struct
@@ -20,14 +22,14 @@ from etcdcore.raft.messages import NO_INDEX
 from etcdcore.types import LogIndex, MemberId
 
 WAITING_MAX: Final = 65536
-"""The limit on waiting reads. Further ones are dropped, and their senders retry."""
+"""The limit on ReadIndex requests that wait at the leader. Further requests are dropped, and their senders retry."""
 
 _ROUND: Final = struct.Struct(">Q")
 
 
 @final
 class ReadRequest:
-    """A ReadIndex request of this member or a follower. One context may represent many client reads."""
+    """A ReadIndex request from the leader itself or a follower. One request may serve many client reads."""
 
     __slots__ = ("context", "member_id")
 
@@ -58,7 +60,11 @@ class ReadState:
 
 @final
 class ReadRounds:
-    """The ReadIndex requests that a leader has yet to answer. Round numbers are never reused, even across terms."""
+    """The ReadIndex requests that a leader has yet to answer.
+
+    Each round of heartbeats confirms the leadership for one batch of requests. Rounds are numbered, and no number is
+    reused, even across terms.
+    """
 
     __slots__ = ("_number", "_running", "acks", "index", "waiting")
 
@@ -80,7 +86,7 @@ class ReadRounds:
             self.waiting.append(request)
 
     def take_waiting(self) -> list[ReadRequest]:
-        """Removes and returns the requests that wait for a round."""
+        """Removes and returns the requests that wait for the next round of heartbeats."""
         waiting = self.waiting
         self.waiting = []
         return waiting
@@ -89,7 +95,7 @@ class ReadRounds:
         return len(self._running) > 0
 
     def start(self, index: LogIndex, self_id: MemberId) -> None:
-        """Starts a round for all waiting requests (I1) at the commit index (I2)."""
+        """Starts a round of heartbeats for all waiting requests. Their read index is `index`, the commit index."""
         assert not self._running and self.waiting
         self._number += 1
         self._running = self.take_waiting()
@@ -97,18 +103,21 @@ class ReadRounds:
         self.acks = {self_id: True}
 
     def context(self) -> bytes:
-        """Returns the running round's number, if any, which heartbeats carry and their responses echo."""
+        """Returns the number of the running heartbeat round, encoded for a heartbeat's `context`, or empty bytes.
+
+        Followers echo that context in their responses.
+        """
         return _ROUND.pack(self._number) if self._running else b""
 
     def acknowledge(self, member_id: MemberId, context: bytes) -> bool:
-        """Counts a heartbeat response. Returns False if it does not belong to the running round."""
+        """Counts a heartbeat response as confirming the leader. Returns False if its `context` is outdated."""
         if not self._running or context != _ROUND.pack(self._number):
             return False
         self.acks[member_id] = True
         return True
 
     def finish(self) -> list[ReadRequest]:
-        """Ends the round. Returns the reads that may be answered with `index`."""
+        """Ends the round of heartbeats, and returns the requests that it has confirmed. Their read index is `index`."""
         running = self._running
         self._running = []
         self.acks = {}

@@ -1,12 +1,13 @@
 """The leader's side of Raft: replicating the log, committing entries, confirming reads and transferring leadership.
 
-`Replicator` is the base class of `Machine`, which adds terms, votes and roles.
+`Replicator` is a base class of `Machine`, which adds terms, votes and roles.
 
 Invariants:
-1. A leader only appends to its own log. Raft paper §5.3, leader append-only.
-2. Only an entry of the leader's own term is committed by counting replicas; earlier ones follow. Raft paper §5.4.2.
-3. A leader counts itself only for entries on its own disk. It sends appends before that, but not before its term is
-   durable: a leader that forgot its term could lead twice in it.
+1. A leader never overwrites or deletes entries in its log. Raft paper §5.3, leader append-only.
+2. Only an entry of the leader's own term is committed by counting replicas. Earlier entries are committed with it. Raft
+   paper §5.4.2.
+3. A leader counts itself toward a quorum only for entries that are on its own disk. It may send entries before they are
+   durable, but sends nothing before its term is durable: a leader that forgot its term could lead twice in that term.
 4. At most one membership change is in the log and not applied.
 """
 
@@ -47,24 +48,25 @@ ROLE_NAMES: Final = ("follower", "pre_candidate", "candidate", "leader")
 
 # Whether, and why, an append without entries is sent.
 EMPTY_SKIP: Final = 0
-"""An append without entries is not sent."""
+"""Makes `_maybe_send_append` send nothing if there are no entries to send."""
 EMPTY_COMMIT: Final = 1
-"""An append without entries is sent to announce the commit index."""
+"""Makes `_maybe_send_append` send an append even without entries, to announce the commit index."""
 EMPTY_PROBE: Final = 2
-"""An append without entries is sent to announce the commit index and to find where the member's log matches."""
+"""Makes `_maybe_send_append` send an append even without entries, to find where the member's log matches."""
 
 CATCH_UP_APPEND_BYTES: Final = 128 * 1024
 CATCH_UP_APPENDS: Final = 2
-"""The number of extra appends per response and per Ready for a member that lacks committed entries.
+"""The number of extra appends that a lagging member is sent for each of its responses and for each Ready.
 
-Filling its whole window at once would stall the leader's clients. With more than one append the rate grows, as in TCP's
-slow start.
+A member lags if it lacks committed entries. Filling its whole flow-control window at once would delay the leader's
+clients. With more than one extra append the rate still grows, as in TCP's slow start.
 """
 
 
 class RaftConfig:
-    """The settings of one member's Raft. etcd's defaults are a tick of 100 ms, a heartbeat per tick and ten per
-    election.
+    """The settings of one member's Raft.
+
+    The defaults are etcd's: a heartbeat every tick and an election timeout of ten ticks. etcd's tick is 100 ms.
     """
 
     __slots__ = (
@@ -106,7 +108,7 @@ class RaftConfig:
 
 
 class Replicator:
-    """The state that all roles share, and the leader's operations on it."""
+    """The Raft state that all roles share, and the leader's operations on that state."""
 
     __slots__ = (
         "after_persist",
@@ -152,11 +154,12 @@ class Replicator:
         self.election_elapsed = 0
         self.heartbeat_elapsed = 0
         self.transfer_target: MemberId = NO_MEMBER
-        # The membership change that must be applied before the next one may be proposed (I4).
+        # The membership change that must be applied before the next one may be proposed (invariant 4).
         self.pending_conf_index: LogIndex = NO_INDEX
         # The first entry of a leader's own term.
         self.term_start: LogIndex = NO_INDEX
-        # Appends are built when the Ready is, so that all its proposals and commits share them.
+        # Set when entries or a new commit index must be sent. The append messages are built only when the caller takes
+        # the next Ready, so that one message to each member covers all proposals and commits since the last Ready.
         self.is_append_due = False
         # A member needs a snapshot that the storage doesn't have.
         self.is_snapshot_wanted = False
@@ -167,14 +170,17 @@ class Replicator:
     # --- proposals ---
 
     def propose(self, data: bytes, payload: object | None) -> LogIndex:
-        """Appends a command. Raises ProposalDropped unless this member leads, is a voter and is not transferring."""
+        """Appends a command to the leader's log and returns its index.
+
+        Raises ProposalDropped if this member does not lead, is no longer a voter, or is transferring leadership.
+        """
         self._check_can_propose()
         return self._append(ENTRY_NORMAL, data, payload)
 
     def propose_conf_change(self, change: ConfChangeV2) -> LogIndex:
-        """Appends a membership change. Raises ConfChangeRefused if it is invalid or another one is pending.
+        """Appends a membership change. Raises ConfChangeRefused if the change is invalid or another change is pending.
 
-        etcd's raft instead appends an empty entry and lets the proposer time out.
+        In that case etcd's raft instead appends an empty entry and lets the proposer time out.
         """
         self._check_can_propose()
         if self.pending_conf_index > self.log.applied:
@@ -187,7 +193,7 @@ class Replicator:
         return index
 
     def maybe_leave_joint(self) -> None:
-        """On the leader, proposes to leave a joint configuration with auto-leave as soon as it is applied."""
+        """On the leader, proposes to leave a joint configuration that is applied and has `auto_leave` set."""
         if (
             self.role == ROLE_LEADER
             and self.tracker.config.auto_leave
@@ -206,14 +212,14 @@ class Replicator:
 
     def _append(self, kind: int, data: bytes, payload: object | None) -> LogIndex:
         index = LogIndex(self.log.last_index() + 1)
-        self.log.append_one(Entry(index, self.term, kind, data, payload))  # I1
+        self.log.append_one(Entry(index, self.term, kind, data, payload))  # invariant 1
         self.is_append_due = True
         return index
 
     # --- sending ---
 
     def flush_appends(self) -> None:
-        """Sends every member the entries that it lacks, as far as its window allows. Called once per Ready."""
+        """Sends each member the entries that it lacks, as far as flow control allows. Called once per Ready."""
         if not self.is_append_due:
             return
         self.is_append_due = False
@@ -223,7 +229,7 @@ class Replicator:
                 self._send_more(peer, progress)
 
     def broadcast_heartbeat(self) -> None:
-        """Sends a heartbeat to every peer. The responses also confirm the running round of reads."""
+        """Sends a heartbeat to every peer. The responses also confirm the leadership for pending ReadIndex requests."""
         context = self.reads.context()
         committed = self.log.committed
         for peer in self.tracker.peers:
@@ -241,7 +247,11 @@ class Replicator:
                 return
 
     def _maybe_send_append(self, peer: MemberId, progress: Progress, empty_use: int) -> bool:
-        """Sends an append or a snapshot unless the member is paused, and returns whether it did. See EMPTY_*."""
+        """Sends the peer its next entries, or a snapshot if those are compacted. Returns whether anything was sent.
+
+        Nothing is sent while flow control pauses the peer. `empty_use`, an EMPTY_* constant, decides whether an append
+        without entries is sent.
+        """
         if progress.is_paused():
             return False
         log = self.log
@@ -262,7 +272,8 @@ class Replicator:
             return self._maybe_send_snapshot(peer, progress)
         if not entries and empty_use == EMPTY_SKIP:
             return False
-        # Appends in flight get their own responses, so this one needs none. A heartbeat response reveals lost ones.
+        # An append that only announces the commit index needs no response: the appends in flight get their own, and a
+        # heartbeat response reveals any that were lost.
         is_commit_only = not entries and empty_use == EMPTY_COMMIT and progress.state == REPLICATE
         self._send_as_leader(
             Message(
@@ -274,7 +285,7 @@ class Replicator:
                 previous_term,
                 log.committed,
                 entries,
-                reject=is_commit_only,
+                reject=is_commit_only,  # On an append, this flag means "no response is needed on success".
             )
         )
         progress.sent(len(entries), size_of(entries))
@@ -293,7 +304,10 @@ class Replicator:
         return True
 
     def _is_snapshot_for(self, meta: SnapshotMeta, peer: MemberId) -> bool:
-        """Returns whether the log continues from the snapshot and the snapshot's configuration includes the peer."""
+        """Returns whether a snapshot can be sent to the peer.
+
+        The snapshot's configuration must include the peer, and the log must still hold all entries after the snapshot.
+        """
         state = meta.conf_state
         return meta.index + 1 >= self.log.first_index() and (
             peer in state.voters or peer in state.learners or peer in state.voters_outgoing
@@ -303,12 +317,12 @@ class Replicator:
         if self.log.stable_index() >= self.term_start:
             self.before_persist.append(message)
         else:
-            self.after_persist.append(message)  # I3
+            self.after_persist.append(message)  # invariant 3
 
     # --- responses ---
 
     def persisted(self, index: LogIndex, term: Term) -> None:
-        """Records that the log is durable up to (index, term), which may let a leader commit (I3)."""
+        """Records that this member's log is durable up to (index, term). A leader may then commit more entries."""
         if self.log.unstable.persisted(index, term) and self.role == ROLE_LEADER:
             self._count_own_log()
 
@@ -318,7 +332,10 @@ class Replicator:
             self._maybe_commit()
 
     def _maybe_commit(self) -> bool:
-        """Commits the index that a quorum has stored, if its entry is of this term (I2). Returns True if so."""
+        """Commits the highest index that a quorum has stored, if that entry is of the current term.
+
+        Returns whether the commit index advanced.
+        """
         log = self.log
         index = self.tracker.committed()
         if index <= log.committed or log.term_or_zero(index) != self.term:
@@ -336,6 +353,7 @@ class Replicator:
         progress.is_recently_active = True
         peer = message.sender
         if message.reject and message.force:
+            # Both flags together request a snapshot: the member has just joined and has no configuration yet.
             progress.is_sending_paused = True
             if progress.match == 0 and progress.state != SNAPSHOT:
                 self._maybe_send_snapshot(peer, progress)
@@ -372,6 +390,7 @@ class Replicator:
         if progress is None:
             return
         progress.is_recently_active = True
+        # On a heartbeat response, `reject` means that the member prefers not to become the leader.
         progress.is_reluctant = message.reject
         progress.is_sending_paused = False
         if progress.match < self.log.last_index() or progress.state == PROBE:
@@ -381,13 +400,13 @@ class Replicator:
             self._maybe_finish_reads()
 
     def report_unreachable(self, peer: MemberId) -> None:
-        """Returns the peer to PROBE, because an append could not be delivered and those in flight may be lost."""
+        """Puts the peer back into the PROBE state, because a message to it failed and appends may have been lost."""
         progress = self.tracker.progress.get(peer)
         if self.role == ROLE_LEADER and progress is not None and progress.state == REPLICATE:
             progress.become_probe()
 
     def report_snapshot(self, peer: MemberId, is_installed: bool) -> None:
-        """Returns the peer to PROBE after its snapshot was delivered or failed."""
+        """Puts the peer back into the PROBE state once a snapshot transfer to it has succeeded or failed."""
         progress = self.tracker.progress.get(peer)
         if self.role != ROLE_LEADER or progress is None or progress.state != SNAPSHOT:
             return
@@ -400,10 +419,11 @@ class Replicator:
     # --- reads ---
 
     def add_read(self, request: ReadRequest) -> None:
-        """Accepts a ReadIndex request of this member or a follower, and answers once a quorum has confirmed the leader.
+        """Accepts a ReadIndex request from the leader itself or a follower, and answers once a quorum confirms the
+        leader.
 
-        A follower's request is itself a confirmation: it names this term and was sent after the read arrived. With
-        three voters no further member is needed.
+        A follower's request is itself a confirmation, because it carries the current term and was sent after the read
+        arrived. With three voters, the leader and that follower already form a quorum.
         """
         is_known = self.log.committed >= self.term_start
         if is_known and self.tracker.is_quorum({self.member_id: True, request.member_id: True}):
@@ -413,7 +433,7 @@ class Replicator:
         self._maybe_start_reads()
 
     def lone_read_index(self) -> LogIndex:
-        """Returns the current read index if this leader is the only voter and so needs no round, else 0."""
+        """Returns the read index at once if this leader is the only voter and so needs no heartbeats, else 0."""
         if self.role != ROLE_LEADER or not self.tracker.is_alone() or self.log.committed < self.term_start:
             return NO_INDEX
         return self.log.committed
@@ -456,7 +476,7 @@ class Replicator:
     # --- transfer ---
 
     def _start_transfer(self, target: MemberId) -> None:
-        """Brings the target up to date and lets it campaign at once. Raft thesis §3.10."""
+        """Starts a leadership transfer: sends the target any missing entries, then TimeoutNow. Raft thesis §3.10."""
         progress = self.tracker.progress.get(target)
         if progress is None or progress.is_learner or target == self.member_id or target == self.transfer_target:
             return

@@ -2,7 +2,7 @@
 
 Invariants of MemoryStorage:
 1. Entries are contiguous: entry i has index offset + 1 + i, where offset is the last compacted index.
-2. The term at offset is kept, because an append names the entry before it.
+2. The term at offset is kept, because an append message carries the index and term of the preceding entry.
 """
 
 from abc import ABC, abstractmethod
@@ -15,7 +15,10 @@ from etcdcore.types import LogIndex, Term
 
 
 class Storage(ABC):
-    """The log as the caller holds it. It contains every Ready's entries at once; durability is reported separately."""
+    """The interface through which Raft reads the log.
+
+    The caller adds each Ready's entries to the storage immediately, and reports separately when they are durable.
+    """
 
     @abstractmethod
     def initial_state(self) -> tuple[HardState, ConfState]:
@@ -35,7 +38,10 @@ class Storage(ABC):
 
     @abstractmethod
     def entries(self, low: LogIndex, high: LogIndex, bytes_max: int) -> list[Entry]:
-        """Returns the entries in [low, high) that fit into `bytes_max`, but at least one. Raises like `term`."""
+        """Returns the entries in [low, high) that fit into `bytes_max`, but at least one.
+
+        Raises LogCompacted or LogUnavailable.
+        """
 
     @abstractmethod
     def snapshot(self) -> Snapshot | None:
@@ -137,12 +143,16 @@ class MemoryStorage(Storage):
         if position == len(self._entries):
             self._entries.extend(entries)
             return
-        assert position < len(self._entries), f"a gap before {first}, the log ends at {self.last_index()}"  # I1
+        # This checks invariant 1.
+        assert position < len(self._entries), f"a gap before {first}, the log ends at {self.last_index()}"
         del self._entries[position:]
         self._entries.extend(entries)
 
     def compaction_index(self, index: LogIndex, entries_max: int, bytes_max: int) -> LogIndex:
-        """Returns the index for `compact` that keeps, of the entries up to `index`, the latest within both limits."""
+        """Returns the index to pass to `compact` in order to keep only a bounded tail of the entries up to `index`.
+
+        That tail has at most `entries_max` entries and `bytes_max` bytes.
+        """
         boundary: int = index
         while boundary > max(self._offset, index - entries_max):
             bytes_max -= len(self._entries[boundary - self._offset - 1].data)
@@ -157,19 +167,19 @@ class MemoryStorage(Storage):
         if count <= 0:
             return
         assert count <= len(self._entries), f"compaction at {index}, the log ends at {self.last_index()}"
-        self._offset_term = self._entries[count - 1].term  # I2
+        self._offset_term = self._entries[count - 1].term  # invariant 2
         self._offset = index
         del self._entries[:count]
 
     def create_snapshot(self, index: LogIndex, conf_state: ConfState, data: bytes = b"") -> Snapshot:
-        """Makes the snapshot that `snapshot` returns from now on. The index must have been applied."""
+        """Creates a snapshot at `index`, which must be applied. The method `snapshot` returns it from now on."""
         snapshot = Snapshot(SnapshotMeta(index, self.term(index), conf_state), data)
         self._snapshot = snapshot
         self._conf_state = conf_state
         return snapshot
 
     def apply_snapshot(self, snapshot: Snapshot) -> None:
-        """Empties the log and restarts it after a snapshot that was received or read from disk."""
+        """Discards all entries, so that the log continues after a snapshot that was received or read from disk."""
         self._snapshot = snapshot
         self._conf_state = snapshot.meta.conf_state
         self._offset = snapshot.meta.index
@@ -177,11 +187,11 @@ class MemoryStorage(Storage):
         self._entries = []
 
     def check_invariants(self) -> None:
-        """Asserts I1 and that terms never go back."""
+        """Asserts that the entries are contiguous and that their terms never decrease."""
         expected = self._offset + 1
         term: int = self._offset_term
         for entry in self._entries:
-            assert entry.index == expected, f"expected index {expected}, got {entry.index}"  # I1
+            assert entry.index == expected, f"expected index {expected}, got {entry.index}"  # invariant 1
             assert entry.term >= term, f"term goes back from {term} to {entry.term} at {entry.index}"
             expected += 1
             term = entry.term

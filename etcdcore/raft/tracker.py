@@ -14,7 +14,7 @@ from etcdcore.types import LogIndex, MemberId
 
 @final
 class Tracker:
-    """Counts quorums for a leader or a candidate, in both halves of a joint configuration."""
+    """Tracks the members' progress and votes, and computes quorums from them. Joint configurations are supported."""
 
     __slots__ = ("config", "inflight_max", "peers", "progress", "self_id", "votes")
 
@@ -28,7 +28,7 @@ class Tracker:
         self.switch(config, NO_INDEX)
 
     def switch(self, config: Configuration, last_index: LogIndex) -> None:
-        """Switches to a new configuration. New members start in PROBE at the end of the log."""
+        """Switches to a new configuration. A new member starts in the PROBE state, at the end of the log."""
         self.config = config
         learners = config.learners
         old = self.progress
@@ -89,9 +89,9 @@ class Tracker:
         return len(config.voters) == 1 and not config.voters_outgoing and config.voters[0] == self.self_id
 
     def check_invariants(self) -> None:
-        """Asserts I1 and the invariants of the configuration and of each Progress."""
+        """Asserts that exactly the configured members have a Progress, and that all these objects are consistent."""
         self.config.check_invariants()
-        assert list(self.progress) == self.config.members()  # I1
+        assert list(self.progress) == self.config.members()  # invariant 1
         for member_id, progress in self.progress.items():
             assert progress.is_learner == (member_id in self.config.learners)
             progress.check_invariants()

@@ -1,18 +1,19 @@
-"""The tail of the log that is not durable yet, and the disk writes in flight for it.
+"""The tail of the log that is not durable yet, and the disk writes in flight for that tail.
 
-An entry is new, in progress (handed out in a Ready), or stable (reported durable, and removed from this module).
+An entry is first new, then in progress (handed out in a Ready), and finally stable (reported durable, and removed from
+the tail). `offset` is the index of the tail's first entry.
 
-Example, offset 5:
+Example, offset 5. A write is shown as [the index of its last entry]:
 
-    append 5, 6; take         5 and 6 are in progress, one write [6]
-    append 7; take            two writes [6], [7]
-    persisted 6               offset 7; 7 is in progress
-    a new leader's 7'         write [7] is now valid only up to 6; 7' is new
+    append 5 and 6, take_entries     5 and 6 are in progress; one write, [6]
+    append 7, take_entries           two writes, [6] and [7]
+    persisted 6                      offset 7; 7 is in progress
+    a new leader replaces 7          write [7] is now valid only up to 6; the replacement is new
 
 Invariants:
 1. entries[i].index == offset + i; offset <= in_progress <= offset + len(entries).
-2. Writes complete in the order in which they began. A write that a conflicting append has overtaken makes nothing
-   stable from the conflict on, because the replacing entries are still to be written.
+2. Writes complete in the order in which they began. If entries are replaced while their write is in flight, that write
+   makes only the earlier entries stable, because the replacements are still to be written.
 """
 
 from typing import Final, final
@@ -23,7 +24,10 @@ from etcdcore.types import LogIndex, Term
 
 @final
 class _Write:
-    """The disk write of one Ready: its last position, and the index up to which its entries are still valid."""
+    """The disk write of one Ready. `index` and `term` identify its last entry.
+
+    `valid_index` is lower than `index` if a new leader has since replaced some of the written entries.
+    """
 
     __slots__ = ("index", "is_snapshot", "term", "valid_index")
 
@@ -36,7 +40,7 @@ class _Write:
 
 @final
 class Unstable:
-    """Entries (and a snapshot before them) that are not known to be durable."""
+    """The log entries that are not yet known to be durable, and a preceding snapshot that is not yet installed."""
 
     __slots__ = ("_writes", "entries", "in_progress", "offset", "snapshot", "snapshot_in_progress")
 
@@ -54,7 +58,7 @@ class Unstable:
 
     def append_one(self, entry: Entry) -> None:
         """Appends the leader's own next entry, which never conflicts."""
-        assert entry.index == self.offset + len(self.entries)  # I1
+        assert entry.index == self.offset + len(self.entries)  # invariant 1
         self.entries.append(entry)
 
     def append(self, entries: list[Entry]) -> None:
@@ -64,7 +68,7 @@ class Unstable:
         if first == self.offset + count:
             self.entries.extend(entries)
             return
-        assert first < self.offset + count, f"a gap before {first}, the log ends at {self.last_index()}"  # I1
+        assert first < self.offset + count, f"a gap before {first}, the log ends at {self.last_index()}"  # invariant 1
         self._clip_writes(LogIndex(first - 1))
         if first <= self.offset:
             self.offset = first
@@ -92,7 +96,7 @@ class Unstable:
         )
 
     def take_snapshot(self) -> Snapshot | None:
-        """Returns the snapshot and marks it as in progress, unless it was already handed out."""
+        """Returns the pending snapshot for a Ready, or None if there is none or an earlier Ready has carried it."""
         snapshot = self.snapshot
         if snapshot is None or self.snapshot_in_progress:
             return None
@@ -101,7 +105,7 @@ class Unstable:
         return snapshot
 
     def take_entries(self) -> list[Entry]:
-        """Returns the new entries and marks them as in progress."""
+        """Returns the entries that no Ready has carried yet, and records that they are being written to disk."""
         new = self.entries[self.in_progress - self.offset :]
         if new:
             last = new[len(new) - 1]
@@ -110,10 +114,10 @@ class Unstable:
         return new
 
     def persisted(self, index: LogIndex, term: Term) -> bool:
-        """Marks the writes up to the one ending at (index, term) as durable. Returns whether more entries are stable.
+        """Records that the disk write ending at (index, term) is durable, as are all earlier writes.
 
-        If several writes end at that position, the oldest is meant. Assuming a later one could acknowledge entries that
-        may still be lost (I2).
+        Returns whether any entries became stable. If several pending writes end at that position, the oldest is
+        assumed. Assuming a later write could acknowledge entries that may still be lost.
         """
         position = -1
         for i in range(len(self._writes)):
@@ -135,16 +139,16 @@ class Unstable:
         return True
 
     def snapshot_applied(self, index: LogIndex) -> None:
-        """Records that the caller has installed a snapshot up to `index`, which makes it durable."""
+        """Records that the caller has installed a snapshot up to `index`. An installed snapshot is durable."""
         self._snapshot_written(index)
 
     def check_invariants(self) -> None:
-        """Asserts I1."""
+        """Asserts that the entries are contiguous from `offset`, and that `in_progress` lies within their range."""
         expected: int = self.offset
         for entry in self.entries:
-            assert entry.index == expected, f"expected index {expected}, got {entry.index}"  # I1
+            assert entry.index == expected, f"expected index {expected}, got {entry.index}"  # invariant 1
             expected += 1
-        assert self.offset <= self.in_progress <= expected  # I1
+        assert self.offset <= self.in_progress <= expected  # invariant 1
         snapshot = self.snapshot
         assert snapshot is None or snapshot.meta.index == self.offset - 1
 

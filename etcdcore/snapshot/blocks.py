@@ -20,7 +20,10 @@ from etcdcore.mvcc.engine import TABLE_NAMES
 Pairs = list[tuple[bytes, bytes]]
 
 BLOCK_BYTES_MAX: Final = 1 << 28
-"""A longer block is treated as corruption. A record is never larger than a log entry, which is far smaller."""
+"""A block that claims to be longer is treated as corrupt.
+
+No valid block comes close, because a stored record is never larger than a log entry.
+"""
 _HEAD: Final = Struct("<II")
 _LENGTHS: Final = Struct("<II")
 _END: Final = Struct("<BQ")
@@ -42,7 +45,7 @@ class BlockWriter:
         self._pair_count = 0
 
     def encode(self, table: int, pairs: Pairs) -> bytes:
-        """Returns the stream's next block, with these pairs of one table."""
+        """Encodes key-value pairs of one storage table as the stream's next block."""
         parts = [bytes((table,))]
         for key, value in pairs:
             parts.append(_LENGTHS.pack(len(key), len(value)))
@@ -72,10 +75,14 @@ class BlockReader:
         self._pair_count = 0
         self._last = (-1, b"")
         self.is_complete = False
-        """Whether the last block has arrived and its count of pairs was correct."""
+        """Whether the stream's final block has arrived, and its total of key-value pairs matched the number received.
+        """
 
     def feed(self, data: bytes) -> list[tuple[int, Pairs]]:
-        """Returns the table and the pairs of each block that `data` completes. Raises StreamDamaged."""
+        """Consumes more bytes of the stream, and returns (table, pairs) for each block that is now complete.
+
+        Raises StreamDamaged.
+        """
         buffer = self._buffer + data
         blocks: list[tuple[int, Pairs]] = []
         start = 0
@@ -89,7 +96,7 @@ class BlockReader:
             body = buffer[start + _HEAD.size : end]
             start = end
             self._crc = crc32(body, self._crc)
-            if crc != self._crc:  # I1
+            if crc != self._crc:  # invariant 1
                 raise StreamDamaged(f"the checksum of a block is {self._crc:#x}, {crc:#x} was sent")
             if self.is_complete:
                 raise StreamDamaged("a block follows the last one")
@@ -115,7 +122,7 @@ class BlockReader:
                 value_start = offset + _LENGTHS.size + key_bytes
                 key = body[offset + _LENGTHS.size : value_start]
                 offset = value_start + value_bytes
-                if (table, key) <= self._last:  # I2
+                if (table, key) <= self._last:  # invariant 2
                     raise StreamDamaged(f"the key {key!r} of table {table} follows {self._last}")
                 self._last = (table, key)
                 pairs.append((key, body[value_start:offset]))

@@ -3,22 +3,29 @@
 A slow copy hardly affects the leader's clients. But the receiver also needs every entry written meanwhile, and the
 leader keeps only a bounded log. So the copy advances with time, and also with each byte by which the log grows.
 
-Invariant: the whole state is due once the log has grown by `growth_bytes_max`, however soon that is.
+Invariant: once the log has grown by `growth_bytes_max`, the schedule calls for the whole state to be copied, however
+little time has passed.
 """
 
 from collections.abc import Callable
 from typing import Final, final
 
 COPY_S: Final = 10.0
-"""The target duration of a copy without concurrent writes, within the two rate limits below."""
+"""The target time for writing a snapshot while clients write nothing. BYTES_PER_S_MIN and _MAX take precedence."""
 BYTES_PER_S_MIN: Final = 4 << 20
-"""The lowest copy rate. At twice this rate the clients' p99 in `integration.bench.absence` doubles, on two cores."""
+"""The lowest rate at which a snapshot is written.
+
+At twice this rate, the clients' p99 latency doubles (`integration.bench.absence`, on two cores).
+"""
 BYTES_PER_S_MAX: Final = 64 << 20
 
 
 @final
 class CopyPace:
-    """The schedule of one copy that starts now. `now_s` is a monotonic clock; `log_bytes` counts all appended bytes."""
+    """The schedule for writing one snapshot, starting now.
+
+    `now_s` reads a monotonic clock. `log_bytes` returns the total bytes appended to the Raft log so far.
+    """
 
     __slots__ = ("_began_s", "_bytes_per_log_byte", "_bytes_per_s", "_log_bytes", "_log_bytes_before", "now_s")
 
@@ -33,9 +40,9 @@ class CopyPace:
         self._bytes_per_log_byte: Final = state_bytes / growth_bytes_max
 
     def growth_bytes(self) -> int:
-        """Returns by how many bytes the log has grown since the copy began."""
+        """Returns by how many bytes the Raft log has grown since the snapshot was begun."""
         return self._log_bytes() - self._log_bytes_before
 
     def due_bytes(self) -> int:
-        """Returns how many bytes of the state should be copied by now."""
+        """Returns how many bytes of the snapshot should have been written by now."""
         return int((self.now_s() - self._began_s) * self._bytes_per_s + self.growth_bytes() * self._bytes_per_log_byte)

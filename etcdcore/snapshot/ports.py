@@ -1,10 +1,10 @@
-"""The interface between a member's snapshots and the transport: the leader reads a source, the receiver writes a sink.
+"""The interface through which the transport reads a snapshot on the leader and writes it on the receiving member.
 
-    leader:   Raft's message -> open_source -> send `source.message` and the bytes -> report the outcome to the driver
+    leader:   Raft's message -> open_source -> send `source.message` and the bytes -> report the outcome to Raft
     receiver: `source.message` -> open_sink -> bytes from `sink.offset` on -> finish -> pass the message to Raft
 
-All calls run on the member's loop. A broken connection only costs time: the copy and the received part are kept for a
-while, Raft retries, and the next sink for the same snapshot resumes at its offset.
+All calls run on the member's event loop. A broken connection only costs time. Both members keep their data for a while,
+Raft retries, and the transfer resumes where it stopped.
 """
 
 from abc import ABC, abstractmethod
@@ -20,24 +20,26 @@ class SnapshotBroken(Exception):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SnapshotSource(ABC):
-    """The stream of one snapshot, for one receiver."""
+    """Reads the bytes of one snapshot, for sending to one member."""
 
     @property
     @abstractmethod
     def message(self) -> Message:
-        """The message to send instead of Raft's own. It names the index of the copied state, which may differ."""
+        """The snapshot message to send in place of the one that Raft produced.
+
+        It carries the log index of the state that is actually sent, which may differ from the index in Raft's message.
+        """
 
     @abstractmethod
     async def read(self, offset: int, bytes_max: int) -> bytes:
-        """Returns bytes of the stream from `offset` on, and waits if they are not written yet. Empty bytes mark the
-        end.
+        """Returns up to `bytes_max` bytes of the snapshot from `offset` on, or empty bytes at the end.
 
-        Raises SnapshotBroken.
+        Waits if those bytes are not written yet. Raises SnapshotBroken.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """Releases the source."""
+        """Ends this reader's use of the snapshot file, so that the file can be deleted later."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -59,17 +61,20 @@ class SnapshotSink(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Releases the sink. If `finish` was not called, another sink may resume the snapshot."""
+        """Ends this transfer. If `finish` was not called, a later transfer may resume the same snapshot."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class SnapshotPort(ABC):
-    """Opens the sources and sinks of a member's snapshots, for the transport."""
+    """Lets the transport read a member's outgoing snapshots and write its incoming ones."""
 
     @abstractmethod
     def open_source(self, message: Message) -> SnapshotSource | None:
-        """Opens the stream for Raft's snapshot message. Returns None if no copy can be made now."""
+        """Opens a reader for the snapshot that Raft's `message` asks to send. Returns None if none can be made now."""
 
     @abstractmethod
     def open_sink(self, message: Message) -> SnapshotSink | None:
-        """Opens a sink for a source's message. Returns None if the snapshot is not needed or cannot be taken now."""
+        """Opens a writer for the snapshot that the leader announces in `message`.
+
+        Returns None if this member does not need the snapshot or cannot receive it now.
+        """

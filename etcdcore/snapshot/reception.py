@@ -1,9 +1,9 @@
-"""Receives one snapshot and builds from it the successor of the engine in use.
+"""Receives one snapshot and builds a new storage engine from it, beside the engine in use.
 
-    pieces -> verified blocks -> the successor, written in a thread -> finish: complete and durable
+    pieces of the stream -> verified blocks -> the new engine, written in a thread -> finish: complete and durable
 
 Invariants:
-1. At most one thread works here, and pieces are processed in order.
+1. At most one thread works on a snapshot, and the pieces are processed in order.
 2. A piece counts as received once `write` has handed it to the thread, even if the caller is then cancelled.
 3. After a failure nothing more is accepted, and the next attempt starts from the beginning.
 """
@@ -21,7 +21,7 @@ from etcdcore.snapshot.ports import SnapshotBroken
 
 @final
 class Reception:
-    """One incoming snapshot. It fails if the disk's `free_bytes` fall below `reserve_bytes`."""
+    """Writes one incoming snapshot into a new storage engine. Fails if free disk space falls below `reserve_bytes`."""
 
     __slots__ = (
         "_engine",
@@ -45,7 +45,10 @@ class Reception:
         reserve_bytes: int,
         previous: "Reception | None" = None,
     ) -> None:
-        """`previous` is abandoned before the first write, because an engine has only one successor at a time."""
+        """`previous` is an earlier incoming snapshot, which is abandoned before the first write.
+
+        Only one new storage engine can be built at a time.
+        """
         self.snapshot: Final = snapshot
         self.offset = 0
         """The number of bytes received so far."""
@@ -61,7 +64,7 @@ class Reception:
 
     @property
     def is_usable(self) -> bool:
-        """Whether the reception has not failed so far."""
+        """Whether receiving the snapshot has gone without an error so far."""
         return not self._failure
 
     async def write(self, data: bytes) -> None:
@@ -70,16 +73,16 @@ class Reception:
             previous, self._previous = self._previous, None
             await previous.abandon()
         await self._wait_idle()
-        self.offset += len(data)  # I2
+        self.offset += len(data)  # invariant 2
         await self._run(self._take, data)
 
     async def finish(self) -> None:
-        """Checks that the stream is complete and makes the successor durable. Raises SnapshotBroken."""
+        """Checks that the whole snapshot has arrived, and syncs the new storage engine. Raises SnapshotBroken."""
         await self._wait_idle()
         await self._run(self._finish, b"")
 
     async def abandon(self) -> None:
-        """Fails the reception, waits for its thread and closes the partial engine."""
+        """Stops receiving the snapshot, waits for the worker thread and closes the partly built storage engine."""
         self.fail("the transfer was abandoned")
         await self._wait_idle()
         if self._incoming is not None:
@@ -97,7 +100,7 @@ class Reception:
     async def _wait_idle(self) -> None:
         """Waits until the worker thread has finished its current piece."""
         if self._work is not None:
-            await asyncio.wait([self._work])  # I1
+            await asyncio.wait([self._work])  # invariant 1
 
     async def _run(self, work: Callable[[bytes], None], data: bytes) -> None:
         self.check()

@@ -1,16 +1,16 @@
-"""Copies a view of the state into a snapshot file, from which several receivers read at their own speed.
+"""Copies the store into a snapshot file, which several receiving members read at their own speed.
 
-    view -> pages, read on the loop at the rate of `pace` -> blocks -> appended to the file by a thread -> readers
+    a read-only view of the store -> records, read on the event loop -> blocks -> written to the file by a thread
 
-No thread reads the view. LMDB's binding releases the GIL for each record, so a thread would have to win it back from a
-busy loop each time.
+The records are not read in a thread. LMDB's binding releases the GIL for each record, so a thread would have to regain
+the GIL from a busy event loop each time.
 
-The file decouples the store from the receivers. A slow receiver keeps no view open, which would make the engine's file
-grow with every write, and a broken transfer can resume.
+The file decouples the store from the receivers. A broken transfer can resume, and a slow receiver does not keep the
+view open. An open view would make the store's own file grow with every write.
 
 Invariants:
-1. The view is closed as soon as the file is complete or has failed.
-2. The file is closed only when no thread uses it.
+1. The view is closed as soon as the snapshot file is complete or has failed.
+2. The snapshot file is closed only when no thread uses it.
 3. The copy fails rather than use the last `reserve_bytes` of the disk, which the log may need.
 """
 
@@ -30,26 +30,33 @@ from etcdcore.storage.file_ops import FileOps
 PAGE_RECORDS: Final = 128
 PAGE_BYTES_MAX: Final = 256 * 1024
 SLICE_S_MAX: Final = 0.01
-"""The copy yields to the event loop after this long, even if more is due.
+"""After copying records for this long, the snapshot task yields to the event loop, even if it is behind schedule.
 
-This is not the shared budget of `etcdcore.slicing`: a copy that queued behind clients' long work could be outrun by the
-log.
+Other long work shares one time budget (`etcdcore.slicing`). A snapshot has its own, because the log could outgrow its
+limit while the snapshot queued behind clients' requests.
 """
 PAUSE_S: Final = 0.004
-"""The pause before the next slice while the copy is on schedule."""
+"""The pause between two steps of copying records, while the snapshot is on schedule."""
 WRITE_BYTES_MIN: Final = 256 * 1024
-"""The smallest write to the file. Writing and sending each page alone costs both members more than copying it."""
+"""The smallest write to the snapshot file.
+
+Writing and sending each small batch of records separately would cost both members more than copying the records.
+"""
 WRITE_BYTES_BEHIND: Final = 4 << 20
-"""The smallest write while the copy is behind schedule. Nothing is copied in the iterations that a write takes."""
+"""The smallest write to the snapshot file while the copy is behind schedule.
+
+It is large because no records are copied while a write is in progress.
+"""
 
 Result = TypeVar("Result")
 
 
 @final
 class StateCopy:
-    """A snapshot file, made from one view of the state. `name` identifies this copy to receivers that resume.
+    """A snapshot file that holds the store at one log index.
 
-    The owner runs `make` in a task, and calls `remove` when no reader is left.
+    `name` identifies the file to a receiver that resumes a transfer. The owner runs `make` in a task, and calls
+    `remove` when no reader is left.
     """
 
     __slots__ = (
@@ -103,11 +110,11 @@ class StateCopy:
 
     @property
     def is_usable(self) -> bool:
-        """Whether the copy has neither failed nor been removed."""
+        """Whether the snapshot file can be sent: no error has occurred, and the file was not removed."""
         return not self._failure
 
     async def make(self) -> None:
-        """Writes the file. A failure is recorded, and raised to the readers by `read`."""
+        """Writes the snapshot file. An error is not raised by this call; `read` raises it to the readers."""
         loop = asyncio.get_running_loop()
         is_behind = False
         try:
@@ -129,11 +136,14 @@ class StateCopy:
             self._failure = "the member is stopping"
             raise
         finally:
-            self._view.engine.close()  # I1
+            self._view.engine.close()  # invariant 1
             self._wake_readers()
 
     async def read(self, offset: int, bytes_max: int) -> bytes:
-        """Returns bytes from `offset` on, once they are written, or empty bytes at the end. Raises SnapshotBroken."""
+        """Returns up to `bytes_max` bytes of the file from `offset` on, or empty bytes at the end.
+
+        Waits if those bytes are not written yet. Raises SnapshotBroken.
+        """
         while offset >= self._size:
             if self._failure:
                 raise SnapshotBroken(f"the state could not be copied: {self._failure}")
@@ -149,10 +159,10 @@ class StateCopy:
             raise SnapshotBroken(f"the copy of the state cannot be read: {error}") from error
 
     async def remove(self) -> None:
-        """Closes and deletes the file, after its threads have finished."""
+        """Closes and deletes the snapshot file, once no thread reads or writes it."""
         if not self._failure:
             self._failure = "the copy was removed"
-        while self._work:  # I2
+        while self._work:  # invariant 2
             await asyncio.wait(self._work)
         if self._descriptor >= 0:
             descriptor, self._descriptor = self._descriptor, -1
@@ -166,7 +176,7 @@ class StateCopy:
         self._grown.clear()
 
     async def _wait(self, work: "asyncio.Future[Result]") -> Result:
-        """Awaits a thread's work, which continues if the caller is cancelled."""
+        """Awaits work that runs in a thread. The work continues even if the caller is cancelled."""
         self._work.add(work)
         work.add_done_callback(self._worked)
         return await asyncio.shield(work)
@@ -176,7 +186,7 @@ class StateCopy:
         work.exception()  # Mark the exception as retrieved, since the waiter may have been cancelled.
 
     def _copy_slice(self, due_bytes: int) -> None:
-        """Copies pages until `due_bytes` is reached or the time slice is used up."""
+        """Encodes the store's next records, until `due_bytes` are copied in total or SLICE_S_MAX has passed."""
         pace = self.pace
         end_s = pace.now_s() + SLICE_S_MAX
         while self._table < len(TABLE_NAMES) and self._copied_bytes < due_bytes:
@@ -194,10 +204,10 @@ class StateCopy:
             self._blocks.append(self._writer.encode_end())
 
     def _write_blocks(self) -> None:
-        """Appends the encoded blocks to the file. Runs in a thread, while no page is being copied."""
+        """Appends the encoded blocks to the snapshot file. Runs in a thread; no blocks are added meanwhile."""
         if self._descriptor < 0:
             self._descriptor = self._ops.create(self._path)
-        if self._ops.free_bytes(self._path.parent) < self._reserve_bytes:  # I3
+        if self._ops.free_bytes(self._path.parent) < self._reserve_bytes:  # invariant 3
             raise OSError(
                 f"the disk needs space for a copy of the store, and {self._reserve_bytes} bytes for the log; "
                 "free some space or use a larger volume"

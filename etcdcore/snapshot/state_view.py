@@ -1,4 +1,4 @@
-"""A frozen view of the applied state, from which a snapshot or a backup is copied while the member keeps running."""
+"""A point-in-time view of the store, from which a snapshot or a backup is copied while the member keeps running."""
 
 from typing import Final, final
 
@@ -9,7 +9,7 @@ from etcdcore.types import LogIndex, Term
 
 @final
 class StateView:
-    """A read-only view of the engine at one log index, with that entry's term and Raft's configuration there."""
+    """A read-only view of the store at one log index, with the term and the Raft configuration at that index."""
 
     __slots__ = ("conf_state", "engine", "index", "term")
 

@@ -32,9 +32,9 @@ _URGENT: Final = frozenset(
         MSG_VOTE_RESPONSE,
     )
 )
-"""The kinds of message that use the urgent lane: small ones that are useless when late.
+"""The kinds of message that are sent ahead of other queued data: small messages that are useless when late.
 
-Appends are excluded, because one that overtook another would be rejected.
+Appends are excluded, because an append that overtook another would be rejected.
 """
 
 
@@ -44,7 +44,7 @@ def lane_of(message: Message) -> int:
 
 @final
 class Encoder:
-    """Encodes the messages of one `send` call. Consecutive appends with the same entries share their bytes."""
+    """Encodes a batch of outgoing Raft messages. Entries that consecutive appends share are encoded only once."""
 
     __slots__ = ("_encoded", "_first", "_last")
 

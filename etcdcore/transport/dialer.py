@@ -11,15 +11,15 @@ from etcdcore.config.urls import Url, parse_url
 from etcdcore.rpc.listener import CERTIFICATE_REFUSED
 
 UNSENT_BYTES: Final = 131_072
-"""The limit on unsent bytes in the kernel (TCP_NOTSENT_LOWAT). Urgent frames cannot overtake them."""
+"""The limit on unsent bytes in the kernel (TCP_NOTSENT_LOWAT). It is small because heartbeats wait behind them."""
 WRITE_BUFFER_BYTES: Final = 131_072
-"""The high-water mark of the loop's write buffer. It is small because urgent frames cannot overtake buffered bytes."""
+"""The high-water mark of asyncio's write buffer. It is small because heartbeats wait behind the buffered bytes."""
 DIAL_TIMEOUT_S: Final = 2.0
 
 
 @final
 class Dialer:
-    """Opens connections to peers. With TLS it presents the peer port's certificate as its client certificate."""
+    """Opens connections to peers. With TLS, this member's peer certificate serves as the client certificate."""
 
     def __init__(self, tls: TlsConfig) -> None:
         self._tls: Final = tls
@@ -58,7 +58,10 @@ class Dialer:
 
 @final
 class _NameCheck(asyncio.Protocol):
-    """Hands a TLS connection to its protocol if the peer's certificate has an allowed name, else refuses it."""
+    """Checks the name in a peer's TLS certificate before handing the connection to `protocol`.
+
+    If the name is not allowed, the connection is closed.
+    """
 
     def __init__(self, tls: TlsConfig, protocol: asyncio.BaseProtocol) -> None:
         self._tls: Final = tls
@@ -92,7 +95,10 @@ async def _connect(url: Url, context: ssl.SSLContext | None, protocol: asyncio.B
 
 
 def tune(transport: asyncio.Transport) -> None:
-    """Keeps the send buffers small for urgent frames, and enables TCP keepalive to detect a dead machine."""
+    """Sets the socket options of a peer connection.
+
+    Small send buffers keep heartbeats from waiting behind bulk data. TCP keepalive detects a dead machine.
+    """
     transport.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
     connection = transport.get_extra_info("socket")
     if connection is not None and connection.family != socket.AF_UNIX:

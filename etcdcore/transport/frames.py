@@ -1,4 +1,6 @@
-"""The framing of a peer connection after its hello.
+"""The framing of a peer connection after the handshake.
+
+A connection carries records (Raft messages, application data, pings) at two priorities, called lanes: urgent and bulk.
 
     frame:  payload length u32 BE | lane u8 | CRC-32C of the payload u32 | payload
     record: body length u32 BE | kind u8 | body
@@ -28,7 +30,7 @@ BULK: Final = 1
 MESSAGE: Final = 1
 """A record with one Raft message."""
 DATA: Final = 2
-"""A record with application data for the peer's listeners: link id u64 | data."""
+"""A record with application data for the peer. Layout: connection number u64 (see `outgoing.LINK`) | data."""
 PING: Final = 3
 """A record with eight bytes that the receiver must echo."""
 PONG: Final = 4
@@ -37,7 +39,7 @@ PONG: Final = 4
 FRAME_BYTES_MAX: Final = 65_536
 """The limit on a frame's payload. At 100 Mbit/s a heartbeat waits 5 ms for a full frame."""
 RECORD_BYTES_MAX: Final = 256 << 20
-"""The limit on a record. It exceeds both the largest command that any flag allows and Raft's message size."""
+"""The limit on a record's size. It is above both the largest configurable request and the largest Raft message."""
 
 FRAME_HEAD: Final = Struct(">IBI")
 RECORD_HEAD: Final = Struct(">IB")
@@ -45,7 +47,7 @@ RECORD_HEAD: Final = Struct(">IB")
 
 @final
 class _Lane:
-    """The queue of unsent bytes of one lane, kept in their original pieces."""
+    """The queue of unsent bytes of one priority, urgent or bulk. The queued byte strings are not joined until sent."""
 
     __slots__ = ("_offset", "_pieces", "byte_count", "number")
 
@@ -54,7 +56,7 @@ class _Lane:
         self.byte_count = 0
         self._pieces: Final[deque[bytes]] = deque()
         self._offset = 0
-        """The number of bytes of the first piece that are already taken."""
+        """The number of bytes of the first queued byte string that earlier frames have already taken."""
 
     def add(self, piece: bytes) -> None:
         self._pieces.append(piece)
@@ -85,7 +87,7 @@ class _Lane:
 
 @final
 class Outbox:
-    """The unsent records of one connection. `take_frame` returns them frame by frame, the urgent lane first."""
+    """The unsent records of one connection. `take_frame` returns them frame by frame, urgent records first."""
 
     __slots__ = ("_bulk", "_urgent")
 
@@ -94,7 +96,10 @@ class Outbox:
         self._bulk: Final = _Lane(BULK)
 
     def add(self, lane: int, kind: int, head: bytes, body: bytes = b"") -> None:
-        """Queues a record whose content is `head + body`. `body` may be shared with other outboxes."""
+        """Queues a record with the content `head + body`, at the priority `lane` (URGENT or BULK).
+
+        `body` is not copied, so that several connections can share it.
+        """
         into = self._urgent if lane == URGENT else self._bulk
         into.add(RECORD_HEAD.pack(len(head) + len(body), kind) + head)
         if body:
@@ -114,7 +119,7 @@ class Outbox:
 
 @final
 class _Assembly:
-    """Reassembles the records of one lane from its frames."""
+    """Reassembles the records of one priority, urgent or bulk, from the frames that carry them."""
 
     __slots__ = ("_have", "_need", "_pieces")
 
@@ -161,7 +166,10 @@ class FrameReader:
         self._bulk: Final = _Assembly()
 
     def receive_bytes(self, data: bytes) -> list[tuple[int, bytes]]:
-        """Returns the records that `data` completes. Raises DecodeError, after which the connection must be closed."""
+        """Consumes received bytes, and returns (kind, body) for each record that is now complete.
+
+        Raises DecodeError, after which the connection must be closed.
+        """
         if self._rest:
             data = self._rest + data
         records: list[tuple[int, bytes]] = []

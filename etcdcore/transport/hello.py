@@ -1,11 +1,11 @@
-"""The handshake that opens a peer connection, and the rules for refusing it.
+"""The handshake that opens a peer connection, and the rules for refusing a connection.
 
     dialer -> PREFACE | length u32 BE | hello       a JSON object, so that a later release can add fields
-    dialer <- length u32 BE | answer                frames follow if its `refusal` is empty
+    dialer <- length u32 BE | answer                frames follow if the answer's `refusal` is empty
 
 Invariants:
-1. A hello is refused unless the cluster ids match and the acceptor is the member that the dialer wants.
-2. The two sides use the highest protocol version that both support. Without a common one the hello is refused.
+1. A connection is refused unless the cluster ids match and the accepting member is the one that the dialer wants.
+2. The two sides use the highest protocol version that both support. Without a common version the connection is refused.
 """
 
 import json
@@ -17,7 +17,7 @@ from typing import Any, Final, final
 from etcdcore.errors import DecodeError
 
 PREFACE: Final = b"RAFT\n"
-"""The first bytes of a peer connection. Neither an HTTP method nor a TLS handshake begins with them."""
+"""The first bytes of a peer connection. No HTTP request or TLS handshake begins with these bytes."""
 VERSIONS: Final = (1, 1)
 """The oldest and the newest protocol version of this release. Releases that share a version can form a cluster."""
 HELLO_BYTES_MAX: Final = 65_536
@@ -39,20 +39,26 @@ BAD_CERTIFICATE: Final = (
     "certificate is revoked; see the peer's log, and its --peer-cert-allowed-cn, --peer-cert-allowed-hostname and "
     "--peer-crl-file"
 )
-"""The refusal for a disallowed certificate. It begins like etcd's, and does not reveal which names are allowed."""
+"""The error text for a peer whose TLS certificate is not allowed.
+
+The text begins like etcd's, and does not reveal which names are allowed.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """The dialing member's first message. The ids are etcd's cluster and member ids."""
+    """The handshake message that the dialing member sends first. The ids are etcd's cluster and member ids."""
 
     cluster_id: int
     sender: int
     target: int
     started: int
-    """The process's start time, in nanoseconds since 1970. If two processes claim one member id, the later one wins."""
+    """The sending process's start time, in nanoseconds since 1970.
+
+    If two processes claim one member id, the process that started later is accepted.
+    """
     link: int
-    """This connection's number among those that the process has opened to this peer."""
+    """The connection's sequence number among those that the sending process has opened to the target."""
     peer_urls: tuple[str, ...]
     """The sender's peer URLs, which the acceptor may not know yet."""
     purpose: str = FOR_MESSAGES
@@ -61,7 +67,10 @@ class Hello:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The accepting member's reply to a hello. `refusal` is for people, and `kind` classifies it for programs."""
+    """The accepting member's reply in the handshake.
+
+    If the connection is refused, `refusal` is the reason as text and `kind` is the reason as a code.
+    """
 
     version: int
     refusal: str = ""
@@ -82,7 +91,7 @@ class Identity:
 
 
 def answer_to(hello: Hello, own: Identity, removed: Container[int], connected_since: int) -> Answer:
-    """Accepts or refuses a hello.
+    """Decides whether to accept a peer's connection, and returns the reply to the peer's handshake message.
 
     `connected_since` is the start time of the process that is already connected under the sender's id, or 0.
     """
@@ -135,7 +144,7 @@ def encode_hello(hello: Hello) -> bytes:
 
 
 def decode_hello(data: bytes) -> Hello:
-    """Decodes a hello's JSON object, without preface and length. Raises DecodeError."""
+    """Decodes a peer's handshake message from its JSON, without preface and length. Raises DecodeError."""
     fields = _decode(data)
     try:
         low, high = fields["versions"]
@@ -159,7 +168,7 @@ def encode_answer(answer: Answer) -> bytes:
 
 
 def decode_answer(data: bytes) -> Answer:
-    """Decodes an answer's JSON object, without the length. Raises DecodeError."""
+    """Decodes a handshake reply from its JSON, without the length prefix. Raises DecodeError."""
     fields = _decode(data)
     try:
         return Answer(int(fields["version"]), str(fields["refusal"]), str(fields["kind"]), int(fields["started"]))
@@ -168,9 +177,9 @@ def decode_answer(data: bytes) -> Answer:
 
 
 def split_object(data: bytes) -> tuple[bytes, bytes] | None:
-    """Splits a length-prefixed object from the bytes after it. Returns None while it is incomplete.
+    """Splits `data` into one length-prefixed handshake object and the bytes that follow the object.
 
-    Raises DecodeError if the object is too long.
+    Returns None if the object is incomplete. Raises DecodeError if the object is too long.
     """
     if len(data) < LENGTH.size:
         return None
@@ -197,7 +206,10 @@ def _decode(data: bytes) -> dict[str, Any]:  # Any: the JSON comes from another 
 
 
 def refuse_certificate(data: bytes) -> bytes:
-    """Returns the certificate refusal for a connection that began with `data`: a hello answer, or else HTTP 403."""
+    """Returns the bytes that notify a client that its TLS certificate is not allowed.
+
+    `data` is what the client has sent so far. A Raft peer gets a handshake refusal, and any other client gets HTTP 403.
+    """
     if PREFACE.startswith(data[: len(PREFACE)]):
         return encode_answer(Answer(0, BAD_CERTIFICATE, CERTIFICATE))
     return f"HTTP/1.0 403 Forbidden\r\n\r\n{BAD_CERTIFICATE}\n".encode()

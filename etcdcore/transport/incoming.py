@@ -1,4 +1,4 @@
-"""A connection that a peer has opened to this member. It delivers the peer's records, and answers its pings."""
+"""A connection that a peer has opened to this member: delivers the peer's messages and data, and answers pings."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -19,22 +19,22 @@ class LinkAcceptor(Protocol):
     """Decides whether to accept a peer's connection, and takes over the accepted ones."""
 
     def greet(self, hello: Hello, address: str) -> Answer:
-        """Accepts or refuses a hello. An accepted connection is then passed to `take_link` or `take_snapshot`."""
+        """Accepts or refuses a peer's handshake. An accepted connection then goes to `take_link` or `take_snapshot`."""
 
     def take_link(self, link: "IncomingLink", hello: Hello) -> "LinkReceiver":
-        """Adopts a connection for messages, and returns the receiver of its records."""
+        """Takes over an accepted connection for Raft messages, and returns the object that will receive them."""
 
     def take_snapshot(self, transport: asyncio.Transport, hello: Hello, data: bytes) -> None:
-        """Adopts a connection for a snapshot. It must set its own protocol on `transport` before it returns."""
+        """Takes over an accepted connection for a snapshot, and must call `transport.set_protocol` before returning."""
 
 
 class LinkReceiver(ABC):
-    """Receives the records of one incoming link."""
+    """Receives the messages and data that arrive on one incoming peer connection."""
 
     @property
     @abstractmethod
     def counts(self) -> PeerCounts:
-        """The statistics of the link's peer."""
+        """The traffic counters of the peer that opened the connection."""
 
     @abstractmethod
     def messages_received(self, messages: list[Message]) -> None:
@@ -42,18 +42,18 @@ class LinkReceiver(ABC):
 
     @abstractmethod
     def data_received(self, body: bytes) -> None:
-        """Receives the body of a DATA record."""
+        """Receives application data from the peer, still prefixed with the connection number (`outgoing.LINK`)."""
 
     @abstractmethod
     def incoming_lost(self, link: "IncomingLink") -> None:
-        """Called when the link has closed."""
+        """Called when the incoming connection has closed."""
 
 
 @final
 class IncomingLink:
-    """The accepting end of a peer connection: reads the hello, then the frames.
+    """The accepting end of a peer connection: reads the handshake, then the frames.
 
-    It implements `asyncio.Protocol` without inheriting from it, because a compiled class cannot have that base.
+    It implements `asyncio.Protocol` without inheriting from it, because mypyc cannot compile a class with that base.
     """
 
     def __init__(self, acceptor: LinkAcceptor) -> None:
@@ -64,7 +64,8 @@ class IncomingLink:
         self._outbox: Final = Outbox()
         self._early = b""
         self._is_answered = False
-        """A hello is answered once. A TLS transport still delivers what it has decrypted after it was closed."""
+        """Whether the handshake was answered. This prevents a second answer, since TLS may deliver data after a close.
+        """
         self._timer: asyncio.TimerHandle | None = None
 
     def begin(self, transport: asyncio.Transport, data: bytes) -> None:
@@ -93,7 +94,7 @@ class IncomingLink:
         return False
 
     def pause_writing(self) -> None:
-        """Does nothing: only pongs are written here, and a peer that receives none closes the connection."""
+        """Does nothing. Only replies to pings are written, and a peer that gets no replies disconnects."""
 
     def resume_writing(self) -> None:
         pass
@@ -154,7 +155,7 @@ class IncomingLink:
             self._transport.write(frame)
 
     def _refuse(self, answer: Answer) -> None:
-        """Sends the refusal and closes the connection. An established link is aborted instead."""
+        """Sends a handshake refusal and closes the connection. If the handshake is already over, just aborts."""
         transport = self._transport
         if transport is not None and not transport.is_closing():
             if self._receiver is None:

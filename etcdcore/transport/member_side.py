@@ -15,10 +15,10 @@ from etcdcore.types import MemberId
 
 @final
 class MemberSide(OwnMember):
-    """The `OwnMember` of a real member.
+    """Connects the transport to the local `Member`.
 
-    `started` is the start time in nanoseconds since 1970. `removed` is called when a peer reports this member's
-    removal.
+    `started` is the process's start time in nanoseconds since 1970. `removed` is called when a peer reports that this
+    member was removed from the cluster.
     """
 
     def __init__(self, member: Member, started: int, removed: Callable[[], None], roster: Roster | None) -> None:

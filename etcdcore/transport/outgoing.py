@@ -1,4 +1,4 @@
-"""The connection that this member has opened to a peer. It carries everything sent to that peer; only pongs return."""
+"""The connection that this member has opened to a peer, to send messages and data. Only replies to pings return."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -15,28 +15,34 @@ from etcdcore.transport.frames import BULK, DATA, PING, PONG, URGENT, FrameReade
 from etcdcore.transport.hello import Answer, Hello, decode_answer, encode_hello, split_object
 
 WAITING_BYTES_MAX: Final = 64 << 20
-"""The limit on one lane's queue for a peer. Further messages are dropped, and Raft sends them again later."""
+"""The limit on the bytes queued for a peer at one priority, urgent or bulk.
+
+Further messages are dropped, and Raft sends them again later.
+"""
 DATA_WAITING_BYTES_MAX: Final = 16 << 20
 """The queue size above which application data is refused. `send_data` then returns False."""
 _TIME: Final = Struct(">d")
 LINK: Final = Struct(">Q")
-"""The prefix of a DATA record: the number of the link that the receiver has opened to the sender."""
+"""The prefix of application data: the sequence number of the receiver's own connection to the sender.
+
+The receiver uses the number to discard data that was sent before a reconnect.
+"""
 
 
 @trait
 class LinkOwner(ABC):
-    """The owner of an outgoing link, which is notified once when an accepted link closes."""
+    """The owner of an outgoing peer connection. It is notified once when an established connection closes."""
 
     @abstractmethod
     def outgoing_lost(self, link: "OutgoingLink", reason: str) -> None:
-        """Called when the link has closed."""
+        """Called when the outgoing connection has closed."""
 
 
 @final
 class OutgoingLink:
     """The dialing end of a peer connection. Callers `add` messages and then call `flush` once.
 
-    It implements `asyncio.Protocol` without inheriting from it, because a compiled class cannot have that base.
+    It implements `asyncio.Protocol` without inheriting from it, because mypyc cannot compile a class with that base.
     """
 
     def __init__(self, owner: LinkOwner, hello: Hello, counts: PeerCounts) -> None:
@@ -44,7 +50,7 @@ class OutgoingLink:
         self._outbox: Final = Outbox()
         loop = asyncio.get_running_loop()
         self.answer: Final[asyncio.Future[Answer]] = loop.create_future()
-        """The peer's answer to the hello. It fails with OSError if the connection closes first."""
+        """The peer's reply to the handshake. The future fails with OSError if the connection closes first."""
         self.received_at_s = loop.time()
         self._owner: Final = owner
         self._counts: Final = counts
@@ -100,14 +106,18 @@ class OutgoingLink:
             self._owner.outgoing_lost(self, reason)
 
     def add(self, encoder: Encoder, message: Message) -> bool:
-        """Queues a message. Returns False if its lane's queue is full."""
+        """Queues a Raft message. Returns False if the queue for the message's priority is full."""
         if self._outbox.waiting_bytes(lane_of(message)) > WAITING_BYTES_MAX:
             return False
         encoder.add(self._outbox, message)
         return True
 
     def send_data(self, link: int, data: bytes) -> bool:
-        """Sends application data, tagged with the peer's `link` to this member. Returns False if the queue is full."""
+        """Sends application data. Returns False if the send queue is full.
+
+        `link` is the sequence number of the peer's current connection to this member. The peer discards the data if it
+        has reconnected since.
+        """
         if self._outbox.waiting_bytes(BULK) > DATA_WAITING_BYTES_MAX:
             return False
         self._outbox.add(BULK, DATA, LINK.pack(link), data)

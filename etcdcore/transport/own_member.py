@@ -1,4 +1,4 @@
-"""The interface through which the transport queries and notifies its own member, on the member's loop."""
+"""The interface through which the transport queries and notifies the local member, on the member's event loop."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Container, Sequence
@@ -18,16 +18,16 @@ class OwnMember(ABC):
 
     @abstractmethod
     def identity(self) -> Identity:
-        """Returns the member's identity. The transport asks for it when it starts serving."""
+        """Returns the ids and URLs that the member presents to peers. Called when the transport starts serving."""
 
     @property
     @abstractmethod
     def snapshots(self) -> SnapshotPort | None:
-        """The member's source and sink of snapshots, if it has them."""
+        """The interface for reading and writing the member's snapshots, or None if the member supports none."""
 
     @abstractmethod
     def members(self) -> Sequence[ClusterMember]:
-        """Returns all cluster members known here, including this one."""
+        """Returns all cluster members that the local member knows, including itself."""
 
     @abstractmethod
     def removed(self) -> Container[int]:
@@ -47,7 +47,10 @@ class OwnMember(ABC):
 
     @abstractmethod
     def peer_data_received(self, member_id: MemberId, data: bytes) -> None:
-        """Receives data from the peer's `PeerTransport.send_data`, in order and once between two `peer_lost`."""
+        """Receives the data that the peer passed to `PeerTransport.send_data`.
+
+        Data arrives in order and without duplicates, and any loss is reported through `peer_lost`.
+        """
 
     @abstractmethod
     def peer_lost(self, member_id: MemberId) -> None:

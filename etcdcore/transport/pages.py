@@ -9,7 +9,7 @@ from typing import Final
 from etcdcore.transport.dialer import Dialer
 
 HASH_PATH: Final = "/members/hashkv"
-"""The route that returns the hash of a member's history as JSON. It takes `?revision=N`."""
+"""The route that returns the hash of a member's key-value history (HashKV) as JSON. It takes `?revision=N`."""
 ANSWER_TIMEOUT_S: Final = 5.0
 ANSWER_BYTES_MAX: Final = 16 << 20
 REASON_BYTES_MAX: Final = 400
@@ -23,7 +23,10 @@ class PeerRequestFailed(Exception):
 async def request_peer(
     dialer: Dialer, url: str, path: str, timeout_s: float = ANSWER_TIMEOUT_S, posted: bytes = b""
 ) -> tuple[Message, bytes]:
-    """Sends a GET, or a POST of `posted`, and returns the response's headers and body. Raises PeerRequestFailed."""
+    """Sends an HTTP request to a peer, and returns the response's headers and body. Raises PeerRequestFailed.
+
+    The request is a POST with the body `posted`, or a GET if `posted` is empty.
+    """
     try:
         async with asyncio.timeout(timeout_s):
             return await _get(dialer, url, path, posted)

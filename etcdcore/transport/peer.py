@@ -1,16 +1,19 @@
-"""Manages the two connections between this member and one peer.
+"""Manages the two connections between this member and one peer, one opened by each side.
 
-Application data must arrive in order and once, and both sides must learn of a loss. So it flows only while both
-connections are up, and each record names the link that its receiver has opened to the sender. That separates the
-records of an old pair of connections from those of the next.
+Application data must arrive in order and without duplicates, and both members must learn of any loss. So such data
+flows only while both connections are up. Each member numbers the connections that it opens, and data is tagged with the
+number of the receiver's connection to the sender. The tag separates data sent before a reconnect from data sent after
+it.
 
-Example: b's link 4 to a breaks, and b opens link 5. Records that a sent for link 4 are now dropped on arrival. When
-link 5 comes in, a learns of the loss, before any later data.
+Example: B's connection 4 to A breaks, and B opens connection 5. B now drops arriving data that A tagged with 4. When A
+accepts connection 5, A learns of the loss, before it receives any later data.
 
 Invariants:
-1. `own.peer_lost` is called once for each period in which both links were up, before any data of the next period.
-2. Nothing is queued for a disconnected peer. Messages are dropped, and Raft is notified in a later iteration.
-3. Snapshot transfers end with the connection to the peer, whose pings detect a dead machine within seconds.
+1. `own.peer_lost` is called once for each period in which both connections were up, before any data of the next period.
+2. Nothing is queued for a disconnected peer. Messages are dropped, and Raft is notified in a later event-loop
+   iteration.
+3. Snapshot transfers are aborted when the main connection to the peer closes. Pings on that connection detect a dead
+   machine within seconds.
 """
 
 import asyncio
@@ -34,14 +37,20 @@ RETRY_S_MIN: Final = 0.05
 RETRY_S_MAX: Final = 1.0
 """The longest pause between connection attempts. Each pause is randomized to between half and all of its length."""
 REFUSED_PAUSE_S: Final = 2.0
-"""The pause after a peer has refused this member. The peer may catch up with the membership meanwhile."""
+"""The pause before reconnecting to a peer that has refused this member.
+
+Meanwhile the peer may apply the membership change that makes the connection acceptable.
+"""
 EARLY_MAX: Final = 1024
-"""The limit on DATA records that may overtake the answer to our hello, which arrives on the other connection."""
+"""The limit on application data records that are buffered until this member's own handshake is answered.
+
+The peer's data travels on a different connection than its handshake reply, so the data can arrive first.
+"""
 
 
 @final
 class Peer(LinkReceiver, LinkOwner):
-    """One other member and the two connections to it. `serve` keeps the outgoing connection open."""
+    """One other member, and the connection in each direction. `serve` keeps the outgoing connection open."""
 
     def __init__(self, member_id: MemberId, urls: tuple[str, ...], identity: Identity, own: OwnMember) -> None:
         self.member_id: Final = member_id
@@ -50,13 +59,13 @@ class Peer(LinkReceiver, LinkOwner):
         self._own: Final = own
         self._counts: Final = PeerCounts()
         self._outgoing: OutgoingLink | None = None
-        """The outgoing link, once the peer has accepted its hello."""
+        """The outgoing connection, once the peer has accepted the handshake."""
         self._incoming: IncomingLink | None = None
         self.incoming_hello: Hello | None = None
-        """The hello of the current incoming link."""
+        """The handshake message with which the peer opened the current incoming connection."""
         self._is_paired = False
         self._early: list[bytes] = []
-        """Data for an outgoing link whose answer has not arrived yet."""
+        """Application data that arrived before the peer's reply to this member's handshake."""
         self._link = 0
         self._link_url = ""
         self._connected_at_s = 0.0
@@ -64,7 +73,7 @@ class Peer(LinkReceiver, LinkOwner):
         """Set to end the pause between two connection attempts early."""
         self._logged_reason = ""
         self.transfers: Final[set[asyncio.WriteTransport]] = set()
-        """The connections of the snapshot transfers to and from this peer (I3)."""
+        """The connections of the snapshot transfers to and from this peer. They are aborted if the peer disconnects."""
 
     @property
     def counts(self) -> PeerCounts:
@@ -109,7 +118,7 @@ class Peer(LinkReceiver, LinkOwner):
     # --- receiving ---
 
     def accept_incoming(self, link: IncomingLink, hello: Hello) -> None:
-        """Adopts a new incoming link from the peer and closes the previous one, even if that still seems open."""
+        """Takes over a new connection from the peer, and aborts the peer's previous connection if it is still open."""
         old, self._incoming = self._incoming, link
         self._unpair()
         if old is not None:
@@ -198,7 +207,7 @@ class Peer(LinkReceiver, LinkOwner):
                 continue
 
     async def _connect(self, dialer: Dialer, url: str) -> Answer | None:
-        """Dials the peer and returns its answer to the hello, or None if none came."""
+        """Dials the peer and returns the peer's reply to the handshake, or None if no reply came."""
         self._link += 1
         hello = self.hello(self._link)
         link = OutgoingLink(self, hello, self._counts)
@@ -227,7 +236,7 @@ class Peer(LinkReceiver, LinkOwner):
         return answer
 
     def hello(self, link: int, purpose: str = "messages") -> Hello:
-        """Builds the hello for a new connection to the peer."""
+        """Builds the handshake message for a new connection to the peer."""
         own = self._identity
         return Hello(own.cluster_id, own.member_id, self.member_id, own.started, link, own.peer_urls, purpose)
 
@@ -243,7 +252,11 @@ class Peer(LinkReceiver, LinkOwner):
     # --- lifecycle ---
 
     def set_urls(self, urls: tuple[str, ...]) -> None:
-        """Sets the URLs for the next connection. The current one stays, to carry the reply to this change."""
+        """Sets the peer's URLs for future connections.
+
+        The current connection stays open, because it may still have to carry the reply to the request that changed the
+        URLs.
+        """
         if urls and set(urls) != set(self.urls):
             self.urls = urls
             self._wanted.set()

@@ -1,13 +1,14 @@
-"""Transfers snapshots on separate connections, so that TCP does the flow control and no urgent message waits for them.
+"""Transfers each snapshot on its own connection, so that TCP does the flow control and heartbeats are not delayed.
 
-After the hello and its answer:
+After the handshake:
 
     sender   -> length u32 | Raft's snapshot message
-    receiver -> status u8 | offset u64 | length u32 | text         the bytes that it already has, or a refusal
-    sender   -> length u32 | CRC-32C u32 | piece, ..., length 0    from that offset on
-    receiver -> a second status, once the snapshot is durable and passed to its Raft
+    receiver -> status u8 | offset u64 | length u32 | text         how many bytes it already has, or a refusal
+    sender   -> length u32 | CRC-32C u32 | piece, ..., length 0    the snapshot from that offset on
+    receiver -> a second status, once the snapshot is durable and passed to Raft
 
-A broken connection counts as an undelivered snapshot. Raft requests another, and the sink resumes at its offset.
+A broken connection counts as an undelivered snapshot. Raft then retries, and the transfer resumes at the receiver's
+offset.
 """
 
 import asyncio
@@ -31,7 +32,9 @@ _log = get_logger()
 
 PIECE_BYTES: Final = 262_144
 READ_BYTES_MAX: Final = 16 * PIECE_BYTES
-"""The size of one read from the copy. It is large because each read takes several iterations of a busy leader's loop.
+"""The size of one read from the snapshot file.
+
+It is large because each read takes several event-loop iterations, which are slow on a busy leader.
 """
 STALL_TIMEOUT_S: Final = 30.0
 """A transfer is aborted after this long without progress."""
@@ -149,7 +152,7 @@ def open_streams(transport: asyncio.Transport, data: bytes) -> tuple[asyncio.Str
 
 
 async def _greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, peer: Peer) -> None:
-    """Exchanges the hellos. Raises OSError if the peer refuses."""
+    """Performs the handshake on a connection that was opened to send a snapshot. Raises OSError if the peer refuses."""
     _write(writer, encode_hello(peer.hello(0, FOR_SNAPSHOT)))
     async with asyncio.timeout(STALL_TIMEOUT_S):
         length: int = LENGTH.unpack(await reader.readexactly(LENGTH.size))[0]
@@ -186,7 +189,10 @@ async def _fill(sink: SnapshotSink, reader: asyncio.StreamReader, peer: Peer) ->
 
 
 async def _read_status(reader: asyncio.StreamReader, timeout_s: float) -> int:
-    """Reads the receiver's status and returns how many bytes it has. Raises SnapshotBroken if it refuses."""
+    """Reads the receiving member's status, and returns how many bytes of the snapshot that member already has.
+
+    Raises SnapshotBroken if that member refuses the snapshot.
+    """
     async with asyncio.timeout(timeout_s):
         status, offset, length = _STATUS.unpack(await reader.readexactly(_STATUS.size))
         if status not in (_OK, _REFUSED) or length > PIECE_BYTES:
@@ -204,7 +210,7 @@ def _write_status(writer: asyncio.StreamWriter, status: int, offset: int, text: 
 
 
 def _write(writer: asyncio.StreamWriter, data: bytes) -> None:
-    """Writes to the stream. Raises ConnectionResetError if it is closed, where uvloop would raise RuntimeError."""
+    """Writes to the stream. If the stream is closed, raises ConnectionResetError instead of uvloop's RuntimeError."""
     if writer.is_closing():
         raise ConnectionResetError("the peer has closed the connection")
     writer.write(data)

@@ -1,7 +1,7 @@
 """A member's transport: keeps the set of peers, routes messages to them and accepts their connections.
 
-The member is opened with the transport, `serve` runs in a task, and the peer port passes connections to `take_over`.
-Messages sent before `serve` starts or after it ends are dropped, which Raft tolerates.
+Create the transport when the member is opened, and run `serve` in a task. The listener on the peer port passes incoming
+connections to `take_over`. Messages sent before `serve` starts or after it ends are dropped, which Raft tolerates.
 """
 
 import asyncio
@@ -26,33 +26,39 @@ from etcdcore.types import MemberId
 _log = get_logger()
 
 PEERS_MAX: Final = 64
-"""The limit on peers. An unknown member with the right cluster id is accepted, since this member's log may be behind.
+"""The limit on the number of peers.
+
+A limit is needed because any member with the right cluster id is accepted, even an unknown one: this member may not
+have applied that member's addition yet.
 """
 PINGS_PER_TIMEOUT: Final = 4
-"""The number of pings within the silence timeout of a connection."""
+"""The number of pings sent during the time after which a silent connection is closed."""
 _REASONS: Final = {
     REMOVED: "refused a connection from a removed member",
     CLUSTER: "request cluster ID mismatch",
 }
-"""The log event for each kind of refusal that has its own."""
+"""The log messages for particular reasons to refuse a peer's connection. Other reasons share a generic message."""
 
 
 @final
 class PeerTransport(PeersPort):
-    """Implements `PeersPort` over the network. A connection that is silent for `silence_s` is closed and reopened.
+    """Carries a member's messages over the network. A connection that is silent for `silence_s` is reopened.
 
-    It also implements the peer port's `GuestProtocol` and the `LinkAcceptor` of incoming links.
+    The class also accepts the peers' connections, as the listener's `GuestProtocol` and as a `LinkAcceptor`.
     """
 
     def __init__(self, own: OwnMember, dialer: Dialer, silence_s: float, rng: Random, takes_peers: bool = True) -> None:
-        """May be called while the member is still being built. `takes_peers` is whether the member has a peer port."""
+        """`own` is not called yet, so the member may still be under construction.
+
+        `takes_peers` is whether the member listens on a peer port.
+        """
         self._takes_peers: Final = takes_peers
         self._own: Final = own
         self._dialer: Final = dialer
         self._silence_s: Final = silence_s
         self._rng: Final = rng
         self._identity = Identity(0, 0, 0, ())
-        """A placeholder until `serve` starts."""
+        """The ids and URLs that this member presents to peers. The value is a placeholder until `serve` starts."""
         self._peers: Final[dict[int, Peer]] = {}
         self._tasks: Final[dict[int, asyncio.Task[None]]] = {}
         self._group: asyncio.TaskGroup | None = None
@@ -133,7 +139,8 @@ class PeerTransport(PeersPort):
     async def _serve_pings(self) -> None:
         while True:
             await asyncio.sleep(self._silence_s / PINGS_PER_TIMEOUT)
-            # A member publishes its name without a membership change, and the roster may have more URLs for that name.
+            # A member publishes its name without a membership change, and the configuration may list more URLs for that
+            # name.
             self.members_changed()
             for peer in self._peers.values():
                 peer.check_alive(self._silence_s)
@@ -157,7 +164,9 @@ class PeerTransport(PeersPort):
         _log.info("removed remote peer", **names)
 
     def _lost(self, member_id: MemberId) -> None:
-        """Schedules a report that the peer is unreachable. Raft must not be called back while it is sending."""
+        """Reports the peer as unreachable in the next event-loop iteration, since Raft must not be called while it
+        sends.
+        """
         if not self._unreachable:
             asyncio.get_running_loop().call_soon(self._report_unreachable)
         self._unreachable[member_id] = None
@@ -181,7 +190,7 @@ class PeerTransport(PeersPort):
         return PREFACE
 
     def take_over(self, transport: asyncio.Transport, data: bytes) -> None:
-        """Adopts a connection that began with PREFACE. `data` holds the bytes received so far."""
+        """Takes over a new connection from a Raft peer. `data` holds the bytes received so far, including PREFACE."""
         with suppress(OSError):  # The connection may already be closed.
             tune(transport)
         IncomingLink(self).begin(transport, data)

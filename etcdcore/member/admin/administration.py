@@ -60,7 +60,7 @@ from etcdcore.slicing import current_slicer
 from etcdcore.types import MemberId
 
 HEALTHY_S: Final = 5.0
-"""A peer must have been connected this long to count in the strict check of membership changes, as in etcd."""
+"""A peer must have been connected this long to count as healthy in etcd's `--strict-reconfig-check`."""
 HASH_STEP: Final = 1000
 """The number of records hashed in one step, which takes about a millisecond."""
 _NOT_HASHED: Final = ((META, b"consistent_index"), (META, b"term"), (META, b"storageVersion"))
@@ -69,7 +69,7 @@ _VERSION: Final = compile_pattern(r"([0-9]{1,9})\.([0-9]{1,9})(?:\.[0-9]{1,9}(?:
 
 @final
 class Administration:
-    """The operations of etcd's Cluster and Maintenance services on one member (`member.admin`). Used on its loop."""
+    """The operations of etcd's Cluster and Maintenance services on one member. Use it on the member's event loop."""
 
     __slots__ = (
         "_alarm_raised",
@@ -102,17 +102,17 @@ class Administration:
         self.quota_bytes: Final = config.quota_bytes
         """The limit on the size of the store, or 0 for no limit."""
         self._alarm_raised: Waiter | None = None
-        """The proposal of this member's last NOSPACE alarm, which may still be in flight."""
+        """Awaits the outcome of the last NOSPACE alarm that this member has submitted."""
         self._grown_count = 0
-        """The number of puts and lease grants up to the engine's last commit."""
+        """The number of puts and lease grants up to the storage engine's last commit."""
         self.is_learner = False
-        """Cached, because every client call checks it."""
+        """Whether this member is a learner. The value is cached because every client call checks it."""
         self.note_change()
         self.timeout_s: Final = config.request_timeout_s
 
     @property
     def state(self) -> AdminState:
-        """The current auth data, alarms and members. Do not keep the object: a failed commit replaces it."""
+        """The current auth data, alarms and members. Do not keep the object: a failed storage commit replaces it."""
         return self._state.applier.admin
 
     async def decide(self, command: Command) -> Outcome:
@@ -122,9 +122,9 @@ class Administration:
         return await self._wait(waiter)
 
     async def read_index(self) -> int:
-        """Waits for a read barrier and returns the revision at which a linearizable read may be served.
+        """Waits until this member has applied every entry committed so far, and returns the store's revision.
 
-        Raises RequestTimedOut or ServerStopped.
+        A linearizable read may then be served. Raises RequestTimedOut or ServerStopped.
         """
         waiter = Waiter()
         self._driver.read_index(waiter)
@@ -150,15 +150,18 @@ class Administration:
     # Alarms and quota.
 
     async def activate_alarm(self, member_id: int, kind: int) -> list[Alarm]:
-        """Activates an alarm on all members and returns it, even if it was already active."""
+        """Activates an alarm through the Raft log. Returns that alarm, even if it was already active."""
         return _alarms_of(await self.decide(alarm_activate(member_id, kind)))
 
     async def deactivate_alarm(self, member_id: int, kind: int) -> list[Alarm]:
-        """Deactivates exactly this member's alarm of this kind. Member id 0 is not a wildcard."""
+        """Deactivates the alarm with exactly this member id and kind. Member id 0 is not a wildcard."""
         return _alarms_of(await self.decide(alarm_deactivate(member_id, kind)))
 
     def check_quota(self, cost: int) -> CoreError | None:
-        """Returns NoSpace and activates the alarm if a write of this cost (`apply.costs`) would reach the quota."""
+        """Returns NoSpace and activates the NOSPACE alarm if `cost` more bytes would make the store reach its quota.
+
+        `apply.costs` estimates the cost of a write.
+        """
         quota = self.quota_bytes
         if not quota or not cost or self._state.size()[0] + cost < quota:
             return None
@@ -166,10 +169,10 @@ class Administration:
         return NoSpace()
 
     def note_commit(self) -> None:
-        """Activates the NOSPACE alarm if puts or lease grants since the last commit have filled the quota.
+        """Activates the NOSPACE alarm if recent puts or lease grants have filled the quota.
 
-        Called after each commit of the engine. Other commands never activate the alarm, so a store over its quota still
-        accepts deletions, compactions and the deactivation of the alarm.
+        Called after each commit of the storage engine. Other commands never activate the alarm, so a store over its
+        quota still accepts deletions, compactions and the deactivation of the alarm.
         """
         quota = self.quota_bytes
         if not quota:
@@ -182,7 +185,9 @@ class Administration:
             self._raise_alarm()
 
     async def settle_alarm(self) -> None:
-        """Waits until a NOSPACE alarm in flight is applied, so that a refused client finds the alarm listed."""
+        """Waits until a submitted NOSPACE alarm is applied, so that a client whose write was refused can list the
+        alarm.
+        """
         raised = self._alarm_raised
         if raised is not None:
             await asyncio.wait([raised.future], timeout=self.timeout_s)
@@ -196,7 +201,7 @@ class Administration:
     # The cluster.
 
     def members(self) -> list[ClusterMember]:
-        """Returns the cluster's members as applied here, sorted by id."""
+        """Returns the cluster's members according to this member's applied state, sorted by id."""
         return self.state.members.listed()
 
     def note_change(self) -> None:
@@ -205,10 +210,10 @@ class Administration:
         self.is_learner = own is not None and own.is_learner
 
     async def add_member(self, peer_urls: Sequence[str], is_learner: bool, now_s: int) -> ClusterMember:
-        """Adds a member and returns it. Its id is derived from its peer URLs and the time `now_s`.
+        """Adds a member and returns it. The new id is derived from the peer URLs and the time `now_s`.
 
-        Raises MemberExists, PeerUrlsExist or TooManyLearners, and from the strict check NotEnoughStartedMembers or
-        UnhealthyCluster.
+        Raises MemberExists, PeerUrlsExist or TooManyLearners. With `--strict-reconfig-check`, also raises
+        NotEnoughStartedMembers or UnhealthyCluster.
         """
         change = self._addition(peer_urls, is_learner, now_s)
         async with self._changes.changing:
@@ -226,7 +231,10 @@ class Administration:
         return change.member
 
     async def add_server(self, peer_urls: Sequence[str], is_learner: bool, now_s: int) -> ClusterMember:
-        """Like `add_member`, but skips the strict check for a learner: ZooKeeper adds one while a voter is down."""
+        """Adds a member like `add_member`, but skips etcd's `--strict-reconfig-check` for a learner.
+
+        This serves ZooKeeper's reconfig, which may add an observer while a voter is down.
+        """
         if not is_learner:
             return await self.add_member(peer_urls, False, now_s)
         change = self._addition(peer_urls, True, now_s)
@@ -245,7 +253,10 @@ class Administration:
             await self._change(MemberChange(CHANGE_REMOVE, _member_with_id(member_id)))
 
     def check_removal(self, member_id: int) -> None:
-        """Runs the strict check of `remove_member`, if enabled. Raises NotEnoughStartedMembers or UnhealthyCluster."""
+        """Checks that removing the member keeps a quorum, if `--strict-reconfig-check` is on.
+
+        Raises NotEnoughStartedMembers or UnhealthyCluster.
+        """
         member = self.state.members.members.get(member_id)
         if not self._config.strict_reconfig_check or (member is not None and member.is_learner):
             return
@@ -316,7 +327,7 @@ class Administration:
     # Versions.
 
     async def validate_downgrade(self, version: str) -> str:
-        """Checks that the cluster may be downgraded to `version`, and returns its current version.
+        """Checks that the cluster may be downgraded to `version`, and returns the current cluster version.
 
         Raises DowngradeVersionFormatWrong, ClusterVersionUnavailable, DowngradeVersionInvalid or DowngradeInProgress.
         """
@@ -343,7 +354,7 @@ class Administration:
         return current
 
     async def cancel_downgrade(self) -> str:
-        """Cancels a downgrade and returns the cluster version. As in etcd, it also succeeds if there is none."""
+        """Cancels a downgrade and returns the cluster version. As in etcd, it also succeeds without a downgrade."""
         await self.read_index()
         if self.state.members.downgrade_target:
             await self.decide(downgrade_info(""))
@@ -352,13 +363,14 @@ class Administration:
     # The store.
 
     def last_compaction_hash(self) -> KvHash | None:
-        """Returns the hash of the history that was computed for the last compaction, if there is one."""
+        """Returns the key-value hash that was computed for the last compaction, or None."""
         return self._state.hashes.newest()
 
     async def hash_kv(self, revision: int) -> KvHash:
-        """Returns the hash of the history up to `revision` (0: the current one). Raises for a compacted or future one.
+        """Returns etcd's HashKV of the history up to `revision`, where 0 means the current revision.
 
-        For the revision of a compaction it returns that compaction's hash, even if the member has not computed it yet.
+        Raises an error for a compacted or future revision. If a compaction was made at exactly `revision`, the result
+        is that compaction's hash, which is computed now if necessary.
         """
         state = self._state
         while (kept := state.hashes.find(revision)) is None:
@@ -372,8 +384,10 @@ class Administration:
         return kept
 
     def _step_hash(self, run: HashRun, store: Store, revision: int, before: int | None) -> bool:
-        """Hashes the next records. Returns False if the run must restart, because a snapshot has replaced the store or
-        the state of a compaction at `revision` has changed.
+        """Hashes the next HASH_STEP records. Returns False if hashing must start over.
+
+        That is necessary if a snapshot has replaced the store, or if a compaction at `revision` has begun or has been
+        hashed in the meantime.
         """
         if self._state.store is not store or self._compacted_before(revision) != before:
             return False
@@ -383,14 +397,20 @@ class Administration:
         return True
 
     def _compacted_before(self, revision: int) -> int | None:
-        """If a compaction at `revision` still awaits its hash, returns the compacted revision that preceded it."""
+        """Returns the revision up to which the store was compacted before the compaction at `revision` began.
+
+        Returns None unless a compaction at `revision` is running and has not been hashed yet.
+        """
         compaction = self._state.store.compaction
         if compaction is None or not self._config.hash_compactions or not revision:
             return None
         return compaction.unhashed.get(revision)
 
     async def hash_all(self) -> int:
-        """Returns a CRC-32C of all tables, without the keys in `_NOT_HASHED`. It may include concurrent writes."""
+        """Returns a CRC-32C of all storage tables, except the keys in `_NOT_HASHED`.
+
+        Writes that are applied during the scan may be included.
+        """
         crc = 0
         for table in sorted(range(len(TABLE_NAMES)), key=TABLE_NAMES.__getitem__):
             crc = crc32c(TABLE_NAMES[table], crc)
@@ -400,7 +420,10 @@ class Administration:
         return crc
 
     def _hash_page(self, table: int, start: bytes, crc: int) -> tuple[int, bytes | None]:
-        """Returns the new checksum and the start of the next page, which is None at the end of the table."""
+        """Adds a table's next records, from the key `start` on, to the checksum `crc`.
+
+        Returns the new checksum and the key at which to continue, which is None at the end of the table.
+        """
         page = self._state.engine.scan(table, start, b"", HASH_STEP, bytes_max=SCAN_BYTES_MAX)
         for key, value in page:
             if (table, key) not in _NOT_HASHED:
@@ -408,7 +431,7 @@ class Administration:
         return crc, page[-1][0] + b"\0" if page else None
 
     async def defragment(self) -> None:
-        """Rewrites the engine's file without its free pages. Reads continue; writes are logged and applied later."""
+        """Rewrites the storage file without its free pages. Reads continue; writes are logged and applied later."""
         await self._rewrite_engine()
 
 

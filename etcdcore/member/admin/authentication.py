@@ -39,18 +39,21 @@ if TYPE_CHECKING:
     from etcdcore.auth.jwt_tokens import JwtTokens
 
 PASSWORD_BYTES_MAX: Final = 72
-"""bcrypt ignores further bytes. Like etcd, we refuse to hash a longer password, and truncate it for a comparison."""
+"""bcrypt ignores a password's bytes beyond this length.
+
+As in etcd, a longer password is refused when it is set, and truncated when it is checked.
+"""
 PASSWORDS_WAITING_MAX: Final = 256
 """The limit on passwords that are being hashed or queued: about half a minute of work for two threads."""
 VERIFIED_MAX: Final = 1024
 ATTEMPTS_MAX: Final = 10
-"""A login is retried if users or roles changed while it ran. It fails after this many attempts."""
+"""The limit on attempts of one login. A login starts over if users or roles change while it is being checked."""
 _THREADS: Final = 2
 
 
 @final
 class Authentication:
-    """Logs users in and verifies their tokens (`member.authentication`). Raises ConfigError for bad token options."""
+    """Logs users in and verifies their auth tokens. The constructor raises ConfigError for invalid token options."""
 
     __slots__ = ("_admin", "_cost", "_jwt", "_secret", "_threads", "_verified", "_waiting_count")
 
@@ -67,9 +70,10 @@ class Authentication:
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     def identify(self, token: str) -> tuple[str, int] | CoreError:
-        """Returns a token's user and the auth revision at which that user was verified, or else InvalidAuthToken.
+        """Returns an auth token's user and the auth revision at which that user was verified, or InvalidAuthToken.
 
-        The caller must first wait for the log entry that a simple token names (`api.calls.token_wait`).
+        An etcd "simple" token contains a log index. The caller must first wait until that index is applied
+        (`api.calls.token_wait`).
         """
         state = self._admin.state
         if self._jwt is not None:

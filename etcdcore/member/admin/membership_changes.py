@@ -1,17 +1,18 @@
-"""Makes each membership change exactly once, and answers it on the member that received the request.
+"""Makes each membership change exactly once, and answers the client on the member that received the request.
 
-A follower numbers the change and sends it to the leader in a MSG_CALL. It repeats the call until it applies the
-change's entry, and then answers its client. So neither a lost message nor a leader change leaves the client without an
-answer.
+A follower numbers the change and sends it to the leader in a MSG_CALL. The follower repeats that message until it
+applies the change's log entry, and then answers its client. So neither a lost message nor a leader change leaves the
+client without an answer.
 
 Invariants:
-1. Every member remembers the numbers of the changes in its log. A leader proposes none of them again.
+1. Every member remembers the numbers of the changes in its log. A leader never proposes such a change again.
 2. A leader proposes a change only after it has applied the entries of all earlier leaders.
 3. The changes requested on one member are serialized.
-4. A member may never apply its own removal, because the others stop replicating to it. Their refusal of its connection
-   then counts as success.
-5. A snapshot does not carry the numbers of I1. A change that it contains may therefore be checked again and fail
-   against its own effect, so after a snapshot a refusal is reported as a timeout.
+4. A removed member might never receive the entry that removes it, because replication to that member stops. So its
+   request also succeeds when a peer refuses its connection as coming from a removed member.
+5. A snapshot does not contain the change numbers of invariant 1. A change that is part of a snapshot may therefore be
+   validated again, and be refused because it has already taken effect. So after a snapshot, a refusal is reported as a
+   timeout.
 """
 
 import asyncio
@@ -50,15 +51,21 @@ from etcdcore.types import MemberId
 LEARNER_READY: Final = 0.9
 """The share of the leader's log that a learner must have before it can be promoted."""
 DECIDED_MAX: Final = 256
-"""The number of applied changes that a member remembers. A change is repeated for a few seconds at most."""
+"""The number of applied membership changes that a member remembers, to recognize a repeated request.
+
+A request is repeated for a few seconds at most.
+"""
 PAUSE_S: Final = 0.05
-"""The delay before a change that found no leader is retried."""
+"""The delay before a membership change is retried because there was no leader."""
 _RAFT_KINDS: Final = {CHANGE_PROMOTE: CHANGE_ADD_VOTER, CHANGE_REMOVE: RAFT_REMOVE, CHANGE_UPDATE: RAFT_UPDATE}
 
 
 @final
 class MembershipChanges(MembershipHandler):
-    """Runs membership changes through the leader. The caller holds `changing` while it checks and makes one (I3)."""
+    """Carries out membership changes, and forwards them to the leader if this member is a follower.
+
+    The caller holds the lock `changing` while it validates and makes a change, so that changes are serialized.
+    """
 
     __slots__ = (
         "_asked",
@@ -83,11 +90,14 @@ class MembershipChanges(MembershipHandler):
         self._snapshot_count = 0
         self._is_removed = False
         self._leaving: asyncio.Timeout | None = None
-        """The timeout of this member's own removal, while a local request waits for it."""
+        """The timeout of a pending request to remove this member itself, if the request was made on this member."""
         self.changing: Final = asyncio.Lock()
 
     async def make(self, change: MemberChange) -> None:
-        """Returns once the change is applied here. Raises its refusal, or RequestTimedOut if the outcome is unknown."""
+        """Makes a membership change, and returns once this member has applied the change.
+
+        Raises the error with which the change was refused, or RequestTimedOut if the outcome is unknown.
+        """
         numbered = change.numbered(self._calls.new_number())
         is_own_removal = change.kind == CHANGE_REMOVE and change.member.member_id == self._driver.raft.member_id
         snapshot_count = self._snapshot_count
@@ -98,12 +108,12 @@ class MembershipChanges(MembershipHandler):
                     await asyncio.sleep(PAUSE_S)
         except TimeoutError as error:
             if is_own_removal and self._is_removed:
-                return  # I4
+                return  # invariant 4
             self._driver.state.counts.proposals_failed += 1
             raise RequestTimedOut from error
         except CoreError as error:
             # A repeated request may find the queue full although the first one was applied.
-            may_be_applied = snapshot_count != self._snapshot_count or isinstance(error, TooManyRequests)  # I5
+            may_be_applied = snapshot_count != self._snapshot_count or isinstance(error, TooManyRequests)  # invariant 5
             if may_be_applied and not is_outcome_unknown(error):
                 raise RequestTimedOut from error
             raise
@@ -111,17 +121,20 @@ class MembershipChanges(MembershipHandler):
             self._leaving = None
 
     def note_snapshot(self) -> None:
-        """Records that this member skips log entries by installing a snapshot (I5)."""
+        """Records that a snapshot is being installed, so this member may skip the log entry of a pending change."""
         self._snapshot_count += 1
 
     def note_removal(self) -> None:
-        """Records a peer's report that this member was removed, and completes a local request for that removal (I4)."""
+        """Records a peer's report that this member was removed. A pending request for that removal then succeeds."""
         self._is_removed = True
         if self._leaving is not None and not self._leaving.expired():
             self._leaving.reschedule(0)
 
     async def wait_removal_answered(self) -> None:
-        """Waits, after `note_removal`, the few event-loop iterations until the removal request has returned."""
+        """Waits until a pending request to remove this member has returned to its caller.
+
+        Call this after `note_removal`. The wait takes a few event-loop iterations.
+        """
         while self._leaving is not None:  # noqa: ASYNC110  # This runs at most once.
             await asyncio.sleep(0)
 
@@ -164,8 +177,8 @@ class MembershipChanges(MembershipHandler):
             counts.promotion_count += 1
 
     async def _decide(self, change: MemberChange) -> None:
-        await self._catch_up()  # I2
-        is_decided = change.number in self._decided  # I1
+        await self._catch_up()  # invariant 2
+        is_decided = change.number in self._decided  # invariant 1
         error = self._decided[change.number] if is_decided else self._check(change)
         if error is not None:
             raise error
@@ -208,7 +221,7 @@ class MembershipChanges(MembershipHandler):
         return None
 
     def decided(self, encoded: bytes, error: CoreError | None) -> None:
-        """Records the outcome of an applied change and answers a local request that waits for it."""
+        """Records the outcome of an applied membership change, and completes this member's request for it, if any."""
         number = decode_change(encoded).number
         if len(self._decided) >= DECIDED_MAX:
             del self._decided[next(iter(self._decided))]

@@ -9,15 +9,16 @@ would get a sync or a round trip of their own, and all others would wait for it.
 from typing import Final, final
 
 ITERATIONS_MAX: Final = 16
-"""The longest delay, in event-loop iterations. An iteration is much shorter than a sync or a round trip.
+"""The longest delay of a batch of requests, in event-loop iterations.
 
-No timer is used, because the process would stand idle while it runs.
+An iteration is much shorter than a disk sync or a round trip. A timer is not used, because the process would be idle
+until the timer fires.
 """
 
 
 @final
 class BatchDelay:
-    """The delay policy for one kind of request: a member's commands, or its read barriers."""
+    """Decides when a batch of requests is sent. Writes and linearizable reads each have their own instance."""
 
     __slots__ = ("_count", "_iteration_count", "_sent_count")
 
@@ -28,7 +29,10 @@ class BatchDelay:
         """The size of the last batch, which estimates the number of active clients."""
 
     def should_wait(self, count: int) -> bool:
-        """Returns True while the batch is smaller than the last one and still growing. Call it once per iteration."""
+        """Returns whether to hold a batch of `count` requests for one more event-loop iteration.
+
+        A batch is held while it is still growing and is smaller than the previous batch. Call this once per iteration.
+        """
         if count >= self._sent_count or count == self._count or self._iteration_count >= ITERATIONS_MAX:
             return False
         self._count = count

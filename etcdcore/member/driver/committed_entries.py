@@ -1,4 +1,4 @@
-"""Applies committed entries in time slices and answers their proposals.
+"""Applies committed Raft entries to the store, and reports each command's result to its submitter.
 
 Invariant: applying never waits for a disk sync, because the log already makes the entries durable.
 """
@@ -24,16 +24,15 @@ from etcdcore.raft.messages import ENTRY_CONF_CHANGE, Entry
 from etcdcore.raft.raw_node import RawNode
 
 APPLY_SLICE_S: Final = 0.02
-"""The apply loop yields to the event loop after this long. It never splits an entry.
+"""After applying entries for this long, the member yields to the event loop. An entry is never split.
 
-This is not the budget of `etcdcore.slicing`: every write waits for the apply loop, so it must not queue behind long
-work.
+Other long work shares one time budget (`etcdcore.slicing`). Applying has its own, because every write waits for it.
 """
 
 
 @final
 class CommittedEntries:
-    """The queue of committed entries, and the loop that applies them. The driver owns it."""
+    """The queue of committed Raft entries, and the loop that applies them to the store."""
 
     __slots__ = (
         "_clock",
@@ -83,6 +82,7 @@ class CommittedEntries:
         self._clock: Final = clock
         self._host: Final = host
         self._grace: Final = grace
+        """Postpones elections and lease expiry after applying has blocked this member for long."""
         self._entries: Final[deque[Entry]] = deque()
         self._decoder: Final = BatchDecoder()
         self._is_apply_scheduled = False
@@ -94,7 +94,7 @@ class CommittedEntries:
             self._host.want_apply()
 
     def begin_apply(self) -> None:
-        """Records that the scheduled run has begun, so that `apply_soon` schedules another."""
+        """Records that the scheduled `Driver.run_apply` has begun, so that `apply_soon` may schedule the next call."""
         self._is_apply_scheduled = False
 
     def add(self, entries: Sequence[Entry]) -> None:
@@ -106,7 +106,10 @@ class CommittedEntries:
         self._entries.clear()
 
     def apply(self) -> bool:
-        """Applies queued entries for one time slice. Returns True if it emptied the queue, so Raft may have more."""
+        """Applies queued entries for up to APPLY_SLICE_S.
+
+        Returns True if that emptied the queue. The caller then asks Raft for more committed entries.
+        """
         entries = self._entries
         state = self._state
         if not entries or state.is_paused:
@@ -164,11 +167,11 @@ class CommittedEntries:
         state.applied_index = entry.index
         alarms = state.applier.admin.alarms
         if alarms.is_active or self._write_state.is_alarmed:
-            self._write_state.set_alarm(alarms.refusal(True))
+            self._write_state.set_alarm(alarms.refusal(is_growing=True))
         if state.uncommitted_count >= self._commit_operations and not state.is_full:
-            self.commit()
+            self.commit_engine()
 
-    def commit(self) -> None:
-        """Commits the engine's open batch, and records whether the disk had space for it."""
+    def commit_engine(self) -> None:
+        """Commits the storage engine's open transaction, and records whether the disk had space for it."""
         self._write_state.set_engine_full(not self._state.commit())
         self._host.committed()

@@ -1,16 +1,16 @@
 """Drives one member's Raft: proposes commands, processes each Ready in order and applies committed entries.
 
-    submit -> flush -> Raft entry -> log port -> durable -> committed -> applied -> the proposal is answered
+    submitted command -> batch -> Raft entry -> durable in the log -> committed -> applied -> result to the submitter
 
-The driver has no loop or thread. It acts through `member.ports`, and one owner calls it: the member or a simulator. Any
-method may raise an exception from a listener, the engine or an assertion. The owner then calls `fail` once, and nothing
-after it.
+The driver has no event loop or thread, and does I/O only through the interfaces in `member.ports`. One owner calls the
+driver: the member or a simulator. Any method may raise an exception from a listener, the storage engine or an
+assertion. The owner then calls `fail` once, and makes no further calls.
 
 Invariants:
 1. The steps of a Ready run in the order that `raft.raw_node` documents.
-2. Each proposal is answered exactly once, by `applied` or `dropped`.
-3. A command is dropped as undecided only when the member stops or installs a snapshot, and then with an error for which
-   `is_outcome_unknown` holds. Any other error means that no member will ever apply the command.
+2. Each `Proposal` (a submitter's callback) gets exactly one call, of `applied` or `dropped`.
+3. A command's outcome is reported as unknown only when the member stops or installs a snapshot. `is_outcome_unknown`
+   then holds for the error. Any other error means that no member will ever apply the command.
 """
 
 from typing import Final, final
@@ -45,19 +45,20 @@ from etcdcore.raft.storage import MemoryStorage
 from etcdcore.types import MemberId, Term
 
 GROUP_COMMANDS_MANY: Final = 128
-"""With this many commands waiting, the next log write starts before the last one is applied, so that both overlap.
+"""If this many commands are waiting when a log write ends, the next write starts at once and overlaps with applying.
 
-Fewer commands wait, because the clients that are answered meanwhile will send more. The log's thread gets the GIL only
-between steps of the loop, so waking it for a few commands costs more than it saves.
+A smaller number of commands is held until the written entries are applied, because the clients that get their results
+will send more. The log's thread gets the GIL only between steps of the event loop, so waking that thread for a few
+commands costs more than it saves.
 """
 
 
 @final
 class Driver:
-    """The entry point for every event of a member: requests, ticks, peer messages and completed log writes.
+    """The entry point for every event of a Raft member: requests, ticks, peer messages and completed log writes.
 
-    It delegates to one owner for each kind of state: submissions, read barriers, log writes and committed entries.
-    `raft` reads from `log`, the log in memory. Entries are applied to `state`.
+    Submitted commands, linearizable reads, log writes and committed entries are each delegated to a separate object.
+    `raft` reads entries from `log`, the log in memory. Committed entries are applied to `state`.
     """
 
     def __init__(
@@ -120,39 +121,45 @@ class Driver:
         )
         self._stall: Final = StallWatch(config.election_ticks)
         self._held: Ready | None = None
-        """A Ready with a snapshot. It and all later ones wait until the snapshot is installed."""
+        """A Ready that contains a snapshot. No Ready is processed until that snapshot is installed."""
         self._held_token = 0
-        """The token of the held snapshot's marker in the log, or 0 once the marker is durable."""
+        """The sequence number of the log write that records the snapshot in `_held`, or 0 once that write is durable.
+        """
 
     # --- requests ---
 
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool = False) -> None:
         """Queues a command. Commands wait for a leader, and are applied in submission order across leader changes.
 
-        A `leader_only` command is dropped unless this member is the writer and the command enters the log in its term.
+        A `leader_only` command is never sent to another leader. It fails unless this member leads, has applied all
+        entries of earlier terms, and appends the command in the current term.
         """
         self.submissions.submit(command, proposal, leader_only)
 
     def read_index(self, proposal: Proposal) -> None:
-        """Starts a read barrier. `proposal` receives the revision once everything committed by now is applied here."""
+        """Starts a linearizable read (Raft's ReadIndex).
+
+        `proposal` receives the store's revision once this member has applied every entry that is committed by now.
+        """
         if not self._lifecycle.accepts_requests:
             proposal.dropped(ServerStopped(), True)
             return
         self.submissions.flush_soon()
-        self._reads.asked.append(proposal)
+        self._reads.unsent.append(proposal)
 
     def is_current(self) -> bool:
         """Returns whether a linearizable read may be served at once, without `read_index`.
 
-        That holds only on a cluster's sole voter, while it has applied everything that it has committed.
+        That is the case only if this member is the cluster's sole voter and has applied every committed entry.
         """
         index = self.raft.lone_read_index()
         return NO_INDEX < index <= self.state.applied_index and self._lifecycle.accepts_requests
 
     def propose_conf_change(self, change: ConfChangeV2, proposal: Proposal) -> None:
-        """Proposes a membership change whose context is a `MemberChange`. `proposal` is answered when it is applied.
+        """Proposes a membership change, and calls `proposal` once the change is applied.
 
-        Raises ProposalDropped or ConfChangeRefused; the proposal is not called then.
+        `change.context` is an encoded `MemberChange`. Raises ProposalDropped or ConfChangeRefused, in which case
+        `proposal` is never called.
         """
         if self.write_state.refusal is not None:
             raise ProposalDropped(self.write_state.refusal.text)
@@ -190,13 +197,17 @@ class Driver:
         self.state.tokens.advance(self.now_ms())
 
     def _blocking_token(self) -> int:
-        """Returns what blocks this leader's disk: the token of the oldest write in flight, DISK_FULL, or 0."""
+        """Returns a value that stays the same while this leader's disk makes no progress.
+
+        The value is the sequence number of the oldest unfinished log write, else DISK_FULL if the disk is full, else 0.
+        On a follower it is always 0.
+        """
         if not self.raft.is_leader:
             return 0
         return self.log_writes.oldest or (DISK_FULL if self.write_state.is_full else 0)
 
     def hand_over(self) -> MemberId:
-        """Begins to make the most up-to-date connected voter the leader, and returns its id.
+        """Starts a leadership transfer to the most up-to-date connected voter, and returns that voter's id.
 
         Returns NO_MEMBER if this member does not lead, or is connected to no other voter.
         """
@@ -214,9 +225,9 @@ class Driver:
             return  # The message is a repeat, and the state that came with it has been discarded.
         kind = message.kind
         if kind == MSG_FORWARD:
-            self.submissions.forwarded(message)
+            self.submissions.handle_forward(message)
         elif kind == MSG_FORWARD_RESPONSE:
-            self.submissions.answered(message)
+            self.submissions.handle_forward_response(message)
         else:
             self.raft.step(message)
         self._committed.apply_soon()
@@ -230,7 +241,10 @@ class Driver:
         self.raft.report_snapshot(member_id, is_delivered)
 
     def run_flush(self) -> None:
-        """Proposes the waiting commands and read barriers, unless their batch is delayed. See `Host.want_flush`."""
+        """Passes the queued commands and linearizable reads to Raft. `Host.want_flush` schedules this call.
+
+        Requests may be held a little longer, so that more of them share one batch.
+        """
         submissions = self.submissions
         submissions.begin_flush()
         has_work = False
@@ -238,7 +252,7 @@ class Driver:
             submissions.flush_soon()
             if submissions.is_idle:
                 return
-        elif self._reads.asked:
+        elif self._reads.unsent:
             self._reads.propose(self.raft)
             has_work = True
         # The log's thread takes no new group during a sync. Commands that arrive meanwhile become one entry when the
@@ -251,12 +265,12 @@ class Driver:
             self.process_ready()
 
     def run_apply(self) -> None:
-        """Processes Raft's output and applies committed entries. See `Host.want_apply`."""
+        """Processes Raft's output and applies committed entries. `Host.want_apply` schedules this call."""
         self._committed.begin_apply()
         self.process_ready()
 
     def durable(self, token: int) -> None:
-        """Handles the log's report that all writes up to `token` are durable."""
+        """Handles the log's report that all writes up to the sequence number `token` are durable."""
         log_writes = self.log_writes
         log_writes.durable(token)
         if self._held is not None and self._held.snapshot is not None and 0 < self._held_token <= token:
@@ -276,15 +290,18 @@ class Driver:
             self._host.progressed()
 
     def commit(self) -> None:
-        """Commits the engine's open batch."""
-        self._committed.commit()
+        """Commits the storage engine's open transaction."""
+        self._committed.commit_engine()
 
     def work_resumed(self) -> None:
         """Resumes applying entries after a pause for defragmentation."""
         self._committed.apply_soon()
 
     def fail(self, error: BaseException) -> None:
-        """Drops everything in flight and notifies the listeners. The caller has already set the lifecycle to FAILED."""
+        """Fails all pending requests, and notifies the listeners that the member has failed.
+
+        The caller has already set the member's lifecycle state to FAILED.
+        """
         self.write_state.stop(ServerStopped())
         self.drop_all(ServerStopped())
         for listener in list(self.listeners):  # A listener may unsubscribe during the call.
@@ -292,14 +309,17 @@ class Driver:
         self._host.progressed()
 
     def drop_all(self, error: CoreError) -> None:
-        """Fails all waiting commands (see `Submissions.drop_all`), membership changes (as undecided) and barriers."""
+        """Fails all pending commands, membership changes and linearizable reads with `error`.
+
+        The outcome of a command or change that may have reached a leader is reported as unknown.
+        """
         self._committed.clear()
         self.membership.drop_waiting(error)
         self.submissions.drop_all(error)
         self._reads.drop_all(error)
 
     def drop_reads(self, error: CoreError) -> None:
-        """Fails the read barriers that are waiting now."""
+        """Fails the pending linearizable reads with `error`."""
         self._reads.drop_all(error)
 
     def now_ms(self) -> int:
@@ -312,7 +332,7 @@ class Driver:
     # --- Ready ---
 
     def process_ready(self) -> None:
-        """Processes every pending Ready, and applies committed entries for one time slice."""
+        """Processes every pending Ready, and applies committed entries until none is left or the time is up."""
         raft = self.raft
         while True:
             while self._held is None and raft.has_ready():
@@ -325,14 +345,17 @@ class Driver:
                 return
 
     def _hold(self, ready: Ready, snapshot: Snapshot) -> None:
-        """Holds a Ready and logs its snapshot's marker. Once that is durable, a restart finishes the installation."""
+        """Sets aside a Ready that contains a snapshot, and records the snapshot's position in the write-ahead log.
+
+        Once that record is durable, the snapshot is installed even if the member restarts.
+        """
         self._held = ready
         # Raft already has the snapshot's configuration, so earlier membership changes can no longer be applied.
         self._committed.clear()
-        self._held_token = self.log_writes.append_snapshot(snapshot.meta, True)
+        self._held_token = self.log_writes.append_snapshot(snapshot.meta, is_installed=True)
 
     def snapshot_installed(self) -> None:
-        """Resumes with the held Ready after the host has replaced the state with the snapshot's."""
+        """Continues processing the Ready that contained a snapshot, now that the snapshot has replaced the store."""
         ready = self._held
         assert ready is not None and ready.snapshot is not None
         self._held = None
@@ -342,9 +365,9 @@ class Driver:
         self._log.apply_snapshot(ready.snapshot)
         self.raft.persisted(meta.index, meta.term)
         self.raft.applied(meta.index)
-        self.submissions.state_replaced(meta.term, RequestTimedOut())  # I3
+        self.submissions.state_replaced(meta.term, RequestTimedOut())  # invariant 3
         self.write_state.set_engine_full(False)
-        self.write_state.set_alarm(self.state.applier.admin.alarms.refusal(True))
+        self.write_state.set_alarm(self.state.applier.admin.alarms.refusal(is_growing=True))
         for listener in list(self.listeners):
             listener.state_replaced(self.state.store.current_revision)
         self.membership.replaced(meta.conf_state)

@@ -1,13 +1,14 @@
-"""The grace period after a long apply step, during which a peer's silence does not count as a failure.
+"""Postpones elections and expiries for a grace period after a log entry took long to apply.
 
-A log entry is applied in one step, and some entries take seconds: the deletion of 500,000 keys, for example. Every
-member pauses for such an entry, each at its own time, and reads neither heartbeats nor renewals meanwhile.
+A log entry is applied in one uninterrupted step, and some entries take seconds: the deletion of 500,000 keys, for
+example. Every member pauses for such an entry, each at its own time, and meanwhile reads neither heartbeats nor lease
+renewals.
 
     the step              the wait                                   the margin
     this member applies   until every connected member has applied   for renewals and reconnects to arrive
 
-During the grace period, Raft counts connected members as active, the transport keeps silent connections, and leases and
-sessions expire by the time at which the step began.
+During the grace period, Raft counts connected members as active, and the transport keeps silent connections open. The
+clock by which leases and sessions expire stands still at the start of the step.
 
 Invariants:
 1. A grace period only delays elections and expiries. No read or write relies on it.
@@ -25,18 +26,25 @@ from etcdcore.raft.raw_node import RawNode
 from etcdcore.types import LogIndex, MemberId
 
 LONG_STEP_ELECTIONS: Final = 0.25
-"""An apply step counts as long from this share of an election timeout, since a peer may need several times as long."""
+"""If applying entries blocks the member for this share of an election timeout, elections and expiries are postponed.
+
+The share is small because a peer may need several times as long for the same entries.
+"""
 WAIT_STEPS: Final = 4
-"""The wait for the other members lasts at most this many times as long as the apply step."""
+"""Limits the wait for other members to apply a slow entry, as a multiple of the time that this member needed."""
 WAIT_ELECTIONS_MAX: Final = 60
-"""The wait for the other members lasts at most this many election timeouts."""
+"""Limits the wait for other members to apply a slow entry, in election timeouts."""
 MARGIN_STEPS: Final = 2
 MARGIN_ELECTIONS_MAX: Final = 4
 
 
 @final
 class _LongStep:
-    """A long apply step: the last entry that it applied, and the ticks left of its wait and its margin."""
+    """One occasion on which applying entries, up to `index`, blocked this member for long.
+
+    Elections and expiries are postponed for up to `wait_ticks`, until the other members have applied `index`. They are
+    then postponed for `margin_ticks` more, so that lease renewals can arrive.
+    """
 
     __slots__ = ("began_ms", "index", "margin_ticks", "wait_ticks")
 
@@ -49,7 +57,11 @@ class _LongStep:
 
 @final
 class Grace:
-    """Tracks the grace periods of one member. The caller probes the members in `awaited`, whose replies end a wait."""
+    """Postpones elections and lease expiry while members may be unresponsive because they apply a slow log entry.
+
+    `awaited` lists the members that have not yet reported the entry as applied. The caller asks those members for their
+    applied index.
+    """
 
     __slots__ = ("_applied", "_config", "_membership", "_peers", "_raft", "_state", "_steps", "awaited", "long_step_s")
 
@@ -71,11 +83,17 @@ class Grace:
         return len(self._steps) > 0
 
     def expiry_delay_ms(self, now_ms: int) -> int:
-        """Returns how far the clock by which leases and sessions expire lags behind `now_ms`."""
+        """Returns how far the clock by which leases and sessions expire lags behind `now_ms`.
+
+        That clock stands still while members apply a slow log entry. At other times the result is 0.
+        """
         return now_ms - self._steps[0].began_ms if self._steps else 0
 
     def begin(self, began_s: float, ended_s: float) -> None:
-        """Records a step that took `long_step_s` or more. The caller does so before it reads any renewal."""
+        """Starts postponing elections and expiries, because applying entries has just taken `long_step_s` or more.
+
+        Call this before processing any lease renewal that arrived in that time.
+        """
         config = self._config
         step_ticks = int((ended_s - began_s) * 1000) // config.tick_ms + 1
         wait_ticks = min(WAIT_STEPS * step_ticks, WAIT_ELECTIONS_MAX * config.election_ticks)
@@ -90,7 +108,10 @@ class Grace:
             self._applied[member_id] = index
 
     def tick(self) -> None:
-        """Excuses the silence of connected members and counts the grace periods down. Call it before Raft's tick."""
+        """Counts down the time for which elections and expiries are postponed. Call this before Raft's tick.
+
+        Until that time is over, Raft is notified to treat every connected member as active.
+        """
         steps = self._steps
         if not steps:
             return

@@ -1,6 +1,6 @@
-"""The queue of batches that were submitted here and are not applied yet.
+"""The queue of command batches that this member has submitted and not yet applied.
 
-Its front part has been sent to the current term's leader; the rest is waiting.
+The batches at the front have been sent to the current term's leader; the rest wait to be sent.
 
     event                             sent       | waiting
     at first                          17 18 19   | 20 21
@@ -8,7 +8,8 @@ Its front part has been sent to the current term's leader; the rest is waiting.
     the leader lacks 19 and later     18         | 19 20 21
     a new term begins                            | 18 19 20 21
 
-Invariant: batches leave in submission order, except that leader-only batches are dropped when their term ends.
+Invariant: batches leave the queue in submission order. The exception is a batch submitted as `leader_only`, which is
+dropped when its term ends.
 """
 
 from collections import deque
@@ -21,7 +22,10 @@ from etcdcore.member.proposals import Proposal
 
 @final
 class InFlight:
-    """The unapplied batches of one member. `position` is the head's number in this term's stream, counted from 0."""
+    """The command batches that this member has submitted and not yet applied, oldest first.
+
+    Batches are numbered from 0 in each term. `position` is the number of the oldest batch.
+    """
 
     __slots__ = ("_sent", "_waiting", "count", "position")
 
@@ -34,7 +38,7 @@ class InFlight:
 
     @property
     def end_position(self) -> int:
-        """The stream position of the next batch to be sent."""
+        """The sequence number, within the current term, of the next batch to be sent to the leader."""
         return self.position + len(self._sent)
 
     def has_sent(self) -> bool:
@@ -57,14 +61,15 @@ class InFlight:
         self._sent.append(batch)
 
     def resend_from(self, position: int) -> None:
-        """Queues the batches from `position` on to be sent again, because the leader has reported them missing."""
+        """Queues the batches numbered `position` and higher to be sent again, because the leader lacks them."""
         while self._sent and self.end_position > position:
             self._waiting.appendleft(self._sent.pop())
 
     def begin_term(self) -> list[Batch]:
-        """Queues all batches for the new term's leader. Removes and returns the leader-only ones.
+        """Queues the batches to be sent again, to the new term's leader.
 
-        No copy that was sent to an earlier leader can be applied any more.
+        That is safe because no batch that was sent to an earlier leader can still be applied. Batches submitted as
+        `leader_only` are valid for one term only, so they are removed and returned instead.
         """
         self.resend_from(0)
         self.position = 0
@@ -81,7 +86,7 @@ class InFlight:
         return own
 
     def head(self) -> Batch | None:
-        """Returns the oldest batch. It may be applied even while it is queued to be sent again."""
+        """Returns the oldest batch, or None. That batch may get applied even while it is queued to be sent again."""
         if self._sent:
             return self._sent[0]
         return self._waiting[0] if self._waiting else None
@@ -93,7 +98,7 @@ class InFlight:
         self.position += 1
 
     def proposed_before(self, time_s: float) -> list[Proposal | None]:
-        """Returns the proposals of the batches that were packed before `time_s`."""
+        """Returns the submitters' callbacks for the commands in all batches that were created before `time_s`."""
         proposals: list[Proposal | None] = []
         for batches in (self._sent, self._waiting):
             for batch in batches:
@@ -103,7 +108,7 @@ class InFlight:
         return proposals
 
     def drop_sent(self, error: CoreError) -> None:
-        """Drops as undecided every batch that a leader may have. These may be applied, or may have been already."""
+        """Removes every batch that may have reached a leader, and fails its commands with an unknown outcome."""
         batches = [*self._sent, *self._waiting]
         self._sent.clear()
         self._waiting = deque(batch for batch in batches if not batch.was_sent)
@@ -113,12 +118,16 @@ class InFlight:
             self.count -= len(batch.commands)
         for batch in sent:
             proposals, batch.proposals = batch.proposals, []
-            drop_proposals(proposals, error, False)
+            drop_proposals(proposals, error, is_decided=False)
 
     def drop_all(self, error: CoreError) -> None:
-        """Drops all batches: the sent ones as undecided, the others as certainly without effect."""
+        """Removes all batches and fails their commands with `error`.
+
+        The outcome of a batch that was sent to a leader is unknown. An unsent batch is reported as having had no
+        effect.
+        """
         self.drop_sent(error)
         batches, self._waiting = self._waiting, deque()
         self.count = 0
         for batch in batches:
-            drop_proposals(batch.proposals, error, True)
+            drop_proposals(batch.proposals, error, is_decided=True)

@@ -1,4 +1,4 @@
-"""Propagates a change of leader to leases, read barriers, the write state and listeners."""
+"""Propagates a change of Raft leader to leases, pending linearizable reads, the acceptance of writes and listeners."""
 
 from typing import Final, final
 
@@ -19,7 +19,7 @@ from etcdcore.types import Term
 
 @final
 class Leadership:
-    """Reacts to changes of Raft's leader, role and term. The driver owns it."""
+    """Updates the rest of the member when Raft's leader, role or term changes."""
 
     __slots__ = (
         "_clock",
@@ -64,7 +64,7 @@ class Leadership:
         self._reported = (NO_MEMBER, Term(0), False)
 
     def role_changed(self, soft_state: SoftState) -> None:
-        """Handles a new leader or role: promotes or demotes the lessor, and retries the read barriers."""
+        """Handles a new leader or role: promotes or demotes the lessor, and retries the pending linearizable reads."""
         if soft_state.leader_id not in (NO_MEMBER, self._leader_seen):
             self._leader_seen = soft_state.leader_id
             self._state.counts.leader_changes += 1
@@ -79,12 +79,15 @@ class Leadership:
         self.update()
 
     def term_changed(self, term: Term) -> None:
-        """Handles a new hard state, whose term may be unchanged."""
+        """Notifies the listeners if `term`, taken from a new Raft hard state, differs from the term last reported."""
         if term != self._reported[1]:
             self.update()
 
     def update(self) -> None:
-        """Recomputes whether this member is the writer, and notifies the listeners of a new leader, term or writer."""
+        """Recomputes `is_writer`: whether this member leads and has applied all entries of earlier terms.
+
+        Notifies the listeners if the leader, the term or `is_writer` has changed.
+        """
         is_open = self._submissions.is_open
         self._write_state.set_role(None if is_open else NoLeader(), is_open and self._raft.is_leader)
         leadership = (self._raft.leader_id, self._raft.term, self._write_state.is_writer)

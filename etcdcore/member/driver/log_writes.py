@@ -1,9 +1,11 @@
-"""Tracks the log writes in flight, and holds back the messages that depend on them.
+"""Tracks the unfinished writes to the write-ahead log, and holds back the Raft messages that depend on them.
+
+Each write has a sequence number, called its token.
 
     append with token 7 ... `durable(7)` -> Raft counts the entries as persisted, and write 7's messages are sent
 
 Invariants:
-1. Tokens increase, and the log port reports them in order.
+1. Tokens increase, and the log reports them in order.
 2. A message that acknowledges a write of this member is sent only after that write is durable.
 """
 
@@ -20,7 +22,7 @@ from etcdcore.types import LogIndex, Term
 
 @final
 class _Write:
-    """One log write in flight: its last entry's position, and the messages to send once it is durable."""
+    """One unfinished log write: the index and term of its last entry, and the messages to send once it is durable."""
 
     __slots__ = ("index", "messages", "term", "token")
 
@@ -33,7 +35,7 @@ class _Write:
 
 @final
 class LogWrites:
-    """One driver's log writes in flight, oldest first."""
+    """The writes to the write-ahead log that have started and are not yet durable, oldest first."""
 
     __slots__ = ("_disk", "_in_flight", "_peers", "_raft", "_syncing_count", "_token", "growth")
 
@@ -54,13 +56,13 @@ class LogWrites:
 
     @property
     def oldest(self) -> int:
-        """The token of the oldest write in flight, or 0 if there is none."""
+        """The sequence number of the oldest log write that is not yet durable, or 0 if there is none."""
         return self._in_flight[0].token if self._in_flight else 0
 
     def append(
         self, entries: Sequence[Entry], hard_state: HardState | None, must_sync: bool, messages: list[Message]
     ) -> None:
-        """Starts a write of entries and hard state. `messages` are sent once it is durable."""
+        """Starts writing entries and hard state to the log. `messages` are sent once the write is durable."""
         self._token += 1
         index, term = LogIndex(0), Term(0)
         if entries:
@@ -78,18 +80,26 @@ class LogWrites:
             self._peers.send(messages)
 
     def append_snapshot(self, meta: SnapshotMeta, is_installed: bool) -> int:
-        """Starts a write of a snapshot marker (`LogPort.append_snapshot`) and returns its token."""
+        """Starts writing a snapshot's index and term to the log, and returns the sequence number of that write.
+
+        `is_installed` means that the snapshot came from the leader and replaces the log.
+        """
         self._token += 1
         self._disk.append_snapshot(meta, is_installed, self._token)
         return self._token
 
     def truncate(self, meta: SnapshotMeta) -> None:
-        """Writes a marker and releases the log up to `meta.index`. The engine must be synced up to that index."""
-        self.append_snapshot(meta, False)
+        """Records a snapshot at `meta.index` in the log, and deletes the log segments that the snapshot covers.
+
+        The storage engine must be synced to disk up to that index.
+        """
+        self.append_snapshot(meta, is_installed=False)
         self._disk.release_before(LogIndex(meta.index + 1))
 
     def durable(self, token: int) -> None:
-        """Reports the writes up to `token` to Raft as persisted, and sends their messages."""
+        """Reports the log writes up to sequence number `token` to Raft as persisted, and sends the messages held for
+        them.
+        """
         in_flight = self._in_flight
         while in_flight and in_flight[0].token <= token:
             done = in_flight.popleft()

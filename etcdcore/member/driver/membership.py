@@ -1,4 +1,4 @@
-"""Applies Raft configuration changes and answers their proposals."""
+"""Applies Raft configuration changes, and reports each result to the proposer of the change."""
 
 from typing import Final, final
 
@@ -16,7 +16,7 @@ from etcdcore.types import LogIndex
 
 @final
 class Membership:
-    """The applied Raft configuration, and the proposals that wait for a change of it. The driver owns it."""
+    """The applied Raft configuration, and the callbacks that wait for proposed configuration changes to be applied."""
 
     __slots__ = ("_host", "_peers", "_raft", "_state", "_waiting", "conf_state")
 
@@ -27,14 +27,20 @@ class Membership:
         self._host: Final = host
         self.conf_state = conf_state
         self._waiting: Final[dict[LogIndex, Proposal]] = {}
-        """The waiting proposals, by the index of their entry."""
+        """The callbacks of the proposed configuration changes, by the log index of the change."""
 
     def propose(self, change: ConfChangeV2, proposal: Proposal) -> None:
-        """Proposes a change. Raises ProposalDropped or ConfChangeRefused; the proposal is not called then."""
+        """Proposes a configuration change, and calls `proposal` once the change is applied.
+
+        Raises ProposalDropped or ConfChangeRefused, in which case `proposal` is never called.
+        """
         self._waiting[self._raft.propose_conf_change(change)] = proposal
 
     def apply(self, entry: Entry) -> None:
-        """Applies a committed change. If the member table refuses it, it is a no-op on every member."""
+        """Applies a committed configuration change. A change that is invalid for the stored members is skipped.
+
+        Every member makes the same decision.
+        """
         change = decode_conf_change(entry.data)
         error = self._state.apply_change(change)
         wanted = change.context
@@ -57,7 +63,7 @@ class Membership:
         self._peers.members_changed()
 
     def drop_waiting(self, error: CoreError) -> None:
-        """Drops the waiting proposals as undecided: their changes may still be applied."""
+        """Fails all pending configuration changes with an unknown outcome, since the changes may still be applied."""
         waiting = list(self._waiting.values())
         self._waiting.clear()
-        drop_proposals(waiting, error, False)
+        drop_proposals(waiting, error, is_decided=False)

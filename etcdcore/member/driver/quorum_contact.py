@@ -1,7 +1,8 @@
 """Distinguishes a network partition from an election: only in an election does a member still reach a majority.
 
-Followers send each other nothing while they have a leader. So a member that misses its heartbeats probes all voters,
-which answer without touching their disks. Silence is counted in ticks, and a pause of this process counts as one tick.
+Followers send each other nothing while they have a leader. So a member that receives no heartbeats probes all voters,
+and the voters answer without touching their disks. Silence is counted in ticks, and a pause of this process counts as
+one tick.
 """
 
 from typing import Final, final
@@ -12,12 +13,18 @@ from etcdcore.raft.messages import MSG_APPEND, MSG_HEARTBEAT, Message
 from etcdcore.types import MemberId
 
 PROBE_TICKS: Final = 3
-"""Probes begin after this many silent ticks. A heartbeat comes with every tick, so a healthy cluster sends none."""
+"""After this many ticks without contact with a leader or a majority, a member probes the other voters.
+
+A heartbeat comes with every tick, so a healthy cluster sends no probes.
+"""
 
 
 @final
 class MajorityContact:
-    """Tracks when each member last sent a message. A leader counts as a majority, since it steps down without one."""
+    """Tracks when this member was last in contact with a majority of the voters.
+
+    A message from a leader counts as such contact, because a leader without a majority steps down.
+    """
 
     __slots__ = ("_contact_ticks", "_member_id", "_membership", "_peers", "_reached_tick", "_tick")
 
@@ -35,7 +42,7 @@ class MajorityContact:
             self._reached_tick = self._tick
 
     def tick(self) -> list[MemberId]:
-        """Advances by one tick and returns the voters to probe now."""
+        """Advances by one tick. Returns the other voters, to be probed, if contact with a majority is overdue."""
         self._tick += 1
         self._contact_ticks[self._member_id] = self._tick
         # Keep the last contact, so that a membership change cannot make it seem older.

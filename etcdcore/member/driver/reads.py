@@ -1,10 +1,12 @@
-"""Read barriers. All that arrive in one event-loop iteration, or in a few (`batch_delay`), share one ReadIndex.
+"""Read barriers: waits until the member has applied everything committed so far, as a linearizable read requires.
 
-    asked -> `propose` -> in a round -> `take_states` -> waiting for the index to be applied -> `answer`
+Barriers that arrive at about the same time (`batch_delay`) share one ReadIndex request, called a round.
 
-A round's response can be lost, so the request is repeated periodically and after a leader change. A later read index is
-always safe, so a response serves every barrier that arrived before its round began. A barrier fails only by timeout or
-when the member stops.
+    `unsent` -> `propose` -> in a round -> `take_states` -> waiting for the read index to be applied -> `answer`
+
+The response to a round can be lost, so the request is repeated periodically and after a leader change. A later read
+index is always safe, so a response serves every barrier that arrived before its round began. A barrier fails only by
+timeout or when the member stops.
 
 Invariant: each barrier is answered exactly once.
 """
@@ -30,7 +32,10 @@ _CONTEXT: Final = Struct(">QQ")
 
 @final
 class _Group:
-    """Barriers that arrived together. The response to `first_round`, or to any later round, serves them."""
+    """Linearizable reads that arrived together.
+
+    The response to the ReadIndex request numbered `first_round`, or to any later request, serves these reads.
+    """
 
     __slots__ = ("first_round", "proposals", "since_tick")
 
@@ -42,7 +47,7 @@ class _Group:
 
 @final
 class ReadBarriers:
-    """The pending read barriers of one member. `asked` holds the new ones, which no round covers yet."""
+    """The pending linearizable reads of one member. `unsent` holds those that no ReadIndex request covers yet."""
 
     __slots__ = (
         "_counts",
@@ -54,41 +59,42 @@ class ReadBarriers:
         "_tick",
         "_ticks_max",
         "_waiting",
-        "asked",
+        "unsent",
     )
 
     def __init__(self, counts: MemberCounts, ticks_max: int, nonce: int) -> None:
-        """A barrier without a read index fails with RequestTimedOut after `ticks_max`.
+        """A read that gets no read index within `ticks_max` ticks fails with RequestTimedOut.
 
-        `nonce` must differ for each start, because a late response to the previous process would carry a stale index.
+        `nonce` must differ for each start of the member, because a late response to the previous process would carry a
+        stale index.
         """
         self._nonce: Final = nonce
         self._counts: Final = counts
         self._ticks_max: Final = ticks_max
         self._tick = 0
-        self.asked: list[Proposal] = []
+        self.unsent: list[Proposal] = []
         self._delay: Final = BatchDelay()
         self._groups: Final[deque[_Group]] = deque()
-        """The groups that have no read index yet, oldest first."""
+        """The batches of reads that wait for a read index from the leader, oldest first."""
         self._last_round = 0
         self._is_round_due = False
         self._waiting: Final[deque[tuple[LogIndex, _Group]]] = deque()
 
     @property
     def is_waiting(self) -> bool:
-        """Whether a barrier has its read index and waits for that index to be applied."""
+        """Whether some read has received its read index and waits for the member to apply the log up to that index."""
         return len(self._waiting) > 0
 
     def is_delaying(self) -> bool:
-        """Returns whether to delay the ReadIndex request by one event-loop iteration."""
-        return self._delay.should_wait(len(self.asked))
+        """Returns whether to delay the ReadIndex request by one event-loop iteration, so that more reads share it."""
+        return self._delay.should_wait(len(self.unsent))
 
     def propose(self, raft: RawNode) -> None:
-        """Starts a round for the new barriers, or a retry that is due, if a leader is known."""
-        if self.asked:
-            self._delay.sent(len(self.asked))
-            self._groups.append(_Group(self.asked, self._tick, self._last_round + 1))
-            self.asked = []
+        """Sends a ReadIndex request if there are new reads or a retry is due. Without a known leader the reads wait."""
+        if self.unsent:
+            self._delay.sent(len(self.unsent))
+            self._groups.append(_Group(self.unsent, self._tick, self._last_round + 1))
+            self.unsent = []
             self._is_round_due = True
         if self._is_round_due and self._groups and raft.leader_id != NO_MEMBER:
             self._is_round_due = False
@@ -96,7 +102,7 @@ class ReadBarriers:
             raft.read_index(_CONTEXT.pack(self._nonce, self._last_round))
 
     def tick(self, raft: RawNode) -> None:
-        """Times out old barriers, and repeats the request for the others."""
+        """Fails the reads that have timed out, and periodically repeats the ReadIndex request for the others."""
         groups = self._groups
         if not groups:
             return
@@ -109,7 +115,7 @@ class ReadBarriers:
         self.propose(raft)
 
     def ask_again(self) -> None:
-        """Makes the next `propose` start a round even without new barriers, since the last request may be lost."""
+        """Makes the next `propose` send a ReadIndex request even without new reads, since the last one may be lost."""
         self._is_round_due = True
 
     def take_states(self, states: list[ReadState]) -> None:
@@ -128,12 +134,12 @@ class ReadBarriers:
                 proposal.applied(revision)
 
     def drop_all(self, error: CoreError) -> None:
-        """Fails all barriers, in the order in which they arrived."""
+        """Fails all pending reads with `error`, in the order in which they arrived."""
         groups = [group for _, group in self._waiting] + list(self._groups)
-        proposals = [proposal for group in groups for proposal in group.proposals] + self.asked
+        proposals = [proposal for group in groups for proposal in group.proposals] + self.unsent
         self._waiting.clear()
         self._groups.clear()
-        self.asked = []
+        self.unsent = []
         self._drop(proposals, error)
 
     def _drop(self, proposals: list[Proposal], error: CoreError) -> None:

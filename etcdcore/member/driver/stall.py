@@ -3,12 +3,12 @@
 from typing import Final, final
 
 DISK_FULL: Final = -1
-"""Passed instead of a write's token when no write is in flight and the disk is full."""
+"""Passed to `StallWatch.has_stalled` instead of a log write's sequence number, if the disk is full and idle."""
 
 
 @final
 class StallWatch:
-    """Counts the ticks for which one log write is in flight.
+    """Detects a log write that has not finished within an election timeout.
 
     Example, election timeout 10 ticks: a write in flight from tick 1 is reported at ticks 11, 21 and so on.
     """
@@ -21,9 +21,9 @@ class StallWatch:
         self._ticks = 0
 
     def has_stalled(self, token: int) -> bool:
-        """Advances by one tick, and returns True after each election timeout for which `token` has not changed.
+        """Advances by one tick. Returns True each time the disk has made no progress for another election timeout.
 
-        `token` is that of the oldest write in flight, DISK_FULL, or 0 if the disk is idle.
+        `token` is the sequence number of the oldest unfinished log write, DISK_FULL, or 0 if the disk is idle.
         """
         if token != self._token:
             self._token, self._ticks = token, 0

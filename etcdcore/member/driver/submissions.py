@@ -4,16 +4,18 @@
 
 Invariants:
 1. Commands enter the log once each and in submission order, across leader changes.
-2. A leader is sent nothing before an entry of its term is applied here. Terms never decrease along the log, so by then
-   every batch sent to an earlier leader has been applied or never will be. The rest is sent to the new leader.
+2. This member sends nothing to a leader before it has applied an entry of that leader's term. Terms never decrease
+   along the log, so by then every batch sent to an earlier leader has been applied or never will be. The unapplied
+   batches are sent to the new leader.
 3. A `leader_only` command is dropped rather than sent to another leader.
 
-Messages may be lost, late or repeated. A follower numbers its batches from 0 in each term; they form a stream. The
-leader accepts each number once and in order, and reports a gap (`forwarded`). A follower that sees no progress asks the
-leader how many batches it has.
+Messages may be lost, late or repeated. So a follower numbers its batches from 0 in each term, and such a sequence is
+called a stream. The leader accepts each number once and in order, and reports a gap (`handle_forward`). A follower that
+sees no progress asks the leader how many batches have arrived.
 
-A snapshot hides the outcome of a follower's batches. The follower drops them as undecided and starts a new stream,
-after which the leader accepts nothing from the old one (I1).
+A follower that installs a snapshot skips log entries, so it cannot know whether its sent batches were among them. It
+fails those batches with an unknown outcome and starts a new stream. The leader then accepts nothing more from the old
+stream (invariant 1).
 """
 
 from struct import Struct
@@ -44,16 +46,22 @@ from etcdcore.types import LogIndex, MemberId, Term
 FORWARD_BYTES_MAX: Final = 1 << 20
 """The limit on the bytes of the batches in one MSG_FORWARD. A larger batch travels alone."""
 QUIET_TICKS: Final = 3
-"""After this many ticks without progress, a follower asks the leader for its count of batches. A commit needs less."""
-STREAMS_MAX: Final = 4096
-"""The limit on the follower processes whose streams a leader remembers in one term.
+"""If no forwarded batch is applied for this many ticks, a follower asks the leader how many batches have arrived.
 
-The leader remembers them so that it never accepts a dead process's late message twice. Beyond the limit, a restarted
-member can forward nothing until the next term.
+A commit normally takes less time.
+"""
+STREAMS_MAX: Final = 4096
+"""The limit on the follower processes for which a leader counts forwarded batches, in one term.
+
+The leader keeps the count of a dead process too, so that it never accepts a late message twice. Beyond the limit, a
+restarted member can forward nothing until the next term.
 """
 
 SNAPSHOT_BITS: Final = 20
-"""The low bits of a stream's nonce count the snapshots that its process has installed. The rest names the process."""
+"""The number of low bits, in the nonce sent with forwarded batches, that count the sender's installed snapshots.
+
+The higher bits identify the sending process.
+"""
 
 _UNLIMITED_BYTES: Final = 1 << 60
 _NONCE: Final = Struct(">Q")
@@ -61,24 +69,25 @@ _NONCE: Final = Struct(">Q")
 
 @final
 class _Stream:
-    """The leader's record of one follower's stream of batches.
+    """The leader's record of the numbered batches that one follower has forwarded in this term.
 
-    `taken` batches are in the leader's log. `asked` is the value of `taken` when the leader last reported a gap.
+    `appended_count` of the batches are in the leader's log. `reported_count` is the count that the leader last sent to
+    the follower because a batch was missing.
     """
 
-    __slots__ = ("asked", "nonce", "taken")
+    __slots__ = ("appended_count", "nonce", "reported_count")
 
     def __init__(self, nonce: int) -> None:
         self.nonce: Final = nonce
-        self.taken = 0
-        self.asked = -1
+        self.appended_count = 0
+        self.reported_count = -1
 
 
 @final
 class Submissions:
-    """Sends this member's commands to the leader and, on the leader, accepts forwarded ones. The driver owns it.
+    """Sends this member's commands to the leader. On the leader, also appends the commands that followers forward.
 
-    `applied_term` is the term of the last entry applied here.
+    `applied_term` is the term of the last entry that this member has applied.
     """
 
     __slots__ = (
@@ -128,7 +137,7 @@ class Submissions:
         self._counts: Final = counts
         self._numbering: Final = BatchNumbering(raft.member_id, nonce)
         self._nonce = nonce >> SNAPSHOT_BITS << SNAPSHOT_BITS
-        """Identifies the current stream. It increases with each installed snapshot."""
+        """Identifies the current sequence of forwarded batches. Installing a snapshot starts a new sequence."""
         self.applied_term = applied_term
         self.in_flight: Final = InFlight()
         # These wait for the next flush. Either all of them are leader-only, or none is.
@@ -136,12 +145,12 @@ class Submissions:
         self._proposals: list[Proposal | None] = []
         self._is_leader_only = False
         self._waiting_since_s = 0.0
-        """The arrival time of the oldest command that waits for a flush."""
+        """The arrival time of the oldest command that is not yet packed into a batch."""
         self._is_flush_due = False
         self._delay: Final = BatchDelay()
         self._quiet_ticks = 0
         self._credit_bytes = _UNLIMITED_BYTES
-        """Batches are sent to the leader only while this is positive. See `grant`."""
+        """The bytes of batches that may still be sent to the leader. See `set_credit`."""
         # The leader's side: the latest stream of each process.
         self._streams: Final[dict[tuple[MemberId, int], _Stream]] = {}
         self._streams_term = Term(0)
@@ -150,14 +159,14 @@ class Submissions:
     # --- requests ---
 
     def submit(self, command: Command, proposal: Proposal | None, leader_only: bool) -> None:
-        """Queues a command for the next flush, or drops it if writes are refused. See `Driver.submit`."""
+        """Queues a command for the next batch, or fails it at once if writes are refused. See `Driver.submit`."""
         write_state = self._write_state
         refusal = write_state.refusal
         if refusal is None and leader_only and not write_state.is_writer:
             refusal = NotLeader()
         if refusal is not None:
             if proposal is not None:
-                proposal.dropped(refusal, True)
+                proposal.dropped(refusal, True)  # True: the command has certainly had no effect.
             return
         if not self._is_flush_due:
             self.flush_soon()
@@ -172,7 +181,7 @@ class Submissions:
             self._notify_ordered(command)
 
     def subscribe(self, listener: OrderListener) -> None:
-        """Adds a listener for the commands that this member orders as the leader."""
+        """Adds a listener that is called, while this member leads, for each command that is not `leader_only`."""
         self._order_listeners.append(listener)
 
     def _notify_ordered(self, command: Command) -> None:
@@ -181,7 +190,7 @@ class Submissions:
 
     @property
     def count(self) -> int:
-        """The number of commands that wait for a flush."""
+        """The number of submitted commands that are not yet packed into a batch."""
         return len(self._commands)
 
     @property
@@ -190,9 +199,10 @@ class Submissions:
         return not self._commands and not self.in_flight.count
 
     def overdue(self, age_s: float) -> list[Proposal | None]:
-        """Returns the proposals that have waited longer than `age_s`, because the disk has stalled or no leader exists.
+        """Returns the callbacks of the commands that were submitted more than `age_s` ago and are not yet applied.
 
-        They stay queued and are answered as usual later. Until then every call returns them again.
+        That happens when the disk has stalled or no leader exists. The commands stay queued and get their results
+        later. Until then every call returns the same callbacks again.
         """
         before_s = self._clock.now_s() - age_s
         waiting = self.in_flight.proposed_before(before_s)
@@ -207,14 +217,20 @@ class Submissions:
             self._is_flush_due = True
             self._host.want_flush()
 
-    def grant(self, credit_bytes: int) -> None:
-        """Limits the bytes sent to the leader until the next call. Before the first call there is no limit."""
+    def set_credit(self, credit_bytes: int) -> None:
+        """Throttles writes: about `credit_bytes` of commands may be sent to the leader until the next call.
+
+        Before the first call there is no limit.
+        """
         self._credit_bytes = credit_bytes
         if self.in_flight.next_waiting() is not None:
             self.flush_soon()
 
     def propose_ahead(self, compaction: Compaction) -> bool:
-        """On the leader, appends a compaction ahead of all waiting batches. Returns False during a transfer."""
+        """On the leader, appends a compaction to the log ahead of all queued commands.
+
+        Returns False if Raft refuses the entry, as during a leadership transfer.
+        """
         try:
             self._raft.propose(encode_batch([compaction]))
         except ProposalDropped:
@@ -223,18 +239,21 @@ class Submissions:
         return True
 
     def begin_flush(self) -> None:
-        """Records that the scheduled flush has begun, so that `flush_soon` schedules another."""
+        """Records that the scheduled `Driver.run_flush` has begun, so that `flush_soon` may schedule the next call."""
         self._is_flush_due = False
 
     def is_delaying(self) -> bool:
-        """Returns whether to delay the flush by one event-loop iteration, and schedules it again if so."""
+        """Returns whether to hold the queued commands for one more event-loop iteration, so that their batch can grow.
+
+        If so, schedules another `Driver.run_flush`.
+        """
         if not self._delay.should_wait(len(self._commands)):
             return False
         self.flush_soon()
         return True
 
     def flush(self) -> None:
-        """Packs the waiting commands and sends them to the leader. Without a leader they stay queued."""
+        """Packs the queued commands into batches and sends these to the leader. Without a leader they stay queued."""
         count = len(self._commands)
         if count:
             excess = self.in_flight.count + count - self._config.pending_commands_max
@@ -247,7 +266,7 @@ class Submissions:
 
     @property
     def is_open(self) -> bool:
-        """Whether a leader is known and an entry of its term is applied here, so that batches may be sent (I2)."""
+        """Whether batches may be sent: a leader is known, and this member has applied an entry of its term."""
         raft = self._raft
         return self.applied_term == raft.term and raft.leader_id != NO_MEMBER
 
@@ -256,7 +275,7 @@ class Submissions:
         refused = self._proposals[-count:]
         del self._commands[-count:]
         del self._proposals[-count:]
-        drop_proposals(refused, TooManyRequests(), True)
+        drop_proposals(refused, TooManyRequests(), is_decided=True)
 
     def _pack(self) -> None:
         if not self._commands:
@@ -313,7 +332,10 @@ class Submissions:
         )
 
     def tick(self) -> None:
-        """Retries waiting batches, and asks the leader for its count if forwarded ones make no progress."""
+        """Retries sending the queued batches.
+
+        If forwarded batches are not being applied, also asks the leader how many of them have arrived.
+        """
         if not self.is_open:
             return
         if self._commands or self.in_flight.next_waiting() is not None:
@@ -326,8 +348,8 @@ class Submissions:
             self._quiet_ticks = 0
             self._peers.send([self._to_leader(self.in_flight.end_position, [])])
 
-    def answered(self, message: Message) -> None:
-        """Handles the leader's count of the batches that it has, and queues the missing ones to be sent again."""
+    def handle_forward_response(self, message: Message) -> None:
+        """Handles the leader's report of how many forwarded batches have arrived. Missing batches are sent again."""
         is_current = message.term == self._raft.term and message.context == _NONCE.pack(self._nonce)
         if is_current and message.index < self.in_flight.end_position:
             self.in_flight.resend_from(message.index)
@@ -335,8 +357,11 @@ class Submissions:
 
     # --- the leader's side ---
 
-    def forwarded(self, message: Message) -> None:
-        """On the leader, appends a follower's new batches in order. A gap or an empty message gets the count back."""
+    def handle_forward(self, message: Message) -> None:
+        """On the leader, appends the batches that a follower has forwarded, each once and in order.
+
+        If an earlier batch is missing or the message is empty, replies with the number of batches appended so far.
+        """
         raft = self._raft
         if not raft.is_leader or message.term != raft.term:
             return
@@ -346,44 +371,53 @@ class Submissions:
         stream = self._stream_of(message)
         if stream is None:
             return
-        taken = stream.taken
-        if message.index <= taken:
-            for entry in message.entries[taken - message.index :]:
+        appended_count = stream.appended_count
+        if message.index <= appended_count:
+            for entry in message.entries[appended_count - message.index :]:
                 try:
                     self._propose_forwarded(entry.data)
                 except ProposalDropped:
                     break  # The follower will ask for the count and send the batch again.
-                taken += 1
-            stream.taken = taken
+                appended_count += 1
+            stream.appended_count = appended_count
         elif message.entries:
-            if stream.asked == taken:
+            if stream.reported_count == appended_count:
                 return  # One report covers all messages that follow a lost one.
-            stream.asked = taken
-        if not message.entries or message.index > taken:
+            stream.reported_count = appended_count
+        if not message.entries or message.index > appended_count:
             answer = Message(
                 MSG_FORWARD_RESPONSE,
                 message.sender,
                 raft.member_id,
                 raft.term,
-                LogIndex(taken),
+                LogIndex(appended_count),
                 context=message.context,
             )
             self._peers.send([answer])
 
     def _propose_forwarded(self, data: bytes) -> None:
-        """Appends a forwarded batch and notifies the order listeners. Raises ProposalDropped."""
+        """Appends a follower's batch to the log and reports its commands to each `OrderListener`.
+
+        Raises ProposalDropped.
+        """
         if not self._order_listeners:
             self._raft.propose(data)
             return
         self._credit_bytes += _UNLIMITED_BYTES
-        self.flush()  # The listeners rely on the batch following all commands submitted here.
+        # The listeners rely on this batch following all commands submitted on this member. So send those commands
+        # first, with the byte limit lifted. Adding and subtracting, unlike saving and restoring, still charges their
+        # bytes.
+        self.flush()
         self._credit_bytes -= _UNLIMITED_BYTES
         self._raft.propose(data)
         for command in decode_batch(data):
             self._notify_ordered(command)
 
     def _stream_of(self, message: Message) -> _Stream | None:
-        """Returns the message's stream, or None if a later stream has replaced it or STREAMS_MAX is reached."""
+        """Returns the leader's record of the sequence of batches to which a forwarded message belongs.
+
+        Returns None if the follower has since started a new sequence, or if STREAMS_MAX is reached.
+        """
         nonce = int(_NONCE.unpack(message.context)[0])
         process = (message.sender, nonce >> SNAPSHOT_BITS)
         stream = self._streams.get(process)
@@ -396,35 +430,45 @@ class Submissions:
     # --- applied entries ---
 
     def find(self, data: bytes) -> Batch | None:
-        """Returns the oldest batch in flight if `data` is its encoding, else None."""
+        """Returns this member's oldest unapplied batch if a log entry's `data` is that batch's encoding, else None."""
         head = self.in_flight.head()
         return head if head is not None and data == head.data else None
 
     def batch_applied(self, batch: Batch) -> None:
-        """Removes an applied batch, which must be the oldest one in flight (I1)."""
+        """Removes an applied batch from the queue. Batches are applied in order, so it must be the oldest one."""
         assert self.in_flight.head() is batch, "a batch was applied before those that came first"
         self.in_flight.remove_head()
         self._quiet_ticks = 0
 
     def term_applied(self, term: Term) -> None:
-        """Starts a new term's stream, just before that term's first entry is applied (I2, I3)."""
+        """Handles a new term, just before that term's first entry is applied.
+
+        Unapplied `leader_only` commands fail with NotLeader. All other unapplied commands are sent to the new leader.
+        """
         self.applied_term = term
         if self._is_leader_only:
-            self._pack()  # This drops the unpacked leader-only commands together with the batches.
+            self._pack()  # Pack the queued `leader_only` commands, so that the loop below drops them too.
         for batch in self.in_flight.begin_term():
             self._counts.proposals_failed += len(batch.commands)
-            drop_proposals(batch.proposals, NotLeader(), True)
+            drop_proposals(batch.proposals, NotLeader(), is_decided=True)
         if not self.is_idle:
             self.flush_soon()
 
     def state_replaced(self, term: Term, error: CoreError) -> None:
-        """Drops the sent batches as undecided and starts a new stream, because a snapshot may contain them."""
+        """Handles an installed snapshot, which may or may not contain the batches that were sent to the leader.
+
+        Those batches fail with an unknown outcome, and later batches are numbered from 0 again.
+        """
         self.in_flight.drop_sent(error)
         self._nonce = (self._nonce + 1) % (1 << 64)
         self.term_applied(term)
 
     def drop_all(self, error: CoreError) -> None:
-        """Drops all commands in order: the sent ones as undecided, the others as certainly without effect."""
+        """Fails all pending commands with `error`, in submission order.
+
+        The outcome of a command that was sent to a leader is unknown. An unsent one is reported as having had no
+        effect.
+        """
         self.in_flight.drop_all(error)
         proposals, self._proposals, self._commands = self._proposals, [], []
-        drop_proposals(proposals, error, True)
+        drop_proposals(proposals, error, is_decided=True)

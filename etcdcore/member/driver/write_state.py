@@ -12,9 +12,9 @@ from etcdcore.member.proposals import RevisionListener
 class WriteState:
     """Combines the conditions that stop writes: shutdown, a full disk, a missing leader and an alarm.
 
-    `refusal` is ServerStopped, else NoSpace, else None while commands are accepted. Without a leader commands are
-    accepted and wait. An alarm refuses nothing here, because commands that free space must pass; a user's write is
-    refused when it is applied. Listeners are notified of all four conditions.
+    `refusal` is the error for new commands: ServerStopped after shutdown, NoSpace on a full disk, otherwise None.
+    Without a leader, commands are accepted and wait. An alarm does not set `refusal`, because commands that free space
+    must pass; a user's write is refused later, when it is applied. Listeners are notified of all four conditions.
     """
 
     __slots__ = (
@@ -51,7 +51,7 @@ class WriteState:
 
     @property
     def is_open(self) -> bool:
-        """Whether commands are accepted and a leader can take them."""
+        """Whether the member accepts commands and knows a leader to which it may send them."""
         return self.refusal is None and self._wait is None
 
     @property
@@ -59,7 +59,11 @@ class WriteState:
         return self._is_log_full or self._is_engine_full
 
     def set_role(self, wait: CoreError | None, is_writer: bool) -> None:
-        """Records the member's role. `wait` is the reason why commands must wait, or None if a leader takes them."""
+        """Records the result of a leadership change.
+
+        `wait` is the reason why commands must wait, or None if they can be sent to a leader. `is_writer` is whether
+        this member leads and has applied all entries of earlier terms.
+        """
         self._wait = wait
         self.is_writer = is_writer
         self._update()

@@ -1,4 +1,4 @@
-"""A member's stored state: recovery, applied state, checkpoints and retention.
+"""A member's stored state: crash recovery, the state machine, log truncation and automatic compaction.
 
-Start with `applied_state`. May import the member's leaf modules, such as `ports` and `batches`, but not its driver.
+Start with `applied_state`. May import the member's leaf modules, such as `ports` and `batches`, but not `driver`.
 """

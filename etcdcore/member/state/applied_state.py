@@ -1,11 +1,14 @@
-"""The state machine: the store, leases and admin data, with the applied and the committed log index.
+"""Raft's state machine: the key-value store, leases, auth data, alarms and members.
+
+`applied_index` is the last entry applied in memory. `committed_index` is the last entry whose effects the storage
+engine has committed; it is not Raft's commit index.
 
 Example: entries up to 90 are applied, and the engine has committed up to 80. If the next commit fails on a full disk,
 the store and the lessor are reloaded at 80. Entries 81 to 90 are applied again, without notifying the listeners a
 second time. Reads continue, and the commit is retried once there is space.
 
 Invariants:
-1. The applied index is in the same engine batch as the effects of the entries up to it.
+1. The engine commits the applied index in the same transaction as the effects of the entries up to that index.
 2. The log in memory holds every entry after `committed_index`.
 """
 
@@ -40,18 +43,21 @@ APPLIED_INDEX: Final = b"consistent_index"
 CONF_STATE: Final = b"confState"
 _INDEX: Final = Struct(">Q")
 _DONE: Final = Compaction(0)
-"""A placeholder that replaces each command in its batch once it is applied."""
+"""A placeholder that replaces each applied command in its batch, so that the command's memory is freed early."""
 
 
 def read_applied_index(engine: Engine) -> LogIndex:
-    """Returns the index of the last log entry whose effects the engine holds."""
+    """Returns the index of the last log entry whose effects the storage engine holds."""
     data = engine.get(META, APPLIED_INDEX)
     return LogIndex(0 if data is None else _INDEX.unpack(data)[0])
 
 
 @final
 class LoadedState:
-    """The in-memory structures built from an engine. A thread may build them if the engine is not in use."""
+    """The key-value store, leases and admin data, loaded into memory from a storage engine.
+
+    Another thread may construct this object if nothing else uses the engine.
+    """
 
     __slots__ = ("applied_index", "applier", "engine", "lessor", "store")
 
@@ -65,9 +71,10 @@ class LoadedState:
 
 @final
 class AppliedState:
-    """The state that committed entries are applied to. The member owns it.
+    """Raft's state machine, to which committed entries are applied.
 
-    `is_full`: the last commit failed for lack of disk space, so the latest changes exist only in memory.
+    `is_full`: the storage engine's last commit failed for lack of disk space, so the latest changes exist only in
+    memory.
     `is_paused`: the engine is being defragmented. Nothing is applied or committed meanwhile, but reads continue.
     """
 
@@ -116,7 +123,7 @@ class AppliedState:
         self.watch_hub: Final = WatchHub(self.store)
 
     def load(self, engine: Engine) -> LoadedState:
-        """Builds the in-memory state of an engine. It may run in a thread if nothing else uses that engine."""
+        """Loads a storage engine's state into memory. It may run in another thread if nothing else uses that engine."""
         return LoadedState(engine, self.tokens, self._initial_members)
 
     def _take(self, loaded: LoadedState, counts: StoreCounts) -> None:
@@ -128,7 +135,7 @@ class AppliedState:
         self.applier = loaded.applier
 
     def replace(self, loaded: LoadedState, conf_state: ConfState) -> None:
-        """Replaces the engine and the state with those of a snapshot. Raises EngineSwapFailed."""
+        """Replaces the storage engine and the in-memory state with a received snapshot. Raises EngineSwapFailed."""
         self.engine.replace_with(loaded.engine)
         self.engine = loaded.engine
         self._take(loaded, self.store.counts)
@@ -138,9 +145,10 @@ class AppliedState:
         self.watch_hub.restore(self.store)
 
     def apply_batch(self, batch: Batch, listeners: list[RevisionListener]) -> None:
-        """Applies a batch's commands, notifies the listeners and answers the proposals. This is the hot loop.
+        """Applies the commands of one log entry, notifies the listeners and passes each result to its submitter.
 
-        Each command and proposal is released as soon as it is done, while it is still in the CPU cache.
+        This is the hot loop. Each command and callback is freed as soon as it is done, while it is still in the CPU
+        cache.
         """
         applier = self.applier
         commands = batch.commands
@@ -197,7 +205,10 @@ class AppliedState:
                 listener.note_applied(revision, note, proposal)
 
     def apply_change(self, change: ConfChangeV2) -> CoreError | None:
-        """Applies a membership change to the member table. If it returns an error, Raft must skip the change too."""
+        """Applies a membership change to the stored members.
+
+        If an error is returned, the caller must not apply the change to Raft's configuration either.
+        """
         self.uncommitted_count += 1
         if not change.context:
             return None
@@ -209,12 +220,12 @@ class AppliedState:
         return error
 
     def set_conf_state(self, conf_state: ConfState) -> None:
-        """Records Raft's new configuration, which the next commit stores."""
+        """Records Raft's new configuration. The storage engine's next commit stores it."""
         self.conf_state = conf_state
         self._is_conf_state_new = True
 
     def commit(self) -> bool:
-        """Commits the engine's open batch, if it has changes. Returns False if the disk has no space for it."""
+        """Commits the storage engine's open transaction, if it has changes. Returns False if the disk is full."""
         if self.is_paused or (self.uncommitted_count == 0 and self.committed_index == self.applied_index):
             return True
         try:
@@ -239,24 +250,27 @@ class AppliedState:
         return True
 
     def size(self) -> tuple[int, int]:
-        """Returns the size of the engine's file and the bytes in use. Cached per commit, for the quota check."""
+        """Returns the size of the storage engine's file and the bytes in use.
+
+        The result is cached until the next commit, because every quota check needs it.
+        """
         size = self._size
         if size is None:
             size = self._size = self.engine.size()
         return size
 
     def forget_size(self) -> None:
-        """Clears the cached size after the engine's file was rewritten."""
+        """Clears the cached result of `size` after the storage engine's file was defragmented."""
         self._size = None
 
     def step_compaction(self, budget: int) -> None:
-        """Advances the running compaction by `budget` records. Its removals join the engine's open batch."""
+        """Advances the running compaction by `budget` records. The storage engine's next commit stores the removals."""
         if not self.is_paused:
             self.store.step_compaction(budget)
             self.uncommitted_count += 1
 
     def _rebuild(self) -> None:
-        """Reloads the state from the engine's last commit, and replays the log up to the applied index."""
+        """Reloads the state from the storage engine's last commit, and replays the log up to the applied index."""
         reached = self.applied_index
         revision = self.store.current_revision
         was_primary = self.lessor.is_primary
@@ -264,7 +278,9 @@ class AppliedState:
         counts = self.store.counts
         self._take(self.load(self.engine), StoreCounts())  # The replayed commands are already counted.
         self._is_conf_state_new = self.conf_state is not None
-        for entry in self._log.entries(LogIndex(self.applied_index + 1), LogIndex(reached + 1), NO_LIMIT):  # I2
+        for entry in self._log.entries(
+            LogIndex(self.applied_index + 1), LogIndex(reached + 1), NO_LIMIT
+        ):  # invariant 2
             self.applier.admin.entry_index = entry.index
             if entry.kind == ENTRY_CONF_CHANGE:
                 self.apply_change(decode_conf_change(entry.data))

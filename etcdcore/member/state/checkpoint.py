@@ -1,10 +1,12 @@
-"""Checkpoints: syncs the engine so that the log can be truncated.
+"""Checkpoints: syncs the storage engine to disk, so that the Raft log can be truncated.
+
+A marker records the index, term and configuration at which the engine was synced.
 
     commit -> sync in a thread -> durable marker file -> marker in the log -> older segments and entries are dropped
 
 Invariants:
 1. At most one sync is in progress, and none when the engine is closed.
-2. The log is truncated only below an applied index that is durable in the engine and named by a marker.
+2. The log is truncated only below an applied index that is durable in the engine and recorded in a marker.
 3. A failed sync of the engine's pages is never retried, even if the cause was a full disk.
 """
 
@@ -25,7 +27,10 @@ from etcdcore.types import LogIndex
 
 @final
 class Checkpoints:
-    """Schedules and takes checkpoints, and defragments the engine. An in-memory store takes no checkpoints."""
+    """Syncs the storage engine to disk so that the log can be truncated (a checkpoint), and defragments the engine.
+
+    An in-memory store takes no checkpoints.
+    """
 
     __slots__ = ("_config", "_growth", "_interval", "_log_bytes_max", "_parts", "_state", "_syncing", "synced_index")
 
@@ -34,7 +39,7 @@ class Checkpoints:
         self._parts: Final = parts
         self._state: Final = state
         self._interval: Interval | None = None
-        """Created by the first `is_due`, because a member is opened before the loop and its clock exist."""
+        """The checkpoint timer. The first `is_due` creates it, because no event loop exists when a member is opened."""
         self._growth: Final = growth
         self._log_bytes_max: Final = parts.space.fit(config.checkpoint_bytes)
         self._syncing: asyncio.Future[bool] | None = None
@@ -42,7 +47,10 @@ class Checkpoints:
 
     @property
     def credit_bytes(self) -> int:
-        """The bytes that may be written between two checkpoint checks on a small volume, or 0 for no limit."""
+        """The bytes of commands that may be logged between two calls of `is_due`, or 0 for no limit.
+
+        There is a limit only if the disk is too small for the configured amount of log between two checkpoints.
+        """
         return self._log_bytes_max if self._log_bytes_max < self._config.checkpoint_bytes else 0
 
     def is_due(self, now_s: float) -> bool:
@@ -57,7 +65,11 @@ class Checkpoints:
         return (is_time or is_full) and self._state.applied_index > self.synced_index
 
     async def sync(self, conf_state: ConfState) -> SnapshotMeta | None:
-        """Commits and syncs the engine and saves a marker. Returns the marker, or None if no checkpoint was taken."""
+        """Commits the storage engine, syncs it to disk, and records the synced log position in a file.
+
+        Returns that position. Returns None if there is nothing to sync, the disk is full or the engine is being
+        defragmented.
+        """
         state = self._state
         if (
             self._config.in_memory
@@ -87,7 +99,7 @@ class Checkpoints:
         return meta
 
     async def rewrite(self) -> None:
-        """Rewrites the engine's file without its free pages, and pauses applying meanwhile.
+        """Defragments the storage engine's file. No log entries are applied meanwhile.
 
         Raises NoSpace, ServerStopped or EngineError.
         """
@@ -116,12 +128,18 @@ class Checkpoints:
             raise NoSpace
 
     async def wait_free(self) -> None:
-        """Waits until no sync or rewrite is running. The engine may then be replaced in this event-loop iteration."""
+        """Waits until the storage engine is neither being synced nor being defragmented.
+
+        The caller may then replace the engine, provided that it does not await anything first.
+        """
         while self._syncing is not None or self._state.is_paused:  # noqa: ASYNC110  # This wait is rare.
             await asyncio.sleep(REWRITE_PAUSE_S)
 
     def _resume(self, done: asyncio.Future[bool]) -> None:
-        """Ends the pause of a rewrite. A cancelled caller's error is discarded, since the old file is intact."""
+        """Lets log entries be applied again after a defragmentation.
+
+        If the caller was cancelled, an error of the defragmentation is discarded, since the old file is intact.
+        """
         if not done.cancelled():
             done.exception()
         self._syncing = None
@@ -129,7 +147,7 @@ class Checkpoints:
         self._state.is_paused = False
 
     def _rewrite_engine(self) -> bool:
-        """Writes the new file, in a thread. Returns False if the disk has no space for it."""
+        """Writes the defragmented storage file. Runs in a thread. Returns False if the disk is too full."""
         try:
             self._state.engine.rewrite()
         except EngineFull:
@@ -137,10 +155,10 @@ class Checkpoints:
         return True
 
     def truncate_memory(self, meta: SnapshotMeta, retained: LogIndex | None) -> None:
-        """Drops old entries from the log in memory after a checkpoint.
+        """Drops old entries from the log in memory, after the store was synced up to `meta.index`.
 
-        It keeps a tail for slow followers, and all entries after `retained`, the index of a snapshot that is being
-        sent.
+        The latest entries are kept for slow followers. So are all entries after `retained`, the index of a snapshot
+        that is being sent.
         """
         log = self._parts.log
         conf_state = meta.conf_state
@@ -150,9 +168,10 @@ class Checkpoints:
         log.compact(LogIndex(index if retained is None else min(index, retained)))
 
     async def wait_idle(self) -> None:
-        """Waits until no thread uses the engine, and raises the error of a sync whose caller was cancelled.
+        """Waits until no thread uses the storage engine. Raises the error of a sync whose caller was cancelled.
 
-        The kernel reports lost pages only once, so the next sync would succeed without them.
+        That error must not be lost: the kernel reports a failed write only once, so the next sync would succeed
+        although data is missing.
         """
         work, is_rewrite = self._syncing, self._state.is_paused
         if work is not None:
@@ -162,13 +181,13 @@ class Checkpoints:
                 work.result()
 
     def has_space(self) -> bool:
-        """Returns whether the disk has enough free space to retry a failed commit."""
+        """Returns whether the disk has enough free space to retry a failed commit of the storage engine."""
         return self._parts.data_dir.free_bytes() >= FREE_BYTES_MIN
 
     def _sync_engine(self, meta: SnapshotMeta) -> bool:
-        """Syncs the engine and saves the marker, in a thread.
+        """Syncs the storage engine and records the synced log position in a file. Runs in a thread.
 
-        Returns False if the disk had no space for one of the small files, which the next checkpoint writes again.
+        Returns False if the disk had no space for a small metadata file. The next checkpoint writes that file again.
         """
         started = perf_counter()
         try:
@@ -187,8 +206,8 @@ class Checkpoints:
 
 
 KEPT_BYTES_MAX: Final = 128 << 20
-"""The limit on the log tail kept for slow followers. A limit on the entry count alone would allow gigabytes."""
+"""The limit on the applied log entries kept in memory for slow followers. A count limit alone would allow gigabytes."""
 REWRITE_PAUSE_S: Final = 0.01
-"""The polling interval of a rewrite or an installation that waits for the engine."""
+"""The polling interval while a defragmentation or a snapshot installation waits for the storage engine to be free."""
 FREE_BYTES_MIN: Final = 1 << 20
-"""The free disk space below which a failed commit is not retried."""
+"""The free disk space below which a failed commit of the storage engine is not retried."""

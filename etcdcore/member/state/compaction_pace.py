@@ -1,8 +1,8 @@
-"""Limits the share of the event loop that a compaction uses. Pure: the caller passes the times.
+"""Limits the share of the event loop's time that a compaction uses. The caller passes in all clock readings.
 
-A compaction's work is unbounded, because one revision may have deleted thousands of keys. Beside other work it starts
-with a tenth of the loop's time, and its share grows. After a minute, on an idle loop, or when an operator waits for it,
-it is no longer throttled: steps end by their record count alone, with the minimum pause between them.
+A compaction's work is unbounded, because one revision may have deleted thousands of keys. On a busy loop a compaction
+starts with a tenth of the time, and its share grows. Throttling ends after a minute, on an idle loop, or when an
+operator waits for the compaction. A step then ends only by its record count, and is followed by the minimum pause.
 
 Example, minimum pause 2 ms, on a busy loop: at first steps of 1 ms and pauses of 9 ms; after half a minute (a share of
 0.55) steps of 2.4 ms and pauses of 2 ms.
@@ -18,7 +18,7 @@ SHARE_MIN: Final = 0.1
 """The smallest share of the loop's time that a compaction gets."""
 FULL_SHARE_AFTER_S: Final = 60.0
 BUSY_PART: Final = 0.25
-"""The loop counts as busy if other work used more than this share of a pause, measured in thread CPU time."""
+"""The event loop counts as busy if other work used the CPU for more than this share of a compaction's pause."""
 
 
 @final
@@ -48,12 +48,15 @@ class CompactionPace:
         self._stepped_s = now_s
 
     def is_step_over(self, now_s: float) -> bool:
-        """Returns whether the current step has used up its share, given that at least the minimum pause follows."""
+        """Returns whether the current compaction step must end, to keep the compaction within its share of the time.
+
+        The calculation assumes that the minimum pause follows the step.
+        """
         stepped_s = now_s - self._stepped_s
         return stepped_s >= STEP_S and stepped_s * (1 - self._share) >= self._pause_s_min * self._share
 
     def step_ends(self, now_s: float, cpu_s: float) -> float:
-        """Ends the step and returns the pause until the next one."""
+        """Records the end of a compaction step, and returns the seconds to pause before the next step."""
         self._paused_s = now_s
         self._paused_cpu_s = cpu_s
         return max((now_s - self._stepped_s) * (1 / self._share - 1), self._pause_s_min)

@@ -2,8 +2,8 @@
 
 `{"voters":[1,2],"learners":[3],"voters_outgoing":[…],"learners_next":[…],"auto_leave":false}`
 
-It is stored in the same engine batch as the applied index, because a restart does not apply the membership changes up
-to that index again.
+The configuration is stored in the same transaction as the applied index, because a restart does not apply the
+membership changes up to that index again.
 """
 
 import json

@@ -28,9 +28,10 @@ from etcdcore.types import LogIndex, MemberId, Term
 
 
 def force_single_member(parts: OpenedParts, applied_index: LogIndex) -> None:
-    """Appends and commits the changes that remove all other members. Writes nothing if there are none.
+    """Appends membership changes that remove all other members to the log, and marks the whole log as committed.
 
-    Raises DataDirUnusable if this member is not part of its own configuration.
+    Writes nothing if this member is already the only member and a voter. Raises DataDirUnusable if the stored
+    configuration does not include this member.
     """
     log, wal = parts.log, parts.wal
     own = parts.identity.member_id
@@ -63,7 +64,7 @@ def force_single_member(parts: OpenedParts, applied_index: LogIndex) -> None:
 
 
 def was_always_alone(parts: OpenedParts, members: Members, applied_index: LogIndex) -> bool:
-    """Returns whether no other member ever existed. It also scans the log, which may be ahead of the store."""
+    """Returns whether the cluster never had another member, according to the store and the unapplied log entries."""
     if len(members.members) > 1 or members.removed:
         return False
     log = parts.log

@@ -1,11 +1,14 @@
-"""A member's identity: its id, its cluster's id and the first members. It is derived once and kept in the log.
+"""A member's identity: its id, its cluster's id and the members known at its first start.
 
-`metadata: member id u64 LE | cluster id u64 LE | kind u8 | known members, a line of JSON each`. A member that began
-alone stores only the two ids, and takes its name and URLs from its settings.
+The identity is derived once and kept in the metadata of the write-ahead log:
+
+    member id u64 LE | cluster id u64 LE | kind u8 | known members, a line of JSON each
+
+A member that began as a cluster of one stores only the two ids, and takes its name and URLs from its settings.
 
 Invariants:
 1. All initial members of a cluster derive the same ids, the same member table and the same first configuration.
-2. A joining member has no configuration until the leader's snapshot brings one.
+2. A member that joins a running cluster has no configuration until it receives the leader's snapshot.
 """
 
 import json
@@ -26,7 +29,10 @@ _JOINED: Final = 1
 
 @final
 class Identity:
-    """The ids of a member and its cluster. `members` serves as the member table until the store has one."""
+    """The ids of a member and its cluster.
+
+    `members` lists the members known at the first start, and is used until the store has its own list.
+    """
 
     __slots__ = ("cluster_id", "is_joining", "member_id", "members")
 
@@ -41,7 +47,7 @@ class Identity:
     def first_configuration(self) -> ConfState:
         """Returns Raft's configuration before the first log entry."""
         if self.is_joining:
-            return ConfState()  # I2
+            return ConfState()  # invariant 2
         return ConfState(
             tuple(MemberId(member.member_id) for member in self.members if not member.is_learner),
             tuple(MemberId(member.member_id) for member in self.members if member.is_learner),

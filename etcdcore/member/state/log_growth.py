@@ -1,4 +1,4 @@
-"""Counts how much the log has grown since the last checkpoint."""
+"""Counts how much the log has grown since the store was last synced to disk (the last checkpoint)."""
 
 from collections.abc import Sequence
 from typing import final
@@ -8,7 +8,7 @@ from etcdcore.raft.messages import Entry
 
 @final
 class LogGrowth:
-    """The number of entries and bytes appended to the log since the last checkpoint."""
+    """The number of entries and bytes appended to the log since the store was last synced to disk."""
 
     __slots__ = ("bytes", "entries", "total_bytes")
 
@@ -16,7 +16,7 @@ class LogGrowth:
         self.bytes = 0
         self.entries = 0
         self.total_bytes = 0
-        """The bytes appended since the member was opened. `reset` does not clear it."""
+        """The bytes appended to the log since the member was opened. `reset` does not clear this total."""
 
     def note(self, entries: Sequence[Entry]) -> None:
         """Counts newly appended entries."""
@@ -28,5 +28,5 @@ class LogGrowth:
         self.total_bytes += added
 
     def reset(self) -> None:
-        """Restarts the count at a checkpoint."""
+        """Sets the counts of entries and bytes to 0. Called when the store is synced to disk."""
         self.bytes = self.entries = 0

@@ -1,14 +1,13 @@
 """Opens a member's data directory and recovers from a crash. These calls block; they run before the member serves.
 
 Invariants:
-1. The engine is never older than the newest snapshot marker. Otherwise it needs entries that are gone, and the
-   directory is refused.
-2. After `check_applied`, the engine is never ahead of the log. If it was, the log has lost durable entries. A sole
-   voter then starts a new log after the engine's index; any other member is refused.
+1. The storage engine is never older than the newest recorded snapshot. An older engine would need log entries that are
+   gone, so its directory is refused.
+2. After `check_applied`, the engine is never ahead of the log. An engine that is ahead shows that the log has lost
+   durable entries. A sole voter then starts a new log after the engine's index; any other member refuses to start.
 
-A sole voter may continue because whatever was applied was committed: the engine holds a later state of the same
-history, and no other member relies on this log. One voter of several may have acknowledged the lost entries to a
-leader.
+A sole voter may continue because every applied entry was committed, and no other member relies on this log. One voter
+of several may have acknowledged the lost entries to a leader.
 """
 
 from dataclasses import dataclass, field
@@ -37,19 +36,19 @@ _log = get_logger()
 
 @dataclass(slots=True)
 class RecoveryReport:
-    """Describes what recovery found, for the startup log. None of it is an error."""
+    """Describes what crash recovery found in the data directory, for the startup log. No finding is an error."""
 
     is_new: bool = False
     applied_index: int = 0
-    """The engine's applied index at the start."""
+    """The index of the last log entry whose effects the storage engine held at startup."""
     replayed_entries: int = 0
-    """The number of log entries after that index. They are applied again before the member is writable."""
+    """The number of log entries after `applied_index`. They are applied again before the member accepts writes."""
     torn_tail: TornTail | None = None
     """An unfinished, hence unacknowledged, write that was truncated from the end of the log."""
     lost_entries: int = 0
-    """The number of durable entries that the log had lost. The engine has their effects, and the log was restarted."""
+    """The number of applied entries that were missing from the log. If any were, a new log was started after them."""
     engine_restored: bool = False
-    """Whether the engine had unsynced commits and was rolled back to its last synced state."""
+    """Whether the storage engine had unsynced commits and was rolled back to its last synced state."""
     was_always_alone: bool = False
     """Whether neither the store nor the log mentions another member, present or removed."""
     unreadable_markers: list[SnapshotUnreadable] = field(default_factory=list)
@@ -69,7 +68,7 @@ class OpenedParts:
     space: SpacePlan
 
     def close(self) -> None:
-        """Closes the engine without a commit and unlocks the directory. The log is closed by its writer."""
+        """Closes the storage engine without a commit and unlocks the directory. The write-ahead log is not closed."""
         self.engine.close()
         self.data_dir.close()
 
@@ -88,7 +87,10 @@ def open_parts(config: MemberConfig, file_ops: FileOps | None, engine: Engine | 
 
 
 def check_applied(parts: OpenedParts, applied_index: int) -> None:
-    """Checks the engine's applied index against the log (I1, I2), and completes the report. Raises DataDirUnusable."""
+    """Checks that the log continues from the store's applied index, and completes the recovery report.
+
+    If the store is ahead of the log, a sole voter starts a new log. Any other mismatch raises DataDirUnusable.
+    """
     first, last = parts.log.first_index(), parts.log.last_index()
     if applied_index + 1 < first:
         raise DataDirUnusable(
@@ -106,7 +108,10 @@ def check_applied(parts: OpenedParts, applied_index: int) -> None:
 
 
 def _start_log_after(parts: OpenedParts, applied_index: LogIndex) -> None:
-    """Restarts the log with the engine's state as its snapshot. After a crash halfway, the next start repeats it."""
+    """Starts a new log after `applied_index`, with the store's current state as its snapshot.
+
+    If the member crashes halfway, the next start repeats this step.
+    """
     log, wal = parts.log, parts.wal
     hard_state, conf_state = log.initial_state()
     # The term of the entry at that index is lost with it, but cannot exceed the last known term.
@@ -175,9 +180,10 @@ def _open_locked(
 
 
 def _settle_successor(engine: Engine, marker: SnapshotMeta | None) -> Engine:
-    """Resolves a received snapshot that a crash left beside the engine, and returns the engine to use.
+    """Finishes or undoes a snapshot installation that a crash interrupted, and returns the storage engine to use.
 
-    The snapshot replaces the engine if the log has its marker. Otherwise Raft never accepted it, and it is deleted.
+    The received snapshot replaces `engine` if it is the one that `marker` records. Otherwise Raft never accepted the
+    snapshot, and its files are deleted.
     """
     successor = engine.open_successor()
     if successor is not None:

@@ -1,17 +1,23 @@
-"""Decides up to which revision history is compacted, by age and by revision count. Pure: time is an argument.
+"""Chooses the revision for automatic compaction, from limits on the history's age and on its number of revisions.
 
 Invariants:
 1. The age limit never compacts a revision that is younger than the retention period.
-2. At most SAMPLES_MAX samples are kept, whatever the retention period is.
+2. At most SAMPLES_MAX samples of (time, revision) are kept, whatever the retention period is.
 """
 
 from collections import deque
 from typing import Final, final
 
 SAMPLES_MAX: Final = 120
-"""The limit on (time, revision) samples. It gives ages to within 1/60 of the retention period, in two kilobytes."""
+"""The limit on the (time, revision) samples from which the age of a revision is estimated.
+
+This many samples take two kilobytes, and give ages to within 1/60 of the retention period.
+"""
 _SLACK_PARTS: Final = 10
-"""The revision limit is enforced when it is exceeded by a tenth, since each compaction costs a log entry and a scan."""
+"""The history is compacted only once it exceeds its limit on revisions by a tenth (1 / _SLACK_PARTS).
+
+Without that slack compactions would be frequent, and each one costs a log entry and a scan.
+"""
 
 
 @final
@@ -24,14 +30,17 @@ class RevisionRetention:
     __slots__ = ("_interval_ms", "_retention_ms", "_revisions_max", "_samples")
 
     def __init__(self, retention_ms: int, revisions_max: int) -> None:
-        """A value of 0 disables the respective limit."""
+        """Limits the history by age and by number of revisions. A limit of 0 is disabled."""
         self._retention_ms: Final = retention_ms
         self._revisions_max: Final = revisions_max
         self._interval_ms: Final = max(retention_ms * 2 // SAMPLES_MAX, 1)
         self._samples: Final[deque[tuple[int, int]]] = deque()
 
     def target(self, now_ms: int, revision: int, compacted: int) -> int:
-        """Takes a sample if one is due. Returns the revision to compact to now, or 0 for no compaction."""
+        """Returns the revision to compact to now, or 0 for no compaction.
+
+        Also records the current time and revision at intervals, to know the age of revisions later.
+        """
         target = 0
         if self._retention_ms > 0:
             samples = self._samples

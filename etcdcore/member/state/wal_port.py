@@ -1,4 +1,4 @@
-"""Implements the driver's `LogPort` with the write-ahead log and its writer thread."""
+"""Connects the Raft driver to the write-ahead log on disk and its writer thread."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -13,7 +13,10 @@ from etcdcore.types import LogIndex
 
 @final
 class WalLog(LogPort):
-    """The `LogPort` of a real member. Its writer thread runs from `start` to `close`; append only in between."""
+    """The write-ahead log on disk, as the Raft driver uses it.
+
+    A writer thread runs from `start` to `close`. Records may be appended only while that thread runs.
+    """
 
     def __init__(self, wal: Wal) -> None:
         self._wal: Final = wal

@@ -51,15 +51,15 @@ def stale_read_served() -> Iterator[None]:
 @contextmanager
 def forwarded_write_applied_twice() -> Iterator[None]:
     """Makes the leader accept every forwarded write as new, even a duplicate."""
-    forwarded = Submissions.forwarded
+    handle_forward = Submissions.handle_forward
 
     def forgetful(self: Submissions, message: Message) -> None:
         stream = self._stream_of(message)
         if stream is not None:
-            stream.taken = message.index
-        forwarded(self, message)
+            stream.appended_count = message.index
+        handle_forward(self, message)
 
-    with plant(Submissions, "forwarded", forgetful):
+    with plant(Submissions, "handle_forward", forgetful):
         yield
 
 

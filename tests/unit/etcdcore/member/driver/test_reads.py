@@ -37,7 +37,7 @@ def _leader() -> RawNode:
 def test_concurrent_barriers_share_a_round_and_are_answered_once_its_index_is_applied() -> None:
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
     waiting = [Barrier(), Barrier()]
-    barriers.asked.extend(waiting)
+    barriers.unsent.extend(waiting)
     barriers.propose(raft)
     states = raft.ready().read_states
     assert len(states) == 1
@@ -52,14 +52,14 @@ def test_concurrent_barriers_share_a_round_and_are_answered_once_its_index_is_ap
 def test_barriers_wait_for_a_leader_until_they_time_out() -> None:
     barriers = ReadBarriers(MemberCounts(), 70, 1)
     barrier, later = Barrier(), Barrier()
-    barriers.asked.append(barrier)
+    barriers.unsent.append(barrier)
     storage = MemoryStorage(ConfState(voters=(MemberId(1), MemberId(2))))
     raft = RawNode(RaftConfig(MemberId(1)), storage, Random(1))
     barriers.propose(raft)
     for _ in range(69):
         barriers.tick(raft)
     assert barrier.answers == []
-    barriers.asked.append(later)
+    barriers.unsent.append(later)
     barriers.tick(raft)
     assert (barrier.answers, later.answers) == ([RequestTimedOut()], [])
     barriers.drop_all(ServerStopped())
@@ -69,7 +69,7 @@ def test_barriers_wait_for_a_leader_until_they_time_out() -> None:
 def test_a_lost_round_is_retried() -> None:
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
     barrier = Barrier()
-    barriers.asked.append(barrier)
+    barriers.unsent.append(barrier)
     barriers.propose(raft)
     (lost,) = raft.ready().read_states
     for _ in range(RETRY_TICKS):
@@ -85,10 +85,10 @@ def test_a_response_that_arrives_after_a_retry_answers_the_barriers_older_than_i
     """Otherwise no read would complete on a link whose round trip exceeds the retry interval."""
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
     before, after = Barrier(), Barrier()
-    barriers.asked.append(before)
+    barriers.unsent.append(before)
     barriers.propose(raft)
     slow = raft.ready().read_states
-    barriers.asked.append(after)
+    barriers.unsent.append(after)
     for _ in range(3 * RETRY_TICKS):
         barriers.tick(raft)
     barriers.take_states(slow)
@@ -99,10 +99,10 @@ def test_a_response_that_arrives_after_a_retry_answers_the_barriers_older_than_i
 def test_a_response_to_an_earlier_process_is_ignored() -> None:
     before, barriers, raft = ReadBarriers(MemberCounts(), 70, 1), ReadBarriers(MemberCounts(), 70, 2), _leader()
     barrier = Barrier()
-    before.asked.append(Barrier())
+    before.unsent.append(Barrier())
     before.propose(raft)
     late = raft.ready().read_states
-    barriers.asked.append(barrier)
+    barriers.unsent.append(barrier)
     barriers.propose(raft)
     barriers.take_states(late)
     barriers.answer(LogIndex(9), 9)
@@ -111,11 +111,11 @@ def test_a_response_to_an_earlier_process_is_ignored() -> None:
 
 def test_the_next_round_is_delayed_until_it_has_as_many_barriers_as_the_last() -> None:
     barriers, raft = ReadBarriers(MemberCounts(), 70, 1), _leader()
-    barriers.asked.extend([Barrier(), Barrier()])
+    barriers.unsent.extend([Barrier(), Barrier()])
     barriers.propose(raft)
-    barriers.asked.append(Barrier())
+    barriers.unsent.append(Barrier())
     assert barriers.is_delaying()
-    barriers.asked.append(Barrier())
+    barriers.unsent.append(Barrier())
     assert not barriers.is_delaying()
     barriers.propose(raft)
     assert len(raft.ready().read_states) == 2
