@@ -75,7 +75,7 @@ COMPAT = (
     Part(
         "compiled",
         [
-            *_in("integration", "releases clients/test_failover.py packaging/test_unlocked_writes.py"),
+            *_in("integration", "releases clients/test_failover.py packaging/test_gil_free_writes.py"),
             *_in("integration/durability", "test_bridge_kill.py test_kill.py"),
         ],
         peers=["system-tools"],

@@ -13,7 +13,7 @@ from abc import ABC, abstractmethod
 from pathlib import Path
 from typing import Final, final
 
-from etcdcore.storage.unlocked_writes import UnlockedWrites, load_library
+from etcdcore.storage.gil_free_writes import GilFreeWrites, load_library
 from etcdcore.storage.write_back import write_back
 
 DIRECTORY_MODE = 0o700
@@ -63,7 +63,7 @@ class FileOps(ABC):
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
         """Writes all of `data` and returns once it is durable."""
 
-    def unlocked_writes(self) -> UnlockedWrites | None:
+    def gil_free_writes(self) -> GilFreeWrites | None:
         """Returns an object that writes and syncs from C code, without the GIL. The caller must close the object.
 
         Returns None if this build lacks the C library.
@@ -181,8 +181,8 @@ class OsFileOps(FileOps):
         self.write(descriptor, data, offset)
         self.sync(descriptor)
 
-    def unlocked_writes(self) -> UnlockedWrites | None:
-        return None if _WRITE_LIBRARY is None else UnlockedWrites(_WRITE_LIBRARY)
+    def gil_free_writes(self) -> GilFreeWrites | None:
+        return None if _WRITE_LIBRARY is None else GilFreeWrites(_WRITE_LIBRARY)
 
     def clear(self, path: Path) -> None:
         descriptor = self.open(path)
@@ -249,7 +249,7 @@ class UnsyncedFileOps(OsFileOps):
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
         self.write(descriptor, data, offset)
 
-    def unlocked_writes(self) -> UnlockedWrites | None:
+    def gil_free_writes(self) -> GilFreeWrites | None:
         return None
 
     def _flush(self, path: Path, descriptor: int) -> None:

@@ -25,7 +25,7 @@ from zlib import crc32
 
 from etcdcore.storage.errors import DiskFull, WalCorrupted, WalWriteFailed
 from etcdcore.storage.file_ops import FileOps
-from etcdcore.storage.unlocked_writes import UnlockedWrites
+from etcdcore.storage.gil_free_writes import GilFreeWrites
 from etcdcore.types import LogIndex
 
 SEGMENT_BYTES: Final = 64 << 20
@@ -155,9 +155,9 @@ class SegmentFiles:
     def path(self) -> Path:
         return self._directory / self._name.text
 
-    def unlocked_writes(self) -> UnlockedWrites | None:
-        """Returns a helper for synced writes without the GIL, or None (see `FileOps.unlocked_writes`)."""
-        return self._file_ops.unlocked_writes()
+    def gil_free_writes(self) -> GilFreeWrites | None:
+        """Returns a helper for synced writes without the GIL, or None (see `FileOps.gil_free_writes`)."""
+        return self._file_ops.gil_free_writes()
 
     def descriptor_for(self, write: SegmentWrite, size: int) -> int:
         """Returns the current segment's descriptor if the write fits into its allocated space, otherwise -1."""

@@ -100,15 +100,16 @@ class WalContents:
 class WalGroup:
     """A batch of WAL records that are written and synced together (group commit).
 
-    `drops` lists the segment files to remove once the records are durable. `token` is the number to report to the
-    caller then (see `WalWriter.append`). After the writer thread has taken a batch, no other thread changes the batch.
+    `obsolete_segments` lists the segment files to remove once the records are durable. `token` is the number to report
+    to the caller then (see `WalWriter.append`). After the writer thread has taken a batch, no other thread changes the
+    batch.
     """
 
-    __slots__ = ("byte_count", "drops", "must_sync", "token", "writes")
+    __slots__ = ("byte_count", "must_sync", "obsolete_segments", "token", "writes")
 
     def __init__(self) -> None:
         self.writes: Final[list[SegmentWrite]] = []
-        self.drops: Final[list[SegmentName]] = []
+        self.obsolete_segments: Final[list[SegmentName]] = []
         self.token: int | None = None
         self.must_sync = False
         self.byte_count = 0
@@ -239,7 +240,7 @@ class Wal:
         """
         position = position_of(self._segments, index)
         if position > 0:
-            group.drops.extend(self._segments[:position])
+            group.obsolete_segments.extend(self._segments[:position])
             del self._segments[:position]
 
     def _encode(self, group: WalGroup, kind: int, body: bytes) -> None:

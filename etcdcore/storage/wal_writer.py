@@ -10,7 +10,7 @@ Each append carries a token, an increasing number that the caller chooses. When 
     loop    append 1 | append 2, append 3 ......... | on_durable(1) | append 4 ... | on_durable(3)
     thread           | write 1 --------------------> write 2+3 --------------------> write 4 ...
 
-The compiled build has a C library that writes without the GIL (`unlocked_writes`). If a group fits into the current
+The compiled build has a C library that writes without the GIL (`gil_free_writes`). If a group fits into the current
 segment file, the event loop hands the group directly to that library, which runs on the writer thread. The thread's
 Python code handles everything else: new segments, full disks and shutdown.
 
@@ -96,9 +96,9 @@ class WalWriter:
         self._failure: WalWriteFailed | None = None
         self._handed_over: WalGroup | None = None
         self._flush_group_count = 0
-        self._unlocked: Final = wal.files.unlocked_writes()
-        if self._unlocked is not None:
-            loop.add_reader(self._unlocked.results, self._handed_over_durable)
+        self._gil_free: Final = wal.files.gil_free_writes()
+        if self._gil_free is not None:
+            loop.add_reader(self._gil_free.results, self._handed_over_durable)
         self._remover: Final = ThreadPoolExecutor(1, "wal_remover")
         # The disk-full state and the statistics may be read without the lock.
         self._full: DiskFull | None = None
@@ -158,7 +158,7 @@ class WalWriter:
         with self._lock:
             self._check_open()
             self._wal.release_before(self._pending, index)
-            if self._pending.drops:
+            if self._pending.obsolete_segments:
                 self._submit(self._pending, True, None)
 
     def flush_if_idle(self) -> None:
@@ -183,9 +183,9 @@ class WalWriter:
         self._wake()
         await asyncio.shield(self._finished)
         self._log_thread.join()
-        if self._unlocked is not None:
-            self._loop.remove_reader(self._unlocked.results)
-            self._unlocked.close()
+        if self._gil_free is not None:
+            self._loop.remove_reader(self._gil_free.results)
+            self._gil_free.close()
 
     def _check_open(self) -> None:
         if self._failure is not None:
@@ -216,8 +216,14 @@ class WalWriter:
         closing, or a segment must be started, extended or removed. The caller holds the lock, and no other write is in
         flight.
         """
-        unlocked, group = self._unlocked, self._pending
-        if unlocked is None or len(group.writes) != 1 or group.drops or self._full is not None or self._is_closing:
+        gil_free, group = self._gil_free, self._pending
+        if (
+            gil_free is None
+            or len(group.writes) != 1
+            or group.obsolete_segments
+            or self._full is not None
+            or self._is_closing
+        ):
             return False
         write = group.writes[0]
         data = b"".join(write.parts)
@@ -226,14 +232,14 @@ class WalWriter:
             return False
         self._handed_over = group
         self._pending = WalGroup()
-        unlocked.begin(descriptor, data, write.offset)
+        gil_free.begin(descriptor, data, write.offset)
         return True
 
     def _handed_over_durable(self) -> None:
         """Completes a write that the C library has made durable, and starts the next write. Runs on the event loop."""
-        unlocked = self._unlocked
-        assert unlocked is not None
-        took_s = unlocked.take_result()
+        gil_free = self._gil_free
+        assert gil_free is not None
+        took_s = gil_free.take_result()
         with self._lock:
             group = self._handed_over
             assert group is not None
@@ -250,10 +256,10 @@ class WalWriter:
 
     def _wake(self) -> None:
         """Wakes the writer thread, which then checks for queued records."""
-        if self._unlocked is None:
+        if self._gil_free is None:
             self._wake_up.put(None)
         else:
-            self._unlocked.interrupt()
+            self._gil_free.interrupt()
 
     # Methods that run on the writer thread.
 
@@ -288,8 +294,8 @@ class WalWriter:
             if group is None:
                 return
             self._persist(group)
-            if group.drops:
-                self._remover.submit(self._remove, group.drops)
+            if group.obsolete_segments:
+                self._remover.submit(self._remove, group.obsolete_segments)
             with self._lock:
                 token = self._token_with_unsynced(group.token)
             if token is not None:
@@ -335,8 +341,8 @@ class WalWriter:
         sends there. Returns the errno if such a write fails, otherwise 0.
         """
         timeout_s = None if self._full is None else self._retry_s
-        if self._unlocked is not None:
-            return self._unlocked.serve(timeout_s)
+        if self._gil_free is not None:
+            return self._gil_free.serve(timeout_s)
         try:
             self._wake_up.get(timeout=timeout_s)
         except Empty:

@@ -28,7 +28,7 @@ OTHER_SETUPTOOLS = """\
   error: Command '['gcc', '-include', 'trashcan.h', '-c', 'x.c']' returned non-zero exit status 1.
 """
 NO_LIBRARY = """\
-  subprocess.CalledProcessError: Command '['gcc', '-shared', 'unlocked_writes.c']' returned non-zero exit status 1.
+  subprocess.CalledProcessError: Command '['gcc', '-shared', 'gil_free_writes.c']' returned non-zero exit status 1.
 """
 BAD_PYTHON = """\
   zkbridge/tree/replica.py:12: error: Incompatible return value type (got "int", expected "str")  [return-value]

@@ -27,7 +27,7 @@ FLAGS = "-DNDEBUG -fwrapv -fno-plt"
 Without NDEBUG every CPython macro checks its arguments; Python's `assert` is not affected. `-fno-plt` saves a jump for
 each call into CPython.
 """
-LIBRARY = "etcdcore/storage/unlocked_writes.lib"
+LIBRARY = "etcdcore/storage/gil_free_writes.lib"
 BEFORE_SETUP = """\
 import sys
 import setuptools
@@ -41,7 +41,7 @@ parallel_compiler.install(CCompiler, build_ext)
 
 
 def build_library(root: Path, folder: Path) -> Path:
-    """Compiles the library that `etcdcore.storage.unlocked_writes` loads. Raises CalledProcessError."""
+    """Compiles the library that `etcdcore.storage.gil_free_writes` loads. Raises CalledProcessError."""
     source = (root / LIBRARY).with_suffix(".c")
     target = folder / Path(LIBRARY).name
     compiler = shlex.split(os.environ.get("CC") or str(sysconfig.get_config_var("CC")))

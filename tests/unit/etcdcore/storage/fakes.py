@@ -10,7 +10,7 @@ from typing import ClassVar, Final
 
 from etcdcore.raft.messages import Entry, HardState
 from etcdcore.storage.file_ops import FileOps, OsFileOps
-from etcdcore.storage.unlocked_writes import UnlockedWrites, WriteLibrary
+from etcdcore.storage.gil_free_writes import GilFreeWrites, WriteLibrary
 from etcdcore.storage.wal import Wal, WalGroup
 from etcdcore.types import LogIndex, MemberId, Term
 
@@ -21,7 +21,7 @@ WAIT_TIMEOUT_S: Final = 120.0
 class FaultyFileOps(FileOps):
     """Real file operations that can simulate a full disk, fail by operation name, or block until a gate is set."""
 
-    is_unlocked: ClassVar[bool] = False
+    is_gil_free: ClassVar[bool] = False
     """If True, the WAL is written without the GIL, as in the compiled build on Linux."""
 
     def __init__(self) -> None:
@@ -92,8 +92,8 @@ class FaultyFileOps(FileOps):
         self.writes.append(len(data))
         self._real.write_synced(descriptor, data, offset)
 
-    def unlocked_writes(self) -> UnlockedWrites | None:
-        return UnlockedWrites(_fake_library(self)) if self.is_unlocked else None
+    def gil_free_writes(self) -> GilFreeWrites | None:
+        return GilFreeWrites(_fake_library(self)) if self.is_gil_free else None
 
     def clear(self, path: Path) -> None:
         self._call("clear")
@@ -146,7 +146,7 @@ class FaultyFileOps(FileOps):
 
 
 def _fake_library(ops: FaultyFileOps) -> WriteLibrary:
-    """Returns a Python version of unlocked_writes.c that writes through `ops`, and so has its faults."""
+    """Returns a Python version of gil_free_writes.c that writes through `ops`, and so has its faults."""
     requests: SimpleQueue[tuple[int, bytes, int]] = SimpleQueue()
 
     def send_request(_: int, descriptor: int, data: bytes, size: int, offset: int) -> int:
@@ -184,8 +184,8 @@ def persist(wal: Wal, group: WalGroup) -> None:
     """Writes a group synchronously, as the writer thread does."""
     for write in group.writes:
         wal.files.write(write, b"".join(write.parts))
-    if group.drops:
-        wal.files.drop(group.drops)
+    if group.obsolete_segments:
+        wal.files.drop(group.obsolete_segments)
 
 
 def append(wal: Wal, *entries: Entry, state: HardState | None = None) -> None:

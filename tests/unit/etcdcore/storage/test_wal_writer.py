@@ -26,10 +26,10 @@ SEGMENT_BYTES = 4096
 NEVER_S = 3600.0
 
 
-@pytest.fixture(params=[False, True], ids=["in Python", "unlocked"], autouse=True)
-def is_unlocked(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture(params=[False, True], ids=["in Python", "without the GIL"], autouse=True)
+def is_gil_free(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Runs every test with both write paths, the Python one and the one without the GIL."""
-    monkeypatch.setattr(FaultyFileOps, "is_unlocked", request.param)
+    monkeypatch.setattr(FaultyFileOps, "is_gil_free", request.param)
 
 
 class Harness:
@@ -480,7 +480,7 @@ class KilledWriter:
 
 
 # These tests use real file operations and this build's own write path, so one run is enough.
-once = pytest.mark.parametrize("is_unlocked", [False], indirect=True)
+once = pytest.mark.parametrize("is_gil_free", [False], indirect=True)
 
 
 @once

@@ -11,7 +11,7 @@ import pytest
 
 from etcdcore.storage.errors import WalWriteFailed
 from etcdcore.storage.file_ops import OsFileOps
-from etcdcore.storage.unlocked_writes import UnlockedWrites, WriteLibrary, load_library
+from etcdcore.storage.gil_free_writes import GilFreeWrites, WriteLibrary, load_library
 from etcdcore.storage.wal import Wal
 from etcdcore.storage.wal_writer import WalEvent, WalWriter
 from etcdcore.types import LogIndex
@@ -34,7 +34,7 @@ def library(tmp_path: Path) -> WriteLibrary:
 
 def serve_one(library: WriteLibrary, descriptor: int, data: bytes, offset: int) -> int:
     """Performs one write through the library, and returns 0 or its errno."""
-    writes = UnlockedWrites(library)
+    writes = GilFreeWrites(library)
     try:
         writes.begin(descriptor, data, offset)
         writes.interrupt()
@@ -63,14 +63,14 @@ def test_a_failed_write_returns_its_errno(library: WriteLibrary) -> None:
 
 
 def test_serve_returns_after_its_timeout(library: WriteLibrary) -> None:
-    writes = UnlockedWrites(library)
+    writes = GilFreeWrites(library)
     assert writes.serve(0.001) == 0
     writes.close()
 
 
 def test_a_signal_does_not_make_the_thread_wait_for_ever(library: WriteLibrary) -> None:
     """The thread relies on its timeout to retry after the disk was full."""
-    writes = UnlockedWrites(library)
+    writes = GilFreeWrites(library)
     returned, may_end = threading.Event(), threading.Event()
 
     def serve() -> None:
@@ -104,8 +104,8 @@ class _Files(OsFileOps):
         self._library = library
         self.python_writes = 0
 
-    def unlocked_writes(self) -> UnlockedWrites:
-        return UnlockedWrites(self._library)
+    def gil_free_writes(self) -> GilFreeWrites:
+        return GilFreeWrites(self._library)
 
     def write_synced(self, descriptor: int, data: bytes, offset: int) -> None:
         self.python_writes += threading.current_thread().name == "wal_writer"

@@ -1,4 +1,4 @@
-/* The part of unlocked_writes.py that runs without the GIL. Only the compiled wheel for Linux includes it.
+/* The part of gil_free_writes.py that runs without the GIL. Only the compiled wheel for Linux includes it.
 
    Write requests arrive through one pipe. When a write is durable, its duration is reported through another. */
 

@@ -30,7 +30,7 @@ Serve = Callable[[int, int, int], int]
 
 @final
 class WriteLibrary:
-    """The two functions of `unlocked_writes.c`, loaded through ctypes."""
+    """The two functions of `gil_free_writes.c`, loaded through ctypes."""
 
     __slots__ = ("send_request", "serve")
 
@@ -52,7 +52,7 @@ def load_library(path: Path = LIBRARY_PATH) -> WriteLibrary | None:
 
 
 @final
-class UnlockedWrites:
+class GilFreeWrites:
     """Sends writes from the event loop, through a pipe, to C code that runs on the WAL thread without the GIL.
 
     A second pipe carries the results back. At most one write is in flight.
