@@ -44,7 +44,7 @@ class Alarm:
 
 @final
 class Alarms:
-    """The active alarms, loaded from the engine. `is_active` is True if there is at least one."""
+    """The active alarms, loaded from the storage engine. `is_active` is True if any alarm is active."""
 
     __slots__ = ("_active", "_engine", "is_corrupt", "is_full")
 

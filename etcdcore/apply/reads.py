@@ -63,7 +63,7 @@ def read_range(store: Store, wanted: Range) -> RangeResult | CoreError:
 
 @final
 class RecordsResult:
-    """A range result whose pairs are still the store's records, that is, serialized KeyValue messages."""
+    """The result of a range request, with each key-value pair still serialized as a protobuf KeyValue."""
 
     __slots__ = ("count", "more", "records", "revision")
 
@@ -127,7 +127,10 @@ def has_filter(wanted: Range) -> bool:
 
 
 def passes_filter(pair: KeyValue, wanted: Range) -> bool:
-    """Returns True if the pair is within the range's revision filters. Bounds are inclusive, and 0 is no bound."""
+    """Returns True if the KeyValue passes the request's min and max filters on mod and create revision.
+
+    The bounds are inclusive, and 0 means no bound.
+    """
     mod = pair.mod_revision
     create = pair.create_revision
     return (
@@ -139,7 +142,10 @@ def passes_filter(pair: KeyValue, wanted: Range) -> bool:
 
 
 def _sort(pairs: list[KeyValue], wanted: Range) -> None:
-    """Sorts pairs that are in key order as the range asks. A sort target without an order means ascending."""
+    """Sorts `pairs`, which must be in key order, by the sort options of the range request.
+
+    A request with a sort target but no sort order is sorted ascending.
+    """
     target = wanted.sort_target
     descend = wanted.sort_order == SORT_DESCEND
     if target == SORT_BY_KEY:

@@ -14,7 +14,11 @@ from etcdcore.types import KeyValue
 
 @final
 class RangeResult:
-    """The result of a range. `count` ignores the limit and the filters. `more` is True if the limit omitted pairs."""
+    """The result of a range request.
+
+    `count` is the number of keys in the interval, regardless of the request's limit and filters. `more` is True if the
+    limit left out some keys.
+    """
 
     __slots__ = ("count", "kvs", "more", "revision")
 

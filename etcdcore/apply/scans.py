@@ -39,7 +39,7 @@ _RUN_LENGTH: Final = 2048
 """A large range result is sorted in runs of this many key-value pairs, and the runs are then merged."""
 
 _Candidate = tuple[bytes, bytes, int, int]
-"""A pair that awaits sorting: its sort key, its key, and the main and sub revision of its record."""
+"""One key of a range result that is being sorted: (field to sort by, key, main revision, sub revision)."""
 _RANK: Final = itemgetter(0)
 
 

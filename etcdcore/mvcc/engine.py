@@ -40,7 +40,7 @@ TABLE_NAMES: Final = (
 """etcd's bucket names, indexed by the table numbers above. The hash of a table includes its name."""
 
 SCAN_BYTES_MAX: Final = 1 << 20
-"""The bytes that one step of a full table scan reads. The pair that crosses the limit is still included."""
+"""The bytes that one step of a full table scan reads. The key-value pair that crosses the limit is still included."""
 
 
 class EngineView(ABC):
@@ -70,7 +70,7 @@ class IncomingEngine(ABC):
 
     @abstractmethod
     def append(self, table: int, pairs: list[tuple[bytes, bytes]]) -> None:
-        """Appends sorted pairs whose keys are greater than all keys in the table. Raises EngineFull."""
+        """Appends sorted key-value pairs whose keys are greater than all keys in the table. Raises EngineFull."""
 
     @abstractmethod
     def finish(self) -> None:
@@ -107,7 +107,7 @@ class Engine(ABC):
     def scan(
         self, table: int, start: bytes, end: bytes, limit: int = 0, reverse: bool = False, bytes_max: int = 0
     ) -> list[tuple[bytes, bytes]]:
-        """Returns up to `limit` pairs with start <= key < end, stopping after the pair that reaches `bytes_max` bytes.
+        """Returns up to `limit` key-value pairs with start <= key < end, or fewer once they total `bytes_max` bytes.
 
         An empty `end`, a `limit` of 0 and a `bytes_max` of 0 each mean no bound. `reverse` starts at the greatest key.
         To read a long table in pages, start the next page at the last key plus a zero byte.
@@ -150,7 +150,10 @@ class Engine(ABC):
 
     @abstractmethod
     def swap(self) -> None:
-        """Replaces the engine's file with the copy that `rewrite` made, and reopens it. Raises EngineSwapFailed."""
+        """Replaces the engine's file with the defragmented copy from `rewrite`, and reopens the engine.
+
+        Raises EngineSwapFailed.
+        """
 
     @abstractmethod
     def open_incoming(self) -> IncomingEngine:

@@ -125,7 +125,7 @@ class HashRun:
         return None
 
     def _is_kept(self, entry: KeyIndex) -> bool:
-        """Returns True if etcd would keep a record of this key when compacting at the hashed revision."""
+        """Returns True if etcd would keep a record of this key in a compaction at `self.revision`."""
         if entry.find(self.revision) is not None:
             return True
         if self._compacted_before is None:

@@ -1,7 +1,7 @@
-"""Rebuilds the in-memory index from the engine's records, in one pass in revision order.
+"""Rebuilds the in-memory key index from the storage engine's records, in one pass in revision order.
 
-The create revision and version usually follow from the key's previous record, so only the lease is read. They are
-decoded only if a compaction has removed the key's earlier records.
+A record's create revision and version usually follow from the key's previous record, so only the lease is read. Those
+two fields are decoded only if a compaction has removed the key's earlier records.
 """
 
 from typing import Final

@@ -44,9 +44,9 @@ _HISTORY_EVENTS_MAX: Final = 4096
 
 @final
 class Store:
-    """The MVCC store over an engine. The constructor builds the index by reading all records. It is not thread-safe.
+    """The MVCC store on top of a storage engine. The store is not thread-safe.
 
-    `compaction` is the compaction in progress, or None.
+    The constructor builds the key index by reading all records. `compaction` is the compaction in progress, or None.
     """
 
     __slots__ = (
@@ -212,7 +212,7 @@ class Store:
         return self._read(entry.mod_main, entry.mod_sub)
 
     def key_at(self, key: bytes, revision: int) -> KeyValue | None:
-        """Returns the key's pair at a revision, or None if the key did not exist then or the revision is compacted."""
+        """Returns the KeyValue at a revision, or None if the key did not exist then or the revision is compacted."""
         entry = self.index.get(key)
         if entry is None or revision < self.compacted_revision:
             return None

@@ -142,9 +142,9 @@ def _describe(names: list[str]) -> str:
 
 
 def _has_format(member_path: Path, ops: FileOps) -> bool:
-    """Returns True if the directory has a valid format file, and False if it is empty or missing.
+    """Returns True if the directory has a valid `format` file, and False if the directory is empty or missing.
 
-    Raises DataDirUnusable if it holds anything else. It writes nothing.
+    Raises DataDirUnusable for any other directory. Nothing is written.
     """
     names = ops.list_names(member_path) if ops.exists(member_path) else []
     if "format" in names:
