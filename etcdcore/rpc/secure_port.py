@@ -216,10 +216,15 @@ class SecurePort:
             self._settled_count -= 1
 
     async def _handshake(self, connection: socket.socket, address: object) -> None:
+        try:
+            # A failed handshake closes the transport's socket, so keep a duplicate for sending the alert.
+            spare = connection.dup()
+        except OSError as error:
+            connection.close()
+            _log.debug("handshake_failed", reason=str(error))
+            return
         names = [] if self._observer is None else self._observer.handshake_began()
         alert = capture_alert()
-        # A failed handshake closes the transport's socket, so keep a duplicate for sending the alert.
-        spare = connection.dup()
         try:
             await self._loop.connect_accepted_socket(
                 self._new_secure,
